@@ -1,4 +1,7 @@
 //! Forwards commands together with the commit that has caused them (`docs/design/cluster.md`).
+//!
+//! A failover of the store can lose the commit that stored an intent. The receiver makes that commit a prerequisite of
+//! its own, so that an effect is never stored without its cause.
 
 use super::protocol::COMMANDS_ROUTE;
 use crate::env::Env;
@@ -15,6 +18,7 @@ use serde::{Deserialize, Serialize};
 /// The route of such commands, from format 7 on. Its response is that of [`COMMANDS_ROUTE`].
 pub(super) const CAUSED_ROUTE: &str = "caused-commands";
 
+/// The fields of the causing [`Acknowledged`] commit, and the encoded commands.
 #[derive(Serialize, Deserialize)]
 struct CausedCommands {
     node: NodeId,
@@ -35,7 +39,7 @@ pub(super) async fn request(
 ) -> EngineResult<(&'static str, Bytes)> {
     let Some(&cause) = cause else { return Ok((COMMANDS_ROUTE, commands)) };
     if env.format.in_force() < Format::SEVEN {
-        // The owner may be too old to check the cause, so this is the last chance.
+        // The owner may be too old to check the cause, so check here that the store still has it.
         failover::check_stored(env, cause).await?;
         return Ok((COMMANDS_ROUTE, commands));
     }

@@ -49,7 +49,8 @@ impl<'a> Holding<'a> {
         Self { cluster, env, until: None }
     }
 
-    /// Waits for a change that came after `changed` was made. Returns false if the caller is to be refused.
+    /// Waits until the directory changes or a retry is due. Returns false if the caller has waited too long, or too
+    /// many are waiting.
     pub async fn wait(&mut self, changed: Notified<'_>, partition: Partition) -> bool {
         let now = self.env.clock.monotonic();
         let is_crowded = self.until.is_none() && self.cluster.held.fetch_add(1, Ordering::Relaxed) >= HELD_MAX;
@@ -82,7 +83,8 @@ fn fail(submits: Vec<Submit>, error: impl Fn(&Command) -> EngineError) {
     }
 }
 
-/// Returns the number of leading commands that one request takes. It is at least one, and all have one cause.
+/// Returns the number of leading commands that one request takes. It is at least one, and all have the same
+/// [causing commit](caused), if any.
 fn count_for_request(submits: &[Submit]) -> usize {
     let mut bytes = 0;
     let leaves_room = |submit: &&Submit| {
@@ -149,6 +151,7 @@ impl Router {
     /// Gives the commands of one partition to its actor on this node. Returns them if it has gone.
     async fn deliver(&self, mut submits: Vec<Submit>) -> Vec<Submit> {
         let commands: Vec<_> = submits.iter().map(|submit| &submit.command).collect();
+        // `clear` admits the commands: it returns the partition's actor and one permit for all of them.
         match self.clear(commands[0], commands.into_iter()).await {
             Ok(Some((handle, permit))) => {
                 submits[0].permit = permit;
@@ -242,6 +245,7 @@ impl Router {
         let env = self.env();
         let time_left = Duration::from_millis(request.deadline.plus(TOLERANCE_MS).since(env.time.now()));
 
+        // `None` keeps the position of a command that is decided here. Its reply is filled in below.
         let mut outcomes = Vec::with_capacity(request.commands.len());
         let mut local = Vec::new();
         for command in request.commands {
@@ -282,9 +286,10 @@ impl Router {
         loop {
             let changed = cluster.changed.notified();
             let began = env.clock.monotonic();
-            let way =
+            // `Some(None)` is this node, and `None` means that no owner is reachable.
+            let target =
                 self.routes().get(partition).map(|_| None).or_else(|| cluster.reachable_owner(partition).map(Some));
-            if let Some(peer) = way {
+            if let Some(peer) = target {
                 match ask(peer).await {
                     Err(error) if Peer::is_routing_error(&error) => {}
                     answer => return answer,

@@ -82,6 +82,7 @@ impl EngineHandle {
 
         crate::apps::keyed::begin_leaving(self, grace);
         cluster.is_leaving.store(true, Ordering::Release);
+        // Wake the status streams, which tell the peers that this node is leaving.
         cluster.status_changed.note();
         // Refresh the roster: a node that has just started could take partitions, but may not be listed yet.
         cluster.refresh_roster();
@@ -93,6 +94,7 @@ impl EngineHandle {
                 let directory = cluster.directory();
                 let Some(own) = directory.node else { return Ok(()) };
                 let roles = directory.roles();
+                // Only a `Sharing` node accepts partitions.
                 let has_receiver = roles.values().any(|role| matches!(role, NodeRole::Sharing(_)));
                 let is_empty = directory.owned(own).next().is_none() && directory.moving.is_empty();
                 if roles.get(&own) == Some(&NodeRole::Leaving) && (is_empty || !has_receiver) {

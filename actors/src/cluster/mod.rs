@@ -17,7 +17,7 @@
 //!
 //! # Failures
 //!
-//! A peer that misses three pings is *doubtful*: its callers wait, and nothing is taken from it. Its partitions
+//! A peer that misses three pings is *unreachable*: its callers wait, and nothing is taken from it. Its partitions
 //! are free once its lease has expired. A request is sent again only if it was certainly not decided.
 
 mod answer;

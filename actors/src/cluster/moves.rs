@@ -251,6 +251,7 @@ pub(super) fn consider(member: &Member, giver: NodeId, offer: Offer) -> Vec<Part
     for partition in offer.partitions.into_iter().filter(|at| config.contains(*at)) {
         let is_own = |at: &Partition| directory.owners.get(at).is_some_and(|owner| owner.node == node);
         let arriving = || directory.moving.iter().filter(|(_, stage)| **stage != Moving::Out).map(|(at, _)| at);
+        // Partitions that are on their way here already use up part of this node's share.
         let promised = arriving().filter(|at| at.family == partition.family && !is_own(at)).count() as i64;
         let has_room = offer.is_needed || table.room(node, partition.family) > promised;
         if has_room && arriving().count() < arriving_max && !directory.is_moving(partition) {

@@ -110,6 +110,7 @@ impl PlacementTable {
         pins.retain(|at, node| config.contains(*at) && matches!(roles.get(node), Some(NodeRole::Sharing(_))));
 
         let mut table = Self { roles, owners, pins, room: BTreeMap::new() };
+        // Each family breaks ties with its own seed, so that the remainders do not all go to the same node.
         for (number, family) in (1..).zip(FAMILIES) {
             table.share_out(config, family, -number);
         }

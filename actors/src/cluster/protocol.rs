@@ -59,7 +59,7 @@ requests! {
     Data PingData("ping-data") {} -> ();
     /// Asks the receiver to load the queues of these lanes, because they have a worker.
     Control Want("want") { lanes: Vec<LaneId> } -> ();
-    /// Proposes a move. The response lists the accepted partitions.
+    /// Proposes a move. The response lists the accepted partitions. `is_needed` is false for mere rebalancing.
     Control Offer("offer") { partitions: Vec<Partition>, is_needed: bool } -> Vec<Partition>;
     /// Permits the receiver to acquire released partitions. The response lists those it acquired, with their new
     /// epochs.

@@ -27,7 +27,7 @@ const ALL_AFTER: Duration = Duration::from_secs(2);
 /// The delay after a failed round, and the minimum interval between requested reads of the owners.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The interval at which the roster is read while an unreachable peer owns partitions.
-const DOUBT_EVERY: Duration = Duration::from_millis(500);
+const ROSTER_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The state of the loop for one incarnation. All times are monotonic.
 pub(super) struct Rebalancer {
@@ -43,14 +43,15 @@ pub(super) struct Rebalancer {
     /// When the partition owners were last read. `None` forces a read.
     owners_read: Option<Duration>,
     /// The earliest time at which another node's lease can expire. The roster is read again then.
-    lapse_at: Option<Duration>,
+    next_expiry: Option<Duration>,
     free_since: Option<Duration>,
+    /// The earliest time of the next attempt to acquire partitions.
     takes_again_at: Duration,
     /// The time of the next round.
     alarm: Option<Duration>,
     roles: BTreeMap<NodeId, NodeRole>,
     /// When each member without node info was first seen, or `None` once the warning is logged.
-    strangers: BTreeMap<NodeId, Option<Duration>>,
+    without_info: BTreeMap<NodeId, Option<Duration>>,
     listeners: BTreeMap<NodeId, Task>,
     move_runner: Arc<moves::MoveRunner>,
 }
@@ -66,12 +67,12 @@ impl Rebalancer {
             began,
             roster_sent: began,
             owners_read: None,
-            lapse_at: Some(began),
+            next_expiry: Some(began),
             free_since: None,
             takes_again_at: began,
             alarm: None,
             roles: BTreeMap::new(),
-            strangers: BTreeMap::new(),
+            without_info: BTreeMap::new(),
             listeners: BTreeMap::new(),
             move_runner: Arc::default(),
         }
@@ -89,7 +90,7 @@ impl Rebalancer {
             if let Err(error) = round {
                 member.env().store_health.note(&error);
                 // The failed call may have taken effect, so read the roster and the owners again.
-                self.lapse_at = Some(member.now());
+                self.next_expiry = Some(member.now());
                 self.owners_read = None;
                 clock.sleep(PAUSE).await;
                 continue;
@@ -118,8 +119,8 @@ impl Rebalancer {
         self.publish().await?;
         self.read_roster().await?;
 
-        let doubts = cluster.doubts_owners.load(Ordering::Acquire);
-        if self.owners_read.is_none_or(|at| doubts && self.is_due(at + PAUSE)) {
+        let may_be_stale = cluster.doubts_owners.load(Ordering::Acquire);
+        if self.owners_read.is_none_or(|at| may_be_stale && self.is_due(at + PAUSE)) {
             cluster.doubts_owners.store(false, Ordering::Release);
             cluster.learn(member.store().owners().await?);
             self.owners_read = Some(member.now());
@@ -170,22 +171,22 @@ impl Rebalancer {
         let member = self.member.clone();
         let cluster = &*member.cluster;
 
-        let heard = lock(&cluster.heard).take().filter(|(_, sent, _)| *sent > self.roster_sent);
-        if let Some((roster, sent, received)) = heard {
+        let from_heartbeat = lock(&cluster.heard).take().filter(|(_, sent, _)| *sent > self.roster_sent);
+        if let Some((roster, sent, received)) = from_heartbeat {
             self.apply_roster(roster, sent, received).await?;
             member.env().follow_format().await?;
         }
 
         let has_unreachable_owner = {
             let directory = cluster.directory();
-            let mut doubtful =
+            let mut unreachable =
                 directory.peers.values().filter(|peer| matches!(peer.reach(), Reachability::Unreachable(_)));
-            doubtful.any(|peer| directory.owned(peer.node).next().is_some())
+            unreachable.any(|peer| directory.owned(peer.node).next().is_some())
         };
         // Requested roster reads are not throttled, because a new peer's partitions must be reachable immediately.
         if cluster.doubts_roster.swap(false, Ordering::AcqRel)
-            || self.lapse_at.is_some_and(|at| self.is_due(at))
-            || has_unreachable_owner && self.is_due(self.roster_sent + DOUBT_EVERY)
+            || self.next_expiry.is_some_and(|at| self.is_due(at))
+            || has_unreachable_owner && self.is_due(self.roster_sent + ROSTER_POLL_INTERVAL)
         {
             let sent = member.now();
             let number = cluster.begin_roster();
@@ -212,9 +213,10 @@ impl Rebalancer {
         }
 
         let rows: Vec<NodeRow> = roster.members.iter().map(|one| one.row.clone()).collect();
+        // These nodes have stopped their heartbeats, but look alive because the store's clock has jumped back.
         let silent = self.stretched_leases.dead(&rows, roster.now, sent, env.options.node_lease);
         let mut members = BTreeMap::from([(own, self.published.clone())]);
-        let mut lapse_at = None::<Duration>;
+        let mut next_expiry = None::<Duration>;
         for one in roster.members.into_iter().filter(|one| one.row.node != own) {
             let node = one.row.node;
             let is_silent = silent.contains(&one.row.node);
@@ -224,11 +226,11 @@ impl Rebalancer {
             }
 
             let at = received + Duration::from_millis(one.row.expires_at.since(roster.now) + 1);
-            lapse_at = Some(lapse_at.map_or(at, |first| first.min(at)));
+            next_expiry = Some(next_expiry.map_or(at, |first| first.min(at)));
             members.insert(node, one.card.as_deref().and_then(NodeInfo::decode));
         }
         self.roster_sent = sent;
-        self.lapse_at = lapse_at;
+        self.next_expiry = next_expiry;
 
         let overrides =
             PlacementOverrides::decode(roster.wishes.as_deref()).inspect_err(|error| env.store_health.note(error));
@@ -240,10 +242,10 @@ impl Rebalancer {
     /// Warns once about each node that uses the store but has not joined the cluster.
     fn warn_of_missing_info(&mut self, members: &BTreeMap<NodeId, Option<NodeInfo>>) {
         let now = self.member.now();
-        self.strangers.retain(|node, _| members.get(node) == Some(&None));
+        self.without_info.retain(|node, _| members.get(node) == Some(&None));
         for (node, _) in members.iter().filter(|(_, info)| info.is_none()) {
             // Allow some time, because a new node publishes its info just after it registers.
-            let first_seen = self.strangers.entry(*node).or_insert(Some(now));
+            let first_seen = self.without_info.entry(*node).or_insert(Some(now));
             if first_seen.take_if(|since| now >= *since + ALL_AFTER).is_some() {
                 tracing::warn!(
                     %node,
@@ -278,6 +280,7 @@ impl Rebalancer {
                 .insert(*node, member.incarnation.tasks.hold(Role::Peer, peer_status::listen(member.clone(), peer)));
         }
 
+        // Compare the newest record version in use before and after the update, so that the error is logged once.
         let before = directory.written().max(leasehold_core::codec::RECORD_VERSION);
         let former = std::mem::replace(&mut directory.members, members);
         directory.overrides = overrides;
@@ -369,8 +372,8 @@ impl Rebalancer {
             return Ok(());
         }
 
-        let floor = u64::try_from(env.time.now().0).unwrap_or(0);
-        let taken = env.backend.take_partitions(node, member.incarnation.nonce, &wanted, floor).await?;
+        let epoch_floor = u64::try_from(env.time.now().0).unwrap_or(0);
+        let taken = env.backend.take_partitions(node, member.incarnation.nonce, &wanted, epoch_floor).await?;
         member.note_taken(&taken).await?;
         let (own, free): (Vec<_>, Vec<_>) = taken.iter().partition(|one| one.previous_owner == Some(node));
         member.serve(&own, "again").await;

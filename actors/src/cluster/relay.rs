@@ -27,13 +27,14 @@ const ENTRIES_MAX: usize = 256;
 /// Yields the entries that this node commits.
 pub(super) fn stream_entries(member: Arc<Member>) -> impl Stream<Item = EngineResult<Logged>> {
     let log = member.env().log.clone();
-    // `is_broken` means that the peer may have missed entries. It starts as true, so the first message has the heads.
+    // `has_gap` means that the peer may have missed entries. It starts as true, so the first message has the heads.
+    // The `relays` receiver is never read. Holding it tells the log that a peer is following.
     let state = (log.pushes.subscribe(), log.relays.subscribe(), log, true);
-    stream::unfold(state, |(mut pushes, relay, log, mut is_broken)| async move {
+    stream::unfold(state, |(mut pushes, relay, log, mut has_gap)| async move {
         let mut logged = Logged::default();
         while logged.entries.len() < ENTRIES_MAX {
             let push = match pushes.try_recv() {
-                Err(TryRecvError::Empty) if is_broken || !logged.entries.is_empty() => break,
+                Err(TryRecvError::Empty) if has_gap || !logged.entries.is_empty() => break,
                 Err(TryRecvError::Empty) => pushes.recv().await.ok().flatten(),
                 // The channel cannot close while we hold the log, so an error means that this receiver lagged.
                 push => push.ok().flatten(),
@@ -43,11 +44,11 @@ pub(super) fn stream_entries(member: Arc<Member>) -> impl Stream<Item = EngineRe
                 Some(Pushed { partition, logged: LoggedEvent { id, event }, .. }) => {
                     logged.entries.push(Entry { partition: *partition, id: *id, entry: event.clone() });
                 }
-                None => is_broken = true,
+                None => has_gap = true,
             }
         }
 
-        if is_broken {
+        if has_gap {
             logged.heads = log.own_heads();
         }
         Some((Ok(logged), (pushes, relay, log, false)))

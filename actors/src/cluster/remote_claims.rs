@@ -31,6 +31,7 @@ pub(super) async fn run(member: &Arc<Member>) {
     while let Some(Fetch { node, worker, spec, credits, floors, position, sink }) = fetches.recv().await {
         let owned = member.clone();
         member.incarnation.tasks.spawn(Role::Peer, async move {
+            // If the work may have a quota, claims of a higher priority in the admission queue go first.
             if let Some((position, rank)) = &position {
                 position.follow(&*owned.env().clock, *rank).await;
             }

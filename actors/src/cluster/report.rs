@@ -54,7 +54,7 @@ pub struct ClusterReport {
     pub unreachable: usize,
     /// True if every node has its share.
     pub is_balanced: bool,
-    /// The time until balancing may begin.
+    /// The time until the membership has been stable for long enough that rebalancing may begin.
     pub settles_in_ms: u64,
     /// The connections to its peers.
     pub links: Vec<LinkReport>,
@@ -72,7 +72,8 @@ pub struct ClusterReport {
     /// The kinds of keyed actors that it has registered. A node before 0.5.0 does not report them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub actor_kinds: Option<Vec<String>>,
-    /// The names of its `single` fleets. A node before 0.5.0 does not report them.
+    /// The names of its `single` fleets, which claim on only one node at a time. A node before 0.5.0 does not report
+    /// them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub single_fleets: Option<Vec<String>>,
 }

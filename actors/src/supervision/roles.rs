@@ -55,11 +55,11 @@ roles! {
     Fleet "fleet"
     /// Registers the node, takes partitions, or marks the node as dead.
     Ownership "task/ownership"
-    /// A load or a joint call.
+    /// Loads records, or reads for many partitions in one call to the store.
     Read "task/read"
     /// Listens to a peer, claims there, or moves partitions.
     Peer "task/peer"
-    /// Serves a feed, or finishes what a caller has begun.
+    /// Serves a streaming response, or finishes what a caller has begun.
     Request "task/request"
 }
 

@@ -68,7 +68,7 @@ impl Scope {
         Self(Arc::new(Owner { tree: tree.clone(), partition, ended, on_panic: Box::new(on_panic), background }))
     }
 
-    /// Returns the node's own runtime.
+    /// Returns the runtime of the node, as opposed to that of the application.
     pub fn background(&self) -> &Background {
         &self.0.background
     }

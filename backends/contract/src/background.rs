@@ -1,7 +1,7 @@
 //! Runs a node or a remote worker on threads that the application cannot block.
 //!
 //! A task or a socket belongs to the runtime that creates it, and the application calls in from its own runtime.
-//! So a part that creates them on demand keeps the [`Background`] on which it was built, and creates them there.
+//! So code that creates them on demand keeps the [`Background`] on which it was built, and creates them there.
 
 use crate::{Clock, SystemClock};
 use std::cell::OnceCell;

@@ -38,6 +38,8 @@ impl Obstacle {
     }
 
     /// The store was set up for other partition counts than those asked for.
+    ///
+    /// `another` is the noun that completes the advice "use another ...", such as "file".
     pub fn other_partitions(
         place: impl fmt::Display,
         stored: PartitionConfig,

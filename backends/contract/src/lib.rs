@@ -180,7 +180,7 @@ pub trait Ownership {
         epoch_floor: u64,
     ) -> StoreResult<Vec<Taken>>;
 
-    /// Returns the calls of a cluster, or `None` for a store that serves one node at a time.
+    /// Returns the additional calls that a cluster needs, or `None` for a store that serves one node at a time.
     fn membership(&self) -> Option<&dyn Membership> {
         None
     }
@@ -252,7 +252,7 @@ pub trait Scans {
     ///
     /// # Errors
     ///
-    /// [`StoreError::Permanent`] for a kind that is not listed and for a key outside the range.
+    /// [`StoreError::Permanent`] for a kind that does not support scans, and for a key outside the range.
     async fn scan_kept(
         &self,
         partition: Partition,
@@ -357,7 +357,7 @@ pub trait Audits {
     /// The partition's actor must reload afterwards, because it caches index entries.
     async fn mend(&self, flaw: &Flaw) -> StoreResult<bool>;
 
-    /// Removes the reasons of one stored event for an erasure, and leaves no copy of them. It keeps its place.
+    /// Removes the reasons of one stored event for an erasure, and leaves no copy of them. The event keeps its id.
     ///
     /// This needs no owner: commits only append and trim events, and a row is replaced only while it is as it was read.
     /// An event that is blank or trimmed is left alone.

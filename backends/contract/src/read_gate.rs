@@ -28,7 +28,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task;
 
 /// Once the oldest read has waited this long, the queue counts as overloaded.
-const STANDING: Duration = Duration::from_secs(1);
+const OVERLOADED_AFTER: Duration = Duration::from_secs(1);
 
 /// This many callers may always wait, whatever the store's latency.
 const FEW_CALLERS: usize = 12;
@@ -81,6 +81,7 @@ impl Successes {
 #[derive(Default)]
 struct Queue {
     tickets: u64,
+    /// The monotonic arrival time of each read, by its ticket number.
     arrivals: BTreeMap<u64, Duration>,
     reads_by_caller: HashMap<Option<task::Id>, usize>,
 }
@@ -89,7 +90,7 @@ impl Queue {
     /// Returns true if a new read must be refused. `pace` is the delay that each queued read adds.
     fn refuses(&self, caller: Option<task::Id>, now: Duration, pace: Duration) -> bool {
         let is_long = pace * self.arrivals.len() as u32 > WAIT_MAX;
-        let is_stalled = self.arrivals.first_key_value().is_some_and(|(_, oldest)| now >= *oldest + STANDING);
+        let is_stalled = self.arrivals.first_key_value().is_some_and(|(_, oldest)| now >= *oldest + OVERLOADED_AFTER);
         let is_one_too_many = self.reads_by_caller.len() >= FEW_CALLERS && !self.reads_by_caller.contains_key(&caller);
         (is_stalled || is_long) && is_one_too_many || self.arrivals.len() >= QUEUE_MAX
     }

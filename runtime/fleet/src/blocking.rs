@@ -78,6 +78,8 @@ impl Blocking {
     }
 
     /// Moves on to the next phase of a pause, and returns it.
+    ///
+    /// A task in [`crate::slow_polls`] calls this each time the runtime has had a turn to run other work.
     pub fn relax(&self) -> Paused {
         let mut state = self.state();
         let paused = if state.paused == Paused::All { Paused::Unstarted } else { Paused::None };

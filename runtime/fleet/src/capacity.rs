@@ -1,4 +1,16 @@
 //! Tracks a fleet's capacity, and grants the intake a credit for each free *place*: a slot or room in the prefetch.
+//!
+//! The basic rule is `new credits = slots + prefetch - occupied places - credits already offered`. With 4 slots, a
+//! prefetch of 2, 3 running handlers and 1 unused credit, the fleet grants 2 more. Three things change that number:
+//!
+//! - The prefetch varies. A *configured* one drops to 0 after a task with a quota or a time limit, since both count
+//!   from the claim, and is capped for fair lanes. An [*adaptive*](crate::adaptive_prefetch) one follows the handlers'
+//!   speed.
+//! - Claims pause while a [suspect](crate::suspects) starts (`isolates`).
+//! - After the application's runtime was blocked, claims [resume gradually](crate::starts) (`unstarted_max`).
+//!
+//! A `TimestampMs` here is *steady time*: a clock that never jumps, in which leases and time limits are measured. A
+//! `Duration` is the process's monotonic clock, which is precise enough to time short handlers.
 
 use crate::Intake;
 use crate::adaptive_prefetch::{AdaptivePrefetch, Ahead, PREFETCH_BYTES_MAX};
@@ -12,7 +24,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The pause in prefetching after a task that must not wait. More such tasks would only be claimed and given back.
+/// How long a configured prefetch stays reduced after a task that is unsuitable for it. More such tasks would only be
+/// claimed and given back.
 const PREFETCH_PAUSE_MS: u64 = 60_000;
 
 /// The health of a fleet.
@@ -64,14 +77,15 @@ pub(crate) struct State {
     pub prefetch: u32,
     /// Sizes the prefetch automatically from finished tasks, if none was configured.
     pub adaptive_prefetch: Option<AdaptivePrefetch>,
-    /// The prefetch credits that such a fleet last reported to its intake.
+    /// The prefetch credits that were last reported to the intake. Only an adaptive prefetch uses this.
     pub ahead: Ahead,
     /// The steady time until which the prefetch is 0.
     pub prefetch_from: TimestampMs,
     /// The steady time until which the prefetch is at most `slots`, because a larger one would defeat a lane's
     /// fairness.
     pub fair_until: Option<TimestampMs>,
-    /// A task that must not wait has arrived since the last call of [`Self::take_unfit`].
+    /// True if a task has arrived that must not wait for a slot, for example because it has a quota or a deadline.
+    /// [`Self::take_unfit`] then searches `waiting` for it, and clears this flag.
     pub has_limited: bool,
     /// A task that is suspected of crashing workers has just arrived or started, so the fleet claims nothing.
     pub isolates: bool,
@@ -79,10 +93,12 @@ pub(crate) struct State {
     pub returned_suspects: u32,
     /// Number of handlers that have a slot.
     pub handlers: u32,
+    /// The claimed tasks that wait for a slot.
     pub waiting: Prefetched,
-    /// The number of spawned tasks that still wait for the application's runtime, including withdrawn ones.
+    /// The number of spawned tasks that still wait for the application's runtime. One that was given back meanwhile
+    /// counts until the runtime polls it.
     pub scheduled: u32,
-    /// The most unstarted tasks and credits, while the fleet recovers from a blocked runtime.
+    /// The cap on unstarted tasks plus credits, while the fleet recovers from a blocked runtime.
     pub unstarted_max: Option<u32>,
     /// The tasks that went back for lack of time, and have not started here since.
     pub returned: BTreeSet<ExecutionId>,
@@ -91,7 +107,7 @@ pub(crate) struct State {
     /// Credits at the intake and tasks on their way.
     pub offered: u32,
     pub intake: Option<Arc<dyn Intake>>,
-    /// Tasks may still come in, or have to be given back.
+    /// True from the opening of an intake until it is closed and its last tasks have arrived.
     pub taking: bool,
     pub leases: BTreeMap<LeaseId, Arc<Lease>>,
     /// Number of leases whose handler has ended and whose outcome is still in flight.
@@ -102,6 +118,7 @@ pub(crate) struct State {
 }
 
 impl State {
+    /// Returns true if the fleet is healthy and nothing halts its claims.
     pub fn claims(&self) -> bool {
         self.health == FleetHealth::Claiming && self.halts == Halts::default()
     }
@@ -113,6 +130,7 @@ impl State {
         }
     }
 
+    /// Returns true if the fleet holds no lease, and no more tasks can arrive.
     pub fn is_quiet(&self) -> bool {
         self.leases.is_empty() && !self.taking
     }
@@ -122,27 +140,28 @@ impl State {
         self.offered > 0 || (self.taking && self.intake.is_none())
     }
 
-    /// Reduces the prefetch below `most` if the tasks that have just arrived must not wait, or come from a fair lane.
-    pub fn limit_prefetch(&mut self, tasks: &[Held], most: u32, now: TimestampMs) {
+    /// Adjusts the prefetch that the user `requested` to newly arrived tasks. For [`PREFETCH_PAUSE_MS`], it is 0 after a
+    /// task with a quota or a time limit, and at most `slots` after a task from a fair lane.
+    pub fn limit_prefetch(&mut self, tasks: &[Held], requested: u32, now: TimestampMs) {
         if tasks.iter().any(|held| !held.lease.may_wait()) {
             self.has_limited = true;
             self.prefetch_from = now.plus(PREFETCH_PAUSE_MS);
         }
 
-        if most > self.slots
+        if requested > self.slots
             && let Some(held) = tasks.iter().find(|held| held.lease.is_fair)
             && self.fair_until.replace(now.plus(PREFETCH_PAUSE_MS)).is_none()
         {
             let lane = &held.lease.claimed.lane_id;
             let slots = self.slots;
-            tracing::warn!(%lane, prefetch = most, slots, "the lane is fair, so the prefetch is cut to the slots");
+            tracing::warn!(%lane, prefetch = requested, slots, "the lane is fair, so the prefetch is cut to the slots");
         }
 
-        let most = if Some(now) < self.fair_until { most.min(self.slots) } else { most };
-        self.prefetch = if now < self.prefetch_from { 0 } else { most };
+        let allowed = if Some(now) < self.fair_until { requested.min(self.slots) } else { requested };
+        self.prefetch = if now < self.prefetch_from { 0 } else { allowed };
     }
 
-    /// Resets an automatically sized prefetch to 0.
+    /// Resets an adaptive prefetch to 0.
     pub fn forfeit(&mut self) {
         if let Some(adaptive_prefetch) = &mut self.adaptive_prefetch {
             *adaptive_prefetch = AdaptivePrefetch::default();
@@ -150,8 +169,8 @@ impl State {
         }
     }
 
-    /// Updates the automatic prefetch for a task that leaves its slot at this monotonic time.
-    fn earn(&mut self, lease: &Lease, now: Duration) {
+    /// Updates the adaptive prefetch for a task that leaves its slot at this monotonic time.
+    fn adapt_prefetch(&mut self, lease: &Lease, now: Duration) {
         let (Some(adaptive_prefetch), Some(started_at)) = (&mut self.adaptive_prefetch, lease.started_at.get()) else {
             return;
         };
@@ -163,7 +182,10 @@ impl State {
         }
     }
 
-    /// Removes the waiting tasks that have a limit, and the surplus of fair lanes.
+    /// Removes the tasks that found no slot and must not stay in the prefetch. The caller gives them back.
+    ///
+    /// Each kind of prefetch has its own test: [`Lease::may_be_prefetched`] for an adaptive one, and
+    /// [`Lease::may_wait`] for a configured one, which also keeps at most `slots` tasks from fair lanes.
     pub fn take_unfit(&mut self) -> Vec<Arc<Lease>> {
         let has_limited = std::mem::take(&mut self.has_limited);
         let has_surplus = self.fair_until.is_some() && count(self.waiting.len()) > self.prefetch;
@@ -174,14 +196,15 @@ impl State {
             return self.waiting.remove(|lease| !lease.may_be_prefetched);
         }
 
-        let mut fair = 0;
+        let mut fair_tasks = 0;
         self.waiting.remove(|lease| {
-            fair += u32::from(lease.is_fair);
-            !lease.may_wait() || lease.is_fair && fair > self.slots
+            fair_tasks += u32::from(lease.is_fair);
+            !lease.may_wait() || lease.is_fair && fair_tasks > self.slots
         })
     }
 
-    /// Gives a slot back to a handler that had ended, if one is free.
+    /// Takes a free slot for a durable actor's message that has given up its slot, but must run again because its
+    /// completion was stale. Returns true if the lease now has a slot.
     pub fn retake(&mut self, lease: &Lease) -> bool {
         if self.handlers < self.slots && lease.settling.swap(false, Ordering::Relaxed) {
             lease.has_slot.store(true, Ordering::Relaxed);
@@ -215,7 +238,7 @@ impl State {
     pub fn free_slot(&mut self, lease: &Lease, now: Duration) {
         if lease.has_slot.swap(false, Ordering::Relaxed) {
             self.handlers -= 1;
-            self.earn(lease, now);
+            self.adapt_prefetch(lease, now);
         }
     }
 
@@ -230,16 +253,17 @@ impl State {
         self.offer_beyond(0);
     }
 
-    /// Like [`Self::offer`], with extra credits for `returning` tasks at the front of the queue that will be given
-    /// back.
-    pub fn offer_beyond(&mut self, returning: u32) {
+    /// Like [`Self::offer`], with an extra credit for each requeued suspect. Those are at the front of their queue
+    /// and will be given back again, so the fleet would otherwise not reach the tasks behind them.
+    pub fn offer_beyond(&mut self, requeued_suspects: u32) {
         let room = self.claimable().saturating_sub(self.offered);
-        let extra = if room > 0 { returning } else { 0 };
+        let extra = if room > 0 { requeued_suspects } else { 0 };
         let room = room + extra;
 
         let Some(intake) = &self.intake else { return };
         self.offered += room;
         if self.adaptive_prefetch.is_some() {
+            // Whatever exceeds the slots is prefetch, apart from the extra credits.
             let count = (self.taken() + self.offered).saturating_sub(self.slots + extra);
             // The average size covers only finished tasks, so also check the bytes that are waiting.
             let is_wanted = self.prefetch > 0 && self.waiting.bytes() < PREFETCH_BYTES_MAX;

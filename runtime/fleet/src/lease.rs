@@ -65,9 +65,10 @@ pub(crate) struct Lease {
     pub(crate) terms: Option<TaskTerms>,
     /// The mailbox and the actor's state, if the task is a message.
     pub(crate) actor: Option<Box<ActorTask>>,
-    /// Its lane takes fair turns.
+    /// Its lane uses fair scheduling.
     pub(crate) is_fair: bool,
-    /// The task may wait in an automatically sized prefetch.
+    /// The task may wait in an adaptive prefetch. Unlike [`Self::may_wait`], this allows a long attempt timeout, but
+    /// excludes others, such as tasks with a budget, actor messages and tasks from fair lanes.
     pub(crate) may_be_prefetched: bool,
     /// The size of its payload.
     pub(crate) bytes: usize,
@@ -81,11 +82,13 @@ pub(crate) struct Lease {
     pub(crate) is_cut_off: AtomicBool,
     /// The execution was cancelled or has expired.
     ended: AtomicBool,
-    /// The attempt of an exclusive lease has timed out, and a retry follows.
+    /// The attempt of an [exclusive](Self::is_exclusive) lease has timed out, and a retry follows.
     timed_out: AtomicBool,
     /// The steady time at which the lease was first prolonged after its end.
     lingering_since: OnceLock<TimestampMs>,
+    /// The expiry on the engine's clock.
     expires_at_ms: AtomicI64,
+    /// The expiry in steady time.
     lapses_at_ms: AtomicI64,
     renew_at_ms: AtomicI64,
     renewing: AtomicBool,
@@ -145,7 +148,7 @@ impl Lease {
         }
     }
 
-    /// Returns true unless a rate or a time limit counts from its claim.
+    /// Returns true if the task may wait in a configured prefetch: it has no quota and no time limit.
     pub(crate) fn may_wait(&self) -> bool {
         self.terms.as_ref().is_none_or(TaskTerms::may_wait)
     }
@@ -159,7 +162,7 @@ impl Lease {
         self.timing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the engine's date of a limit that the handler has exceeded at this steady time.
+    /// Returns a time limit, on the engine's clock, that the handler has exceeded at this steady time.
     fn passed_limit(&self, now: TimestampMs) -> Option<TimestampMs> {
         let terms = self.terms.as_ref()?;
         let timeout = terms.attempt_timeout_at.filter(|_| self.timing().has_overrun(&self.limits, now));
@@ -217,18 +220,18 @@ impl Lease {
         is_harmful
     }
 
-    /// Ends a prolongation, and sets the steady time of the next one.
+    /// Ends a call that extends a lingering lease, and sets the steady time of the next one, if any.
     pub(crate) fn prolong_at(&self, next: Option<TimestampMs>) {
         self.renew_at_ms.store(next.map_or(i64::MAX, |next| next.0), Ordering::Release);
         self.renewing.store(false, Ordering::Release);
     }
 
-    /// Returns the steady time from which the worker's grace counts. The first call sets it.
+    /// Returns the steady time from which `cancel_grace` counts. The first call sets it.
     pub(crate) fn lingering_since(&self, now: TimestampMs) -> TimestampMs {
         *self.lingering_since.get_or_init(|| now)
     }
 
-    /// Records a renewal that was sent at the steady time `sent` and promised until a date.
+    /// Records a renewal that was sent at the steady time `sent`, with the new expiry on the engine's clock.
     pub(crate) fn renewed(&self, until: TimestampMs, sent: TimestampMs, host: &dyn Host) {
         let ttl_ms = self.claimed.lease_ttl_ms;
         self.lapses_at_ms.store(host.steady(until.minus(ttl_ms)).unwrap_or(sent).plus(ttl_ms).0, Ordering::Release);
@@ -349,7 +352,7 @@ impl Lease {
         }
     }
 
-    /// Returns true after a cancel or an expiry. The engine may then wait for this lease before it unwinds the execution.
+    /// Returns true after a cancel or an expiry. The engine may then wait for this lease before it starts the undos.
     pub(crate) fn has_ended(&self) -> bool {
         self.ended.load(Ordering::Acquire)
     }

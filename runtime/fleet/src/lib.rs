@@ -9,7 +9,7 @@
 //!  ├── intake         grants credits, starts handlers
 //!  ├── renewals       one loop renews every lease of the fleet
 //!  ├── timeouts       renews a task at its time limit, returns those that cannot start in time
-//!  ├── presence       keeps the fleet in the registry of workers
+//!  ├── registration   keeps the fleet in the registry of workers
 //!  ├── catalogue      declares its tasks
 //!  └── handler × n    one tokio task per execution, at most `slots`
 //! ```
@@ -48,7 +48,7 @@
 //! So do the retry of a message or of a task with a quota, the next message and the quota's slot, also after a timeout.
 //! The fleet prolongs that wait up to its `cancel_grace`, and at least for one lease.
 //!
-//! An outcome or a write of steps is repeated until the engine answers it, however long an outage lasts.
+//! An outcome or a write of steps is retried until the engine responds, however long an outage lasts.
 //! A handler that still runs when its lease runs out may stop halfway, so its task is given back instead.
 
 mod adaptive_prefetch;
@@ -126,13 +126,13 @@ pub trait Host: Send + Sync + 'static {
     /// Returns the source of jitter and of new ids.
     fn entropy(&self) -> &dyn Entropy;
 
-    /// Returns the engine's date, as far as it is known without a call.
+    /// Returns the engine's wall time, as far as it is known without a call.
     fn now(&self) -> TimestampMs;
 
-    /// Returns *steady time*, which never steps. The fleet measures leases in it.
+    /// Returns *steady time*, which does not jump when a wall clock is adjusted. The fleet measures leases in it.
     fn steady_now(&self) -> TimestampMs;
 
-    /// Converts a recent date of the engine to steady time. Returns `None` if the two clocks are unrelated.
+    /// Converts a recent wall time of the engine to steady time. Returns `None` if the two clocks are unrelated.
     fn steady(&self, date: TimestampMs) -> Option<TimestampMs>;
 
     /// Returns how often the fleet looks for due renewals within the duration of a lease.
@@ -196,7 +196,7 @@ pub trait Intake: Send + Sync {
     /// Adds credits. The fleet calls this before it reports an outcome, so both can share a commit.
     fn grant(&self, credits: u32);
 
-    /// Adds credits of a fleet that earns its prefetch. Only a host that implements this may get such a fleet.
+    /// Adds credits of a fleet with an adaptive prefetch. Only a host that implements this may get such a fleet.
     #[doc(hidden)]
     fn grant_ahead(&self, credits: u32, _ahead: Ahead) {
         self.grant(credits);

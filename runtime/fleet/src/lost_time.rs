@@ -1,4 +1,6 @@
 //! Lets the SDK wait for a codec's store without using up the task's timeout.
+//!
+//! That store holds the large values that a codec has offloaded. [`crate::timing`] explains how lost time is made up.
 
 use crate::HandlerContext;
 use std::time::Duration;

@@ -183,7 +183,7 @@ impl Pool {
     /// Opens an intake with a credit for every free place.
     pub(crate) fn open(&self, sink: mpsc::Sender<Vec<Assignment>>) -> Arc<dyn Intake> {
         let mut state = self.lock();
-        // The first credits are all for slots.
+        // Reset the adaptive prefetch, so that it gets none of the first credits.
         state.forfeit();
         state.ahead = Ahead::default();
         state.offered = state.claimable();
@@ -292,7 +292,7 @@ impl Pool {
         lease.is_lost() || stale_at.is_some_and(|at| self.host.steady_now() >= at)
     }
 
-    /// Removes all waiting tasks, and resets the automatic prefetch.
+    /// Removes all waiting tasks, and resets the adaptive prefetch.
     pub(crate) fn take_waiting(&self) -> Vec<Arc<Lease>> {
         let mut state = self.lock();
         state.forfeit();
@@ -355,14 +355,14 @@ impl Pool {
     /// Changes the halts, and stops or begins claiming as they demand.
     pub(crate) fn halt(&self, change: impl FnOnce(&mut Halts)) {
         let mut state = self.lock();
-        let claimed = state.claims();
+        let was_claiming = state.claims();
         change(&mut state.halts);
-        if state.claims() == claimed || self.is_over() {
+        if state.claims() == was_claiming || self.is_over() {
             return;
         }
 
         self.resized.notify_one();
-        if claimed {
+        if was_claiming {
             self.wanted.send_replace(Wanted::Rest);
         } else {
             self.reopen_intake(&mut state);
@@ -462,7 +462,7 @@ impl Pool {
         }
     }
 
-    /// A lease was given back for a handler whose future was dropped.
+    /// Counts a lease that was given back.
     pub(crate) fn gave_back(&self) {
         self.given_back.fetch_add(1, Ordering::Relaxed);
     }

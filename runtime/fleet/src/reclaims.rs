@@ -25,12 +25,13 @@ pub(crate) struct Suspect {
 }
 
 impl Suspect {
+    /// Returns `None` until half the reclaims are used. `apart_ms` then starts at 1 s, and grows eightfold per crash.
     pub fn of(assignment: &Assignment) -> Option<Self> {
         let limit = assignment.terms.as_ref().map_or(RECLAIMS_DEFAULT, |terms| terms.max_reclaim_count);
-        let crashes = assignment.lease_reclaim_count.checked_sub(limit.div_ceil(2).max(1))?;
+        let crashes_as_suspect = assignment.lease_reclaim_count.checked_sub(limit.div_ceil(2).max(1))?;
 
         let is_near_limit = limit.saturating_sub(assignment.lease_reclaim_count) <= 1;
         let least_ms = if is_near_limit { LAST_APART_MIN_MS } else { 0 };
-        Some(Self { apart_ms: least_ms.max(1000 * 8_u64.pow(crashes.min(5))), is_near_limit })
+        Some(Self { apart_ms: least_ms.max(1000 * 8_u64.pow(crashes_as_suspect.min(5))), is_near_limit })
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The minimum timeout of a renewal.
-const DEADLINE_MS_MIN: u64 = 2000;
+const TIMEOUT_MS_MIN: u64 = 2000;
 
 pub(crate) fn renewal(lease: &Lease, ttl_ms: u64) -> RenewLease {
     RenewLease {
@@ -36,7 +36,7 @@ pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
     };
 
     // Time out early enough to retry before the lease expires, in case the connection hangs.
-    let elapsed_ms = (ttl_ms / 3).max(DEADLINE_MS_MIN);
+    let elapsed_ms = (ttl_ms / 3).max(TIMEOUT_MS_MIN);
     let answer = tokio::select! {
         biased;
         answer = call => answer,

@@ -68,7 +68,7 @@ pub(crate) fn advance(pool: &Arc<Pool>) {
         let starter = pool.clone();
         pool.application.spawn(async move {
             spawn_runs(&starter, started);
-            // Tokio runs the task that was spawned last ahead of the others. This one keeps the handlers in order.
+            // Tokio runs the task that was spawned last ahead of the others. An empty one keeps the handlers in order.
             starter.application.spawn(async {});
         });
     } else {
@@ -224,7 +224,8 @@ async fn outlived_lease(pool: &Pool, lease: &Lease) {
     loop {
         tokio::select! {
             biased;
-            // The grace of shielded steps counts from the moment at which the engine confirms the loss.
+            // The engine has confirmed a presumed loss. Steps that are shielded from cancellation count their grace
+            // period from now, so restart the wait.
             () = lease.loss.notified() => wait = grace,
             () = pool.sleep(wait) => {
                 // Finished work is stored however long an outage lasts.

@@ -13,7 +13,7 @@ use std::time::Duration;
 const BLOCKING: Duration = Duration::from_millis(50);
 
 /// The length of each phase of a pause. Waiting for a timer makes the runtime poll its sockets and other timers.
-const TURN: Duration = Duration::from_millis(1);
+const PAUSE_PHASE: Duration = Duration::from_millis(1);
 
 /// Awaits a handler, measures its polls, and holds it back during a pause.
 pub(crate) async fn watch<F: Future>(pool: &Arc<Pool>, lease: &Lease, mut handler: Pin<&mut F>) -> F::Output {
@@ -50,7 +50,7 @@ pub(crate) async fn watch<F: Future>(pool: &Arc<Pool>, lease: &Lease, mut handle
 async fn end_pause(pool: Arc<Pool>) {
     loop {
         let sleeper = pool.clone();
-        let turn = pool.application.spawn(async move { sleeper.sleep(TURN).await });
+        let turn = pool.application.spawn(async move { sleeper.sleep(PAUSE_PHASE).await });
         // The task fails only if that runtime shuts down, together with all handlers.
         if turn.await.is_err() || pool.blocking.relax() == Paused::None {
             return;

@@ -62,7 +62,8 @@ fn try_start(pool: &Pool, lease: &Lease) -> StartDecision {
     };
 
     let is_late = is_late(lease, now);
-    // Requeue for this reason only once. A timeout shorter than a claim's latency would otherwise loop for ever.
+    // A task whose timeout has already passed is requeued only once. With a timeout shorter than a claim's latency, it
+    // would otherwise loop for ever.
     let has_no_time = lease.limits.has_reached_timeout(now) && !was_returned;
     if is_late || has_no_time || lease.limits.forbids_start(now) || lease.token.is_cancelled() {
         lease.timing().stage = Stage::Withdrawn;
@@ -77,6 +78,8 @@ fn try_start(pool: &Pool, lease: &Lease) -> StartDecision {
     lease.timing().start(&lease.limits, now);
     pool.check_limits_at(&mut state, lease.timing().enforce_at);
     state.returned.remove(&lease.claimed.execution_id);
+
+    // While the fleet recovers, each start raises the cap by one. At the number of slots, the cap is lifted.
     if let Some(most) = state.unstarted_max {
         state.unstarted_max = (most < state.slots).then_some(most + 1);
         state.offer();

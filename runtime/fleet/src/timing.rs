@@ -1,4 +1,8 @@
 //! Keeps the time limits of one task and the time that its handler has used, in [steady time](crate::Host::steady_now).
+//!
+//! The engine times an attempt out at the first renewal after its limit. So the fleet can *make up* for time that a
+//! handler has lost, in the prefetch or during an outage, by sending no renewal from just before the limit until that
+//! much later. A handler with a timeout of 600 s that started 0.2 s after its claim is not timed out before 600.2 s.
 
 use leasehold_contract::Assignment;
 use leasehold_core::time::TimestampMs;
@@ -29,7 +33,7 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
-    /// Converts the dates of a claim that the engine made at `claim_date`, which was `claimed_at` in steady time.
+    /// Converts the limits of a claim that the engine made at `claim_date`, which was `claimed_at` in steady time.
     pub fn new(assignment: &Assignment, claim_date: TimestampMs, claimed_at: TimestampMs) -> Self {
         let terms = assignment.terms.as_ref();
         let makes_up_wait = terms.is_some_and(|terms| terms.timeout_allows_prefetch);
@@ -64,7 +68,8 @@ impl Limits {
         Some(self.claimed_at.plus(self.timeout?.since(self.claimed_at) / 2))
     }
 
-    /// Returns the last start whose delay can be made up in full. After a very slow response, it is in the past.
+    /// Returns the latest time at which the handler can start and still get its whole timeout, given `slack_ms`. After
+    /// a very slow response to the poll, it is in the past.
     pub fn last_full_start(&self) -> Option<TimestampMs> {
         Some(self.claimed_at.plus(self.slack_ms?).minus(self.response_ms))
     }
@@ -113,6 +118,7 @@ pub(crate) struct Timing {
 }
 
 impl Timing {
+    /// Records the handler's start, and how much of its wait will be made up for.
     pub fn start(&mut self, limits: &Limits, now: TimestampMs) {
         self.stage = Stage::Started;
         self.waited_ms = now.since(limits.claimed_at);
@@ -171,7 +177,9 @@ impl Timing {
 /// Counts the time that a handler loses in a prefetch, and in calls that must be retried. Overlapping waits count once.
 #[derive(Debug, Default)]
 pub(crate) struct Retries {
+    /// The number of waits in progress.
     open: u32,
+    /// The time up to which `counted_ms` is complete.
     counted_until: Option<TimestampMs>,
     counted_ms: u64,
 }

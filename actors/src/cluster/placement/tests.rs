@@ -8,21 +8,21 @@ struct World {
     roles: BTreeMap<NodeId, NodeRole>,
     owners: BTreeMap<Partition, NodeId>,
     pins: BTreeMap<Partition, NodeId>,
-    dice: SeededEntropy,
+    entropy: SeededEntropy,
 }
 
 impl World {
     fn new(seed: u64, config: PartitionConfig) -> Self {
         let (roles, owners, pins) = Default::default();
-        Self { config, roles, owners, pins, dice: SeededEntropy::new(seed) }
+        Self { config, roles, owners, pins, entropy: SeededEntropy::new(seed) }
     }
 
-    fn below(&self, bound: usize) -> usize {
-        (self.dice.next_u64() % bound as u64) as usize
+    fn random_below(&self, bound: usize) -> usize {
+        (self.entropy.next_u64() % bound as u64) as usize
     }
 
     fn join(&mut self, weight: u32) -> NodeId {
-        let node = NodeId::from_uuid(self.dice.uuid());
+        let node = NodeId::from_uuid(self.entropy.uuid());
         self.roles.insert(node, NodeRole::Sharing(weight));
         node
     }
@@ -32,7 +32,7 @@ impl World {
     }
 
     /// Lets the nodes act in random order until none has anything to take or give. Returns the partitions that moved.
-    fn rest(&mut self, balances: bool) -> Vec<Partition> {
+    fn converge(&mut self, balances: bool) -> Vec<Partition> {
         let mut moved = Vec::new();
         loop {
             let table = self.table();
@@ -50,7 +50,7 @@ impl World {
                 return moved;
             }
 
-            let (to, partitions, is_move) = steps.swap_remove(self.below(steps.len()));
+            let (to, partitions, is_move) = steps.swap_remove(self.random_below(steps.len()));
             assert!(!is_move || partitions.len() <= MOVE_SIZE_MAX);
             moved.extend(partitions.iter().filter(|_| is_move));
             assert!(moved.len() <= self.config.all().count(), "the moves do not end");
@@ -67,20 +67,20 @@ impl World {
     }
 }
 
-fn three() -> (World, [NodeId; 3]) {
+fn three_nodes() -> (World, [NodeId; 3]) {
     let mut world = World::new(1, PartitionConfig::default());
     let nodes = [(); 3].map(|()| world.join(1000));
-    world.rest(false);
+    world.converge(false);
     (world, nodes)
 }
 
 #[test]
 fn a_fourth_node_gets_a_quarter_and_only_once_the_cluster_has_settled() {
-    let (mut world, _) = three();
+    let (mut world, _) = three_nodes();
     assert_eq!(world.flows(), [85, 85, 86]);
     world.join(1000);
-    assert_eq!(world.rest(false), []);
-    assert_eq!(world.rest(true).iter().filter(|at| at.holds_executions()).count(), 64);
+    assert_eq!(world.converge(false), []);
+    assert_eq!(world.converge(true).iter().filter(|at| at.holds_executions()).count(), 64);
     assert_eq!(world.flows(), [64; 4]);
 }
 
@@ -90,23 +90,23 @@ fn shares_follow_the_weights() {
     for weight in [500, 1500, 2000] {
         world.join(weight);
     }
-    world.rest(false);
+    world.converge(false);
     assert_eq!(world.flows(), [32, 96, 128]);
 }
 
 #[test]
 fn a_node_out_of_reach_keeps_its_partitions_and_gets_none() {
-    let (mut world, [fixed, leaving, _]) = three();
+    let (mut world, [fixed, leaving, _]) = three_nodes();
     let before: Vec<_> = world.table().owned(fixed).collect();
     world.roles.extend([(fixed, NodeRole::Fixed), (leaving, NodeRole::Leaving)]);
-    world.rest(true);
+    world.converge(true);
     assert_eq!(world.table().owned(fixed).collect::<Vec<_>>(), before);
     assert_eq!(world.table().owned(leaving).count(), 0);
 }
 
 #[test]
 fn the_claim_on_free_partitions_grows_with_each_turn() {
-    let (mut world, [dead, node, _]) = three();
+    let (mut world, [dead, node, _]) = three_nodes();
     world.roles.remove(&dead);
     let table = world.table();
     let [own, share, all] = [TakeScope::Own, TakeScope::Share, TakeScope::All].map(|scope| table.to_take(node, scope));
@@ -117,14 +117,14 @@ fn the_claim_on_free_partitions_grows_with_each_turn() {
 
 #[test]
 fn a_pinned_partition_moves_at_once_and_leaves_with_its_node() {
-    let (mut world, [one, two, _]) = three();
+    let (mut world, [one, two, _]) = three_nodes();
     let partition = world.table().owned(one).next().unwrap();
     world.pins.insert(partition, two);
-    assert_eq!(world.rest(false), [partition]);
-    world.rest(true);
+    assert_eq!(world.converge(false), [partition]);
+    world.converge(true);
     assert_eq!(world.owners[&partition], two);
     world.roles.insert(two, NodeRole::Leaving);
-    world.rest(false);
+    world.converge(false);
     assert_ne!(world.owners[&partition], two);
 }
 
@@ -132,20 +132,20 @@ fn a_pinned_partition_moves_at_once_and_leaves_with_its_node() {
 fn any_change_of_members_ends_in_balance_with_each_partition_moved_at_most_once() {
     for seed in 0..60 {
         let mut world = World::new(seed, PartitionConfig::default());
-        let [flow, budget, quota] = [70, 6, 6].map(|most| 1 + world.below(most) as u16);
+        let [flow, budget, quota] = [70, 6, 6].map(|most| 1 + world.random_below(most) as u16);
         world.config =
             PartitionConfig { num_flow_partitions: flow, num_budget_partitions: budget, num_quota_partitions: quota };
         for _ in 0..12 {
-            let node = world.roles.keys().nth(world.below(8)).copied().filter(|_| world.roles.len() > 1);
+            let node = world.roles.keys().nth(world.random_below(8)).copied().filter(|_| world.roles.len() > 1);
             let before = world.owners.clone();
-            let leaves = world.below(2) == 0;
+            let leaves = world.random_below(2) == 0;
             match node {
                 Some(node) if leaves => drop(world.roles.insert(node, NodeRole::Leaving)),
                 Some(node) => drop(world.roles.remove(&node)),
-                None => drop(world.join(1 + 700 * world.below(4) as u32)),
+                None => drop(world.join(1 + 700 * world.random_below(4) as u32)),
             }
 
-            let mut moved = world.rest(true);
+            let mut moved = world.converge(true);
             let count = moved.len();
             moved.sort_unstable();
             moved.dedup();

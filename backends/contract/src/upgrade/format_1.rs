@@ -16,6 +16,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use uuid::Uuid;
 
+// The first byte of a record's name in format 1.
 const WAITPOINT: u8 = 2;
 const SIGNAL: u8 = 3;
 const SIGNAL_BYTES: u8 = 4;
@@ -50,6 +51,7 @@ pub(super) async fn convert(store: &dyn Backend, partition: Partition, rows: &[R
             Vec::new()
         });
         for record in records.into_iter().map(Record::Wait) {
+            // A store must know whether the record's kind is *listed*, which means that it supports range scans.
             let listed = kept_name(&record.key())?.0.is_listed();
             moves.push(Move { from: name.clone(), to: kept_row(&record)?, listed });
         }
@@ -57,6 +59,7 @@ pub(super) async fn convert(store: &dyn Backend, partition: Partition, rows: &[R
     Ok(moves)
 }
 
+/// Parses an old name, which starts with one byte for the kind and the 16 bytes of the waitpoint's id.
 fn waitpoint_of(name: &[u8]) -> Option<WaitpointId> {
     Uuid::from_slice(name.get(1..17)?).ok().map(WaitpointId::from_uuid)
 }

@@ -16,7 +16,7 @@ pub(super) struct OlderNodes {
     /// The nodes that have stopped, but are not yet marked as dead in the store.
     pub gone: Vec<NodeRow>,
     /// The live nodes for which a warning has been logged.
-    named: Vec<NodeId>,
+    warned: Vec<NodeId>,
     stretched_leases: StretchedLeases,
 }
 
@@ -29,10 +29,10 @@ impl OlderNodes {
         let living: Vec<NodeRow>;
         (self.gone, living) = nodes.into_iter().partition(is_gone);
 
-        for row in living.iter().filter(|row| !self.named.contains(&row.node)) {
+        for row in living.iter().filter(|row| !self.warned.contains(&row.node)) {
             tracing::warn!(node = %row.node, "the upgrade of the store waits for a node of an older program; stop it");
         }
-        self.named = living.iter().map(|row| row.node).collect();
+        self.warned = living.iter().map(|row| row.node).collect();
 
         if !living.is_empty() {
             clock.sleep(POLL_INTERVAL).await;
