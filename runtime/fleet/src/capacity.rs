@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// How long a configured prefetch stays reduced after a task that is unsuitable for it. More such tasks would only be
+/// The time for which a configured prefetch stays reduced after an unsuitable task. More such tasks would only be
 /// claimed and given back.
 const PREFETCH_PAUSE_MS: u64 = 60_000;
 
@@ -140,7 +140,7 @@ impl State {
         self.offered > 0 || (self.taking && self.intake.is_none())
     }
 
-    /// Adjusts the prefetch that the user `requested` to newly arrived tasks. For [`PREFETCH_PAUSE_MS`], it is 0 after a
+    /// Adjusts the prefetch that the user `requested` to the arriving tasks. For [`PREFETCH_PAUSE_MS`], it is 0 after a
     /// task with a quota or a time limit, and at most `slots` after a task from a fair lane.
     pub fn limit_prefetch(&mut self, tasks: &[Held], requested: u32, now: TimestampMs) {
         if tasks.iter().any(|held| !held.lease.may_wait()) {
