@@ -1,4 +1,6 @@
 //! The commands of `cancel_group`: they store its cut-off, end one member, and remove the cut-off a day later.
+//!
+//! The *cut-off* is the time of the cancellation. Executions that join the group later are not affected.
 
 use super::flow::{FlowView, Halt, On, member_step};
 use super::{Decide, Step, Subject, groups};

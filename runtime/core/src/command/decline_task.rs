@@ -65,8 +65,8 @@ impl Decide for AwaitHandler {
             return Ok(TaskDeclined { outcome: DeclineOutcome::Failed, is_first, reason, delay_until: None });
         }
 
-        let paused = now.plus(self.pause_ms(wait.count));
-        let until = wait.fails_at.map_or(paused, |at| at.min(paused));
+        let backoff_until = now.plus(self.backoff_ms(wait.count));
+        let until = wait.fails_at.map_or(backoff_until, |at| at.min(backoff_until));
         leasing::cut_off(view, &mut next, Attempt::GIVEN_BACK, Park::Until(DelayReason::Requested), now);
         next.delay_until = Some(until);
         view.put_execution(Arc::new(next));
@@ -105,11 +105,12 @@ impl AwaitHandler {
     /// because waiting would block its actor on every tick.
     fn is_skipped(&self, view: &mut View<'_>, execution: &Execution) -> Result<bool, EngineError> {
         let Some(message) = execution.message()? else { return Ok(false) };
-        let is_futile = !self.handlers.is_served && !execution.has_journal() && message.on_failure == OnFailure::Skip;
-        Ok(is_futile && mailbox::open(view, &message.address).is_periodic_reminder(execution.id))
+        let is_skippable =
+            !self.handlers.is_served && !execution.has_journal() && message.on_failure == OnFailure::Skip;
+        Ok(is_skippable && mailbox::open(view, &message.address).is_periodic_reminder(execution.id))
     }
 
-    fn pause_ms(&self, count: u32) -> u64 {
+    fn backoff_ms(&self, count: u32) -> u64 {
         let longest = if self.handlers.is_served { SERVED_PAUSE_MS_MAX } else { PAUSE_MS_MAX };
         FIRST_PAUSE_MS.saturating_mul(2_u64.saturating_pow(count - 1)).min(longest)
     }

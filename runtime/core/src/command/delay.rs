@@ -1,4 +1,6 @@
 //! `delay`: releases the worker's lease, and continues the same attempt at a later time.
+//!
+//! The attempt timeout pauses during the delay, and the next run gets the time that remains.
 
 use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::{Decide, leasing};
@@ -56,11 +58,17 @@ impl Decide for Delay {
         // Older workers lack `give_back`, and send a delay that is already due instead.
         let gives_back = self.delay_until <= context.now && view.format() >= Format::FOUR;
         if gives_back {
+            // The run will be repeated, so none of its time counts toward the attempt timeout.
             leasing::restore_time(&mut next);
         }
 
+        // A proxy may have held up this call. An attempt whose timeout is enforced at renewals therefore has an
+        // allowance: a fixed total of running time before its waits that is not deducted from the timeout.
         next.apply_allowance(context.now)?;
         leasing::interrupt(view, &mut next, "worker_delay", Park::Until(DelayReason::Requested), context.now);
+
+        // `suspension_id` also stores why an attempt was interrupted. `GIVEN_BACK` makes the next claim start a new
+        // attempt, so that the repeated output goes to a new stream.
         let starts_over = gives_back && next.has_stream();
         if let Some(attempt) = next.attempt.as_mut().filter(|_| starts_over) {
             attempt.suspension_id = Some(Attempt::GIVEN_BACK.to_owned());

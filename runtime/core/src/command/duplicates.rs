@@ -46,7 +46,7 @@ impl Duplicates {
         confined: Option<&[LaneId]>,
     ) -> Result<bool, Rejection> {
         check_holder(holder, requested)?;
-        let is_within_limits = check_caller_scope(holder, requested, confined)?;
+        let has_required_limits = check_caller_scope(holder, requested, confined)?;
 
         let has_begun = holder.total_attempt_count > 0 || holder.live_grant(context.now).is_some();
         let debounces = self.debounces();
@@ -54,9 +54,9 @@ impl Duplicates {
             return Ok(false);
         }
 
-        // An execution's encoding, budgets and quota policy are fixed. If they do not fit, replace the holder
-        // instead.
-        if debounces && is_within_limits && holder.spec.payload_encoding == requested.spec.payload_encoding {
+        // A debounce cannot change the holder's encoding, budgets or quota policy. So the holder is replaced if its
+        // encoding differs, or if a namespace-scoped caller requests limits that it lacks.
+        if debounces && has_required_limits && holder.spec.payload_encoding == requested.spec.payload_encoding {
             self.postpone(view, context, holder, requested)?;
             let key = BlobKey { execution: holder.id.uuid(), kind: BlobKind::Payload };
             view.put_blob(key, Some(payload.clone()));
@@ -80,8 +80,10 @@ impl Duplicates {
         holder: &Execution,
         requested: &Execution,
     ) -> Result<(), Rejection> {
-        let latest = self.latest(holder.spec.created_at);
-        let delay_until = requested.delay_until.map(|until| until.min(latest)).filter(|until| *until > context.now);
+        // Repeated debounces must not postpone the start beyond the maximum wait.
+        let latest_start = self.latest(holder.spec.created_at);
+        let delay_until =
+            requested.delay_until.map(|until| until.min(latest_start)).filter(|until| *until > context.now);
 
         let mut next = Execution { last_mutation_at: context.now, ..holder.clone() };
         next.take_deadlines(requested)?;
@@ -162,7 +164,7 @@ fn check_holder(holder: &Execution, requested: &Execution) -> Result<(), EngineE
 }
 
 /// Checks that a caller with a namespace-scoped API key may use the holder's lane. Returns false if the holder lacks
-/// a budget or the quota policy of the request.
+/// a budget or the quota policy of the request. An unrestricted caller always gets true.
 ///
 /// `confined` lists the shared lanes that the caller may use, and is `None` for an unrestricted caller. The access
 /// guard passes it in the policy, because only the partition knows the holder.

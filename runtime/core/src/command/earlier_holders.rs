@@ -21,7 +21,7 @@ impl Extension for EarlierHolders {
 }
 
 impl Execution {
-    /// Returns the earlier holders of its key that were open at its creation, oldest first.
+    /// Returns the earlier holders of its key that were unfinished at its creation, oldest first.
     ///
     /// # Errors
     ///
@@ -32,21 +32,22 @@ impl Execution {
     }
 }
 
-/// Stores on a new execution which earlier holders of its key are open. Does nothing before format 6.
+/// Stores on a new execution which earlier holders of its key are unfinished. Does nothing before format 6.
 pub(super) fn note_earlier_holders(
     view: &mut View<'_>,
     holder: Option<&Execution>,
     successor_id: ExecutionId,
 ) -> Result<(), EngineError> {
     let Some(holder) = holder.filter(|_| view.format() >= Format::SIX) else { return Ok(()) };
-    let mut open = holder.earlier_holders()?;
-    open.push(holder.id);
-    open.retain(|id| *id != successor_id && view.find_execution(*id).is_some_and(|one| !one.vector().is_terminal()));
-    if open.is_empty() {
+    let mut unfinished = holder.earlier_holders()?;
+    unfinished.push(holder.id);
+    unfinished
+        .retain(|id| *id != successor_id && view.find_execution(*id).is_some_and(|one| !one.vector().is_terminal()));
+    if unfinished.is_empty() {
         return Ok(());
     }
 
-    let newest = open.split_off(open.len().saturating_sub(HOLDERS_MAX));
+    let newest = unfinished.split_off(unfinished.len().saturating_sub(HOLDERS_MAX));
     let mut successor = Arc::unwrap_or_clone(view.execution(successor_id)?);
     successor.set_extension(&EarlierHolders(newest))?;
     view.put_execution(Arc::new(successor));

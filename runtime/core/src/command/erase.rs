@@ -36,7 +36,7 @@ pub enum ErasePart {
     Begin,
     /// Blanks or deletes further records. A large record is passed as a placeholder.
     Records(Vec<Record>),
-    /// Notes that nothing is left.
+    /// Marks the erasure as complete.
     Finish,
 }
 
@@ -56,7 +56,7 @@ pub enum EraseStage {
 }
 
 /// Returns true once no rule reads the values of an execution, unless somebody replays it.
-fn is_at_rest(view: &mut View<'_>, execution: &Execution) -> Result<bool, EngineError> {
+fn is_erasable(view: &mut View<'_>, execution: &Execution) -> Result<bool, EngineError> {
     // A member that starts later may take its result.
     let is_flow_open = match execution.flow_id.and_then(|flow_id| view.get(&FlowKey::Summary(flow_id).into())) {
         Some(Record::Flow(FlowRecord::Summary(summary))) => summary.work_left || summary.ended_at().is_none(),
@@ -72,7 +72,7 @@ fn stage_of(view: &mut View<'_>, execution: &Execution) -> Result<EraseStage, En
     Ok(match execution.extension()? {
         Some(Erasure { is_complete: true }) => EraseStage::Complete,
         Some(_) => EraseStage::Begun,
-        None if is_at_rest(view, execution)? => EraseStage::Ready,
+        None if is_erasable(view, execution)? => EraseStage::Ready,
         None => EraseStage::Unsettled,
     })
 }

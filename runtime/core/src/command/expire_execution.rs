@@ -2,6 +2,8 @@
 //!
 //! An attempt timeout is a failure of class `timeout`, which the retry policy
 //! may retry. The deadline is never retried.
+//!
+//! An outcome whose name ends in `Cleaned` means that there was nothing to do. Nothing is deleted.
 
 use super::fail_execution::schedule_retry;
 use super::{Decide, leasing};

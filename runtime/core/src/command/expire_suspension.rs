@@ -1,5 +1,7 @@
 //! `expire_suspension`: apply the timeout behavior of a suspension at its deadline. Safe at any time; it acts at most
 //! once, on a suspended execution only.
+//!
+//! An outcome whose name ends in `Cleaned` means that there was nothing to do. Nothing is deleted.
 
 use super::fencing::Source;
 use super::waiting::{close_suspension, close_waitpoints, resume};
@@ -124,6 +126,7 @@ fn end(
         next.cancelled_by = Some(Source::SystemTimeout.as_str().to_owned());
     }
     next.failure_reason = Some(why);
+    // `false`: this is not caused by a flow's cascade.
     leasing::terminate(view, &mut next, outcome, false, now);
     view.put_execution(Arc::new(next));
 }
@@ -173,6 +176,7 @@ impl ExpireSuspension {
 
         close_suspension(view, &mut waits, closed(CloseReason::TimedOutAutoResume, Some(key.signal_id), now));
         view.put_waits(waits);
+        // There is no resume delay, and so no text that describes one.
         resume(view, execution, 0, "", now);
     }
 }

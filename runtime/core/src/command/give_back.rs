@@ -67,6 +67,7 @@ impl Decide for GiveBack {
         }
 
         let mut next = (*held.execution).clone();
+        // A claim can be undone only if it has left no trace. Otherwise the attempt is interrupted.
         if self.started || has_written_journal(&next)? || (began_attempt(&next)? && is_attempt_referenced(view, &next))
         {
             leasing::cut_off(view, &mut next, Attempt::GIVEN_BACK, Park::Eligible, context.now);

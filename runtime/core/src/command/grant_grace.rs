@@ -87,7 +87,7 @@ impl GrantGrace {
 
         // An excused expiry does not count toward the reclaim limit.
         let excuses_expiry = !self.is_suspect && lease.is_some_and(|lease| lease.expires_at <= self.outage_until);
-        // A long lease may expire after its grace period is over. The grace is still stored once, for the excuse.
+        // A long lease may expire after its grace period is over. Store the grace once anyway, to excuse that expiry.
         let has_effect = until > now || (excuses_expiry && last.is_none());
 
         let added_ms = if self.is_held_up { 0 } else { until.since(now) };

@@ -1,4 +1,7 @@
 //! Applies the stored cancel of a [group](crate::record::group) to its members.
+//!
+//! Cancelling a group stores a *cut-off* time in each partition. It covers the executions that joined the group up to
+//! that time.
 
 use super::cancel_execution::CancelExecution;
 use super::fencing::{FenceTriple, Source};

@@ -1,4 +1,7 @@
 //! `hold_execution`: an operator keeps an execution from starting.
+//!
+//! An execution's state shows only one reason to wait. If it already waits for its dependencies or its mailbox, the
+//! hold is saved in a `Beneath` value, and applies when that wait ends (see `saved_hold.rs`).
 
 use super::rule::InFlow;
 use super::{Decide, fencing, saved_hold, text};
@@ -36,17 +39,17 @@ pub enum HoldOutcome {
 
 impl HoldExecution {
     /// Records a hold that takes effect once the execution no longer waits for its dependencies or its mailbox.
-    fn beneath(&self, beneath: &mut Option<Beneath>) -> HoldOutcome {
-        if beneath.as_ref().is_some_and(Beneath::is_hold) {
+    fn save_hold(&self, saved: &mut Option<Beneath>) -> HoldOutcome {
+        if saved.as_ref().is_some_and(Beneath::is_hold) {
             return HoldOutcome::AlreadyHeld;
         }
-        *beneath = Some(Beneath::hold(self.reason.clone(), beneath.as_ref().and_then(Beneath::wake_at)));
+        *saved = Some(Beneath::hold(self.reason.clone(), saved.as_ref().and_then(Beneath::wake_at)));
         HoldOutcome::Held
     }
 }
 
 impl Decide for HoldExecution {
-    const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Beneath(Self::beneath));
+    const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Beneath(Self::save_hold));
 
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
@@ -70,10 +73,10 @@ impl Decide for HoldExecution {
         match vector.eligibility_state() {
             // The hold takes effect when the message becomes the first in its mailbox.
             _ if execution.is_behind_in_mailbox() => {
-                let mut kept = saved_hold::read(view, &next, context.now)?;
-                let outcome = self.beneath(&mut kept);
+                let mut saved = saved_hold::read(view, &next, context.now)?;
+                let outcome = self.save_hold(&mut saved);
                 if outcome == HoldOutcome::Held {
-                    saved_hold::write(view, &mut next, kept)?;
+                    saved_hold::write(view, &mut next, saved)?;
                     view.put_execution(Arc::new(next));
                 }
                 return Ok(outcome);

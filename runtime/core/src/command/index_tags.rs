@@ -1,4 +1,7 @@
 //! Keeps the tag index in step with the executions, builds it after an upgrade, and repairs single entries.
+//!
+//! The extension `TagsIndexed` marks an execution whose entries are stored. The *build* only sets that mark on older
+//! executions, and `follow` then writes their entries.
 
 use super::flow::{FlowView, Halt, On};
 use super::{Step, Subject};

@@ -445,6 +445,8 @@ fn pause(view: &mut View<'_>, next: &mut Execution, suspension_id: &str, release
 }
 
 /// Puts an execution into its terminal state, and emits the completion event.
+///
+/// `cascade` goes into that event, and is true if the execution's flow has caused the outcome.
 pub(super) fn terminate(
     view: &mut View<'_>,
     next: &mut Execution,

@@ -227,7 +227,8 @@ use rule::{Decide, Yields};
 use schedules::{BackfillRuns, ChangeSchedule, DeclareSet, FireSchedule, StoreSchedule, TriggerRun};
 use step::Step;
 
-// Each row lists the command, its outcome, its operation's name, and the first store format that supports it.
+// Each row lists the command, its outcome, its operation's name, and the first store format that supports it. Several
+// commands may share one operation, so the two names can differ. Each command is documented at its type.
 commands! {
     executions {
         CreateExecution => CreateOutcome, "create_execution", THREE;
@@ -420,7 +421,7 @@ pub fn decide(command: &Command, source: &dyn Source, context: &Context) -> Verd
     decide_within(command, source, context, Limits::DEFAULT)
 }
 
-/// [`decide`], with change sets of another size.
+/// Like [`decide`], with custom caps on the size of one decision. `Limits` is unrelated to budgets and quotas.
 pub fn decide_within(command: &Command, source: &dyn Source, context: &Context, limits: Limits) -> Verdict {
     decide_in(Format::NEWEST, command, source, context, limits)
 }
@@ -440,19 +441,20 @@ pub fn decide_in(format: Format, command: &Command, source: &dyn Source, context
 fn run(command: &Command, mut view: FlowView<'_>, on: &On<'_>) -> Verdict {
     let context = on.context;
     let result = command.rule(&mut view, on);
+    // A rejection can tell a worker that its lease is over, which frees the quota slot that was kept for its handler.
     let result = limits::follow_answer(&mut view.view, command, result);
 
-    let kept = match &result {
+    let keeps_changes = match &result {
         Ok(_) => true,
         Err(Halt::Refused(rejection)) => rejection.keeps_changes,
         Err(Halt::Missing) => false,
     };
-    let followed = if kept {
+    let followed = if keeps_changes {
         follow(&mut view, command, context).and_then(|()| Ok(format_check::check_changes(command, &view.view)?))
     } else {
         Ok(())
     };
-    if kept {
+    if keeps_changes {
         notices::follow(&mut view.view, command, result.as_ref().ok(), context.now);
     }
 
@@ -462,15 +464,18 @@ fn run(command: &Command, mut view: FlowView<'_>, on: &On<'_>) -> Verdict {
     };
 
     // An error while staging the consequences overrides the command's own result.
-    let (outcome, kept) = match followed.and(result) {
+    let (outcome, keeps_changes) = match followed.and(result) {
         Ok(reply) => (Ok(reply), true),
         Err(Halt::Refused(rejection)) => (Err(rejection.error), rejection.keeps_changes),
         Err(Halt::Missing) => (Err(EngineError::corruption("view", "missing", command.name())), false),
     };
-    Verdict::Decided(Decision { changes: if kept { changes } else { ChangeSet::default() }, outcome, touched })
+    Verdict::Decided(Decision { changes: if keeps_changes { changes } else { ChangeSet::default() }, outcome, touched })
 }
 
 /// Stages the consequences of a command's changes for waits, journals, mailboxes, hooks, limits, flows and indexes.
+///
+/// The order matters, because each call sees what the earlier ones have staged. For example, `steps::follow` may change
+/// more executions, which the flow counts and the indexes must then include.
 fn follow(view: &mut FlowView<'_>, command: &Command, context: &Context) -> Result<(), Halt> {
     waiting::close_waits_of_finished(&mut view.view, context.now);
     view.view.follow_waits();

@@ -55,11 +55,15 @@ impl NameLimit {
         }))
     }
 
-    fn store<T: Named + Clone>(&self, view: &mut View<'_>, tags: fn(&mut T) -> &mut Extensions) -> Result<(), Halt> {
+    fn store<T: Named + Clone>(
+        &self,
+        view: &mut View<'_>,
+        extensions: fn(&mut T) -> &mut Extensions,
+    ) -> Result<(), Halt> {
         if let Some(mut record) = view.named::<T>(&self.limit.key()).map(Arc::unwrap_or_clone)
-            && !tags(&mut record).contains::<LimitName>()
+            && !extensions(&mut record).contains::<LimitName>()
         {
-            tags(&mut record).set(&LimitName(self.name.clone()))?;
+            extensions(&mut record).set(&LimitName(self.name.clone()))?;
             view.put_named(record);
         }
         Ok(())

@@ -8,7 +8,7 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// Adds the notices of a decided command, then labels all its entries.
+/// Adds the notices of a decided command, then copies each execution's labels onto its staged log entries.
 pub(super) fn follow(view: &mut View<'_>, command: &Command, reply: Option<&Reply>, now: TimestampMs) {
     if let (Command::RunDeferred(run), Some(Reply::RunDeferred(Some(ran)))) = (command, reply) {
         return follow(view, &run.command, (**ran).as_ref().ok(), now);
@@ -55,6 +55,7 @@ pub(super) fn follow(view: &mut View<'_>, command: &Command, reply: Option<&Repl
     view.label_entries();
 }
 
+/// Returns the notice for a reschedule, or for a cancellation that the worker did not request itself.
 fn intervention(command: &Command, changed: &Execution, now: TimestampMs) -> Option<Notice> {
     match command {
         Command::RescheduleExecution(args) if args.execution_id == changed.id => {

@@ -1,7 +1,15 @@
 //! Numbers the children, undos and hooks that one execution creates under the same name.
 //!
-//! A replay or a yield may happen on only one side of a restore. So it must change the seeds of only the work that it
-//! creates a second time. A name is tracked once it can be used again, and an execution without failures stores nothing.
+//! The number goes into the work's *seed*, the hash from which the idempotency keys of its steps derive (see
+//! `seeds.rs`). Work that is repeated on purpose must get new keys. Work that is repeated because the store was
+//! restored from a backup must get the same keys as before.
+//!
+//! A name is used again after a replay, a yield or a `forget`, the journal entry that makes stored steps run again.
+//! Such an event may happen in the history that a restore loses but not in the repeated one, or the reverse. So each
+//! name has its own counters: if a replay repeats the child `charge`, that child gets number 1, while a later child
+//! `ship` still gets number 0.
+//!
+//! A name is tracked only once it can be used again, so an execution without failures stores nothing.
 
 use crate::error::EngineError;
 use crate::format::Format;
@@ -24,12 +32,12 @@ pub(super) fn has_seeds(view: &View<'_>) -> bool {
     view.format() >= Format::SEVEN
 }
 
-/// Tells a piece of work from all others with the same creator, role and name.
+/// Distinguishes a piece of work from all others with the same creator, role and name.
 #[derive(Clone, Copy)]
 pub(super) enum Occurrence {
-    /// So many were created before it.
+    /// The number of earlier occurrences.
     Counted(u64),
-    /// That number is unknown, but a replay or a `forget` lies between any two.
+    /// The fallback for an untracked name. The pair is unique, since a name recurs only after a replay or a `forget`.
     Uncounted { replays: u32, forgets: u64 },
 }
 
@@ -37,7 +45,7 @@ impl Occurrence {
     pub fn to_bytes(self) -> Vec<u8> {
         match self {
             Self::Counted(number) => number.to_be_bytes().to_vec(),
-            // Whether a name still found room can depend on timing, which must not change the keys of a first run.
+            // Timing can decide which names fit within `NAMES_MAX`, so a first run gets the same bytes either way.
             Self::Uncounted { replays: 0, forgets: 0 } => Self::Counted(0).to_bytes(),
             Self::Uncounted { replays, forgets } => [&replays.to_be_bytes()[..], &forgets.to_be_bytes()].concat(),
         }
@@ -56,11 +64,11 @@ struct NextNumbers {
 pub(super) struct Occurrences {
     /// The names that can be used again, by their hashes.
     names: BTreeMap<u64, NextNumbers>,
-    /// True if such a name may be missing.
+    /// True if `names` may lack a name that has been used, because of a size limit or a forgotten range.
     is_incomplete: bool,
     /// The number of `forget` entries that workers have written.
     forgets: u64,
-    /// True if one of those covers a range of steps, whose names are unknown.
+    /// True if a `forget` has covered a range of steps, whose names are unknown.
     has_range: bool,
     /// The number of failure hooks.
     hooks: u64,
@@ -76,7 +84,7 @@ fn take_next(next: &mut u64) -> Occurrence {
 }
 
 impl Occurrences {
-    /// Changes those of an execution. Before format 7, it does nothing and returns `None`.
+    /// Applies `change` to an execution's stored occurrences. Before format 7, does nothing and returns `None`.
     pub fn update<T>(
         view: &View<'_>,
         execution: &mut Execution,
@@ -94,13 +102,14 @@ impl Occurrences {
         Ok(Some(result))
     }
 
-    /// Notes that a name has been used and can be used again. Returns `None` if there is no room for it.
+    /// Starts counting a name that has been used and can be used again. Returns `None` if `names` is full.
     fn track(&mut self, name: &str) -> Option<&mut NextNumbers> {
         let hash = fnv1a64(name.as_bytes());
         if self.names.len() == NAMES_MAX && !self.names.contains_key(&hash) {
             self.is_incomplete = true;
             return None;
         }
+        // The name's first use had child number 0, but no undo has been numbered yet.
         Some(self.names.entry(hash).or_insert(NextNumbers { child: 1, undo: 0 }))
     }
 
@@ -122,8 +131,11 @@ impl Occurrences {
 
         match self.names.get_mut(&fnv1a64(name.as_bytes())) {
             Some(next) => take_next(&mut next.child),
+            // Every reusable name is tracked, so this is a first use.
             None if !self.is_incomplete => Occurrence::Counted(0),
+            // The name may have been used before, even since the last replay.
             None if replaces || self.has_range => self.uncounted(replays),
+            // Leave out the `forget` count, so that forgetting other steps does not change this seed.
             None => Occurrence::Uncounted { replays, forgets: 0 },
         }
     }
@@ -147,7 +159,8 @@ impl Occurrences {
         if let Some(name) = step.name.as_deref().filter(|_| creates_work)
             && let Some(next) = self.track(name)
         {
-            // The next undo reverses another effect than the first, which a restore may bring back.
+            // The step will run again and have a second effect. Undo number 0 stays reserved for the first effect,
+            // because a restore may return to a state in which that one must be undone.
             next.undo = next.undo.max(1);
         }
     }

@@ -1,5 +1,7 @@
 //! `promote_delayed`: a delayed execution whose time has come becomes
 //! eligible.
+//!
+//! An outcome whose name ends in `Cleaned` means that there was nothing to do. Nothing is deleted.
 
 use super::Decide;
 use crate::decision::{Context, Rejection};

@@ -23,7 +23,7 @@ pub(super) fn check(bindings: &[WaitpointBinding], condition: &ResumeCondition) 
             ..
         }) if name != REJECTED
     );
-    // A pending waitpoint would bring votes that came before the suspension.
+    // A waitpoint that was created in advance could have buffered votes from before the suspension.
     if is_quorum && bindings.iter().all(|binding| matches!(binding, WaitpointBinding::Fresh { .. })) {
         return Ok(());
     }
@@ -36,15 +36,18 @@ pub(super) fn check(bindings: &[WaitpointBinding], condition: &ResumeCondition) 
 impl Suspension {
     /// Counts a signal and returns its effect. Refuses an approval that would take back a counted rejection.
     pub(crate) fn hear(&mut self, signal: &SignalFields<'_>) -> Result<SignalEffect, EngineError> {
+        // The suspension's note holds its options.
         if !self.note().until_rejected {
             return Ok(self.progress.hear(&self.condition, signal));
         }
 
         let has_rejected = self.progress.rejecting(&self.condition).contains(signal.waitpoint_key);
+        // `lacking` returns the number of missing approvals, and the waitpoints that have not voted.
         let is_undecided = self.progress.lacking(&self.condition).1.contains(signal.waitpoint_key);
         match signal.signal_name {
             REJECTED if has_rejected => Ok(SignalEffect::AppendedToWaitpointDuplicate),
             REJECTED if is_undecided => {
+                // Store the rejection without counting it toward the quorum.
                 self.progress.note(&self.condition, signal);
                 Ok(SignalEffect::AppendedToWaitpoint)
             }

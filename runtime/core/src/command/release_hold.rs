@@ -43,7 +43,7 @@ impl Decide for ReleaseHold {
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<ReleaseOutcome, Rejection> {
         let execution = view.execution(self.execution_id)?;
         if execution.vector().is_terminal() || execution.is_behind_in_mailbox() {
-            return release_kept(view, Arc::unwrap_or_clone(execution), context);
+            return release_saved(view, Arc::unwrap_or_clone(execution), context);
         }
         if execution.vector().eligibility_state() != EligibilityState::BlockedByOperator {
             return Ok(ReleaseOutcome::NotHeld);
@@ -54,7 +54,7 @@ impl Decide for ReleaseHold {
 }
 
 /// Removes a hold that is saved for later: for a finished execution's replay, or until a message is first in line.
-fn release_kept(view: &mut View<'_>, mut next: Execution, context: &Context) -> Result<ReleaseOutcome, Rejection> {
+fn release_saved(view: &mut View<'_>, mut next: Execution, context: &Context) -> Result<ReleaseOutcome, Rejection> {
     let Some(hold) = saved_hold::read(view, &next, context.now)?.filter(Beneath::is_hold) else {
         return Ok(ReleaseOutcome::NotHeld);
     };

@@ -8,7 +8,7 @@
 //! 2. For a failed undo that was created by a post, forward the request to its parent and stop. Only the parent's
 //!    partition can order it against a replay of the parent, so the undo stays finished until the parent responds.
 //! 3. Restore a singleton's idempotency key. This may make it wait for another holder, so its record is read again.
-//! 4. Reopen the execution, and forget the steps that must run again. The old record says whether it had succeeded.
+//! 4. Reopen the execution, and forget the steps that must run again. By default that is all steps after a success.
 //! 5. Refuse stored steps that were based on an earlier state of an actor. This depends on the message's position in
 //!    the mailbox, which stage 4 assigns.
 

@@ -7,7 +7,7 @@ use crate::record::{RecordKey, WaitKey};
 use crate::state::PublicState;
 use crate::view::View;
 
-/// Gives a command its outcome type. The `commands!` macro implements it.
+/// Gives a command its outcome type. The `commands!` macro implements it. It is unrelated to a message's yield.
 pub(crate) trait Yields {
     type Outcome;
 }

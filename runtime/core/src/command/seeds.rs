@@ -6,6 +6,9 @@
 //!
 //! No seed is stored or sent before format 7. An older node would not pass it to workers, and keys would then depend on
 //! the node that serves a claim.
+//!
+//! A restore here means that the store is reset to a backup. An *origin* is a hash of who created the work and why.
+//! `occurrences.rs` does the counting.
 
 use super::create_execution::Writer;
 use super::occurrences::{Occurrences, has_seeds};

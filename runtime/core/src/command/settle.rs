@@ -2,6 +2,8 @@
 //!
 //! The partition sends this command when a timer fires, and after a takeover for leases whose worker is known to be
 //! dead. It uses the same rules as the individual commands, such as `expire_execution` and `promote_delayed`.
+//!
+//! The name is unrelated to a *settled* execution, which has finished all its undos.
 
 use super::expire_execution::{self, ExpirePhase};
 use super::waiting::close_waitpoints;

@@ -73,14 +73,14 @@ impl Hook {
 
 /// Sets a timer for each changed execution whose hook is now due.
 pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
-    let mut owing = Vec::new();
+    let mut due_hooks = Vec::new();
     for new in view.staged().filter_map(|change| change.new.as_ref().and_then(Record::as_execution)) {
         if new.owes_hook()? {
-            owing.extend(new.hook()?.map(|hook| (Arc::clone(new), hook)));
+            due_hooks.extend(new.hook()?.map(|hook| (Arc::clone(new), hook)));
         }
     }
 
-    for (failed, hook) in owing {
+    for (failed, hook) in due_hooks {
         let mut failed = Arc::unwrap_or_clone(failed);
         let id = failed.id;
         let replays = failed.replay_count;

@@ -280,6 +280,7 @@ impl Suspend {
             SuspendOutcome::AlreadySatisfied { details }
         } else {
             let mut next = (**execution).clone();
+            // A proxy may have held up this call, so some of the run's time may be exempt from the timeout.
             next.apply_allowance(now)?;
             leasing::suspend(view, &mut next, self.suspension_id, self.reason_code.suspended_for(), now);
             next.blocking_detail =

@@ -43,6 +43,7 @@ impl Decide for WaitChildren {
         )?;
 
         let mut next = (*held.execution).clone();
+        // A proxy may have held up this call, so some of the run's time may be exempt from the timeout.
         next.apply_allowance(context.now)?;
         // Without dependencies it can continue at once. `IN_FLOW` blocks it afterwards if it has unmet ones.
         leasing::interrupt(view, &mut next, "waiting_children", Park::Eligible, context.now);

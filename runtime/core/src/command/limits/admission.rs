@@ -2,6 +2,10 @@
 //!
 //! A limit and an execution never share a commit, so each execution keeps a counter, `turn`, that grows with every
 //! admission and every wait. A slot's ticket is valid only while it is above that counter, so it is used at most once.
+//!
+//! The counter is part of the execution's `AdmissionState`, which the code calls its `gate`. There, `seated` means that
+//! it holds a quota slot, and `called` that a quota has woken it. An execution *is taken* while it has a lease or
+//! grant.
 
 use super::slots::Refusal;
 use crate::command::flow::{FlowView, Halt, On};

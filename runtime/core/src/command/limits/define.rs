@@ -137,6 +137,7 @@ impl AdjustBudget {
             budget.schedule(now)?;
         }
 
+        // New terms may leave room, so earlier refusals no longer block starts.
         budget.open();
         budget.drop_queue();
         normalise(budget)?;

@@ -3,6 +3,8 @@
 //! The slot is freed when a response tells the worker that its lease is over, or when the lease would have expired. If
 //! the lease itself lingers (see `steps::linger`), the slot stays until that ends or a plain task sends its final
 //! report. A revoked lease keeps no slot, because the operator has declared its worker gone.
+//!
+//! Two extensions have similar names: `Lingering` marks a kept slot, and `Linger` a lingering lease.
 
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::worker_calls::caller;

@@ -183,12 +183,12 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
         }
 
         let Self { view, now, budgets, quotas, slots, .. } = self;
-        let wanted = |head: Head| head.created_at.is_some() || head.waiting > 0;
+        let is_needed = |head: Head| head.created_at.is_some() || head.waiting > 0;
         for (key, mut budget) in changed(budgets) {
             budget.head.version += 1;
             budget.review()?;
             budget.head.due_at = budget.next_due(now)?;
-            replace(view, key, (wanted(budget.head) || budget.kept_until > now).then_some(budget));
+            replace(view, key, (is_needed(budget.head) || budget.kept_until > now).then_some(budget));
         }
 
         for (key, mut quota) in changed(quotas) {
@@ -205,7 +205,7 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
             let stays = if is_key {
                 quota.schedule_key(now)?
             } else {
-                wanted(quota.head) || quota.has_slots() || quota.in_window(now) > 0 || quota.stores_total()
+                is_needed(quota.head) || quota.has_slots() || quota.in_window(now) > 0 || quota.stores_total()
             };
             replace(view, key, stays.then_some(quota));
         }

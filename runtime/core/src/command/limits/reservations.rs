@@ -5,6 +5,9 @@
 //!   a lease reserves  ── intent TieLease ─────────▶  the execution records the budget
 //!   they are removed  ◀── intent EndReservations ──  that lease ends, or has already ended
 //! ```
+//!
+//! `Holdings` lists an execution's reservations in the budget's partition. `Ties` lists, on the execution, the budgets
+//! in which its current lease has reserved.
 
 use super::records::{LimitRecords, replace};
 use crate::command::flow::{FlowView, Halt, On};

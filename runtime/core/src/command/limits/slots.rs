@@ -104,7 +104,7 @@ fn admit(
 struct Candidate {
     rank: Option<i64>,
     /// True if it was waiting and the quota woke it.
-    is_called: bool,
+    was_woken: bool,
     /// 1 if its previous lease's slot has not been released yet, otherwise 0. It may reuse that slot.
     returning: u64,
 }
@@ -112,22 +112,24 @@ struct Candidate {
 impl Candidate {
     /// Records the request. Returns the name of the limit that has no capacity left after those ahead, if any.
     fn ask(self, quota: &mut Quota, contenders: &mut Contenders, now: TimestampMs) -> Option<&'static str> {
-        if let Some(rank) = self.rank.filter(|_| self.is_called) {
+        if let Some(rank) = self.rank.filter(|_| self.was_woken) {
             contenders.count_ask(rank);
         }
-        quota.called -= i64::from(self.is_called);
+        quota.called -= i64::from(self.was_woken);
         quota.called_until = quota.called_until.filter(|_| quota.called > 0);
 
+        // Admit the candidate only if capacity remains after everyone ahead of it. With 3 free slots and 3 waiters
+        // ahead, it is refused.
         let ahead = match self.rank {
-            Some(rank) => contenders.ahead(quota, rank, self.is_called, now),
-            None if self.is_called => 0,
+            Some(rank) => contenders.ahead(quota, rank, self.was_woken, now),
+            None if self.was_woken => 0,
             None => quota.head.waiting + quota.expected(now),
         };
 
         let free = (quota.cap() + self.returning).saturating_sub(quota.active);
         let rate = if quota.terms.rate == 0 { u64::MAX } else { quota.terms.rate };
-        let left = rate.saturating_sub(quota.in_window(now));
-        (free.min(left) <= ahead).then_some(if left <= free { "rate" } else { "concurrency" })
+        let rate_left = rate.saturating_sub(quota.in_window(now));
+        (free.min(rate_left) <= ahead).then_some(if rate_left <= free { "rate" } else { "concurrency" })
     }
 }
 
@@ -210,7 +212,7 @@ impl TakeSlots {
     ) -> Result<AdmissionResult, EngineError> {
         let held = records.slots(self.id, id.partition()).1.held.get(&id).copied();
         let mut slot = next_slot(gate, records.now);
-        let candidate = Candidate { rank, is_called: gate.called, returning: u64::from(held.is_some()) };
+        let candidate = Candidate { rank, was_woken: gate.called, returning: u64::from(held.is_some()) };
 
         if let Some(unused) = held.filter(|held| held.ticket == 0 || held.ticket > gate.turn) {
             // An earlier request or `check_admission` took this slot. Reuse it without counting a second admission.

@@ -2,6 +2,13 @@
 //!
 //! A call reports usage, reserves an amount, or settles a reservation. A counted call with a key leaves a receipt for a
 //! day, which makes retries idempotent. A ledger records what one execution spent, so that it can be refunded.
+//!
+//! A report or reservation that would exceed a hard limit is rejected whole. A settlement cannot be rejected, because
+//! the money is already spent. With a limit of 100 and a usage of 90, settling 30 raises the usage to 100 and records
+//! 20 as refused. It also *closes* the budget, which blocks new starts until those 20 would fit.
+//!
+//! A budget's `generation` grows when it is deleted, which invalidates its receipts, reservations and ledgers. A reset
+//! only raises `reset_count`. Ledgers store that count as their `Period`, so that older spending is not refunded.
 
 use super::breach::HardBreach;
 use super::define::check_dimensions;
@@ -17,9 +24,9 @@ use crate::text;
 use crate::time::TimestampMs;
 
 const DAY_MS: u64 = 86_400_000;
-const RESERVATION_MS: u64 = 600_000;
+const DEFAULT_RESERVATION_MS: u64 = 600_000;
 
-// The prefixes of receipt names. They are stored, so they must not change.
+// The prefixes of receipt names. They are stored, so they must not change. `track_refusal` builds a fourth one.
 const REPORT_RECEIPT: &str = "r";
 const SETTLEMENT_RECEIPT: &str = "s";
 const BREACH_RECEIPT: &str = "b";
@@ -81,12 +88,12 @@ impl SpendBudget {
         if self.has_receipt(records, receipt_kind) {
             // The first response to a settlement may have been lost, so report its breach again.
             let breached = settles && self.has_receipt(records, BREACH_RECEIPT);
-            let Some(mut verdict) = breached.then(|| self.find_breach(records, &Amounts::new())).flatten() else {
+            let Some(mut breach) = breached.then(|| self.find_breach(records, &Amounts::new())).flatten() else {
                 return Ok(UsageOutcome::AlreadyApplied.into());
             };
             // Without an epoch, the stop order could end a later lease.
-            verdict.stop.take_if(|_| self.lease_epoch.is_none());
-            return Ok(breach_response(verdict, now));
+            breach.stop.take_if(|_| self.lease_epoch.is_none());
+            return Ok(breach_response(breach, now));
         }
         if !settles && held.is_some_and(|held| held.expires_at > now) {
             return Ok(UsageOutcome::AlreadyApplied.into());
@@ -97,9 +104,10 @@ impl SpendBudget {
             reservations::remove(records, stored)?;
         }
         check_dimensions(records.budget(id), &self.amounts)?;
-        let verdict = self.find_breach(records, &held.map(|held| held.amounts.clone()).unwrap_or_default());
-        if let Some(verdict) = &verdict {
-            self.breach(records, verdict)?;
+        // A settlement within the amounts that it had reserved is not a breach.
+        let breach = self.find_breach(records, &held.map(|held| held.amounts.clone()).unwrap_or_default());
+        if let Some(breach) = &breach {
+            self.breach(records, breach)?;
         }
 
         // Round to whole days, so the expiry alarm does not move with every entry.
@@ -107,18 +115,18 @@ impl SpendBudget {
         let budget = records.budget(id);
         budget.kept_until = budget.kept_until.max(kept_until);
 
-        match (self.spending, verdict) {
-            (Spending::Reserve(_), Some(verdict)) => Ok(breach_response(verdict, now)),
+        match (self.spending, breach) {
+            (Spending::Reserve(_), Some(breach)) => Ok(breach_response(breach, now)),
             (Spending::Reserve(ttl_ms), None) => self.reserve(records, ttl_ms).map(|()| UsageOutcome::Ok.into()),
-            (Spending::Report | Spending::Record, Some(verdict)) => {
+            (Spending::Report | Spending::Record, Some(breach)) => {
                 self.track_refusal(records, true)?;
-                Ok(breach_response(verdict, now))
+                Ok(breach_response(breach, now))
             }
-            // A settlement reports spending that has happened, so it counts as far as it can.
-            (_, verdict) => {
+            // A report that fits, or any settlement. A settlement with a breach counts up to the hard limit.
+            (_, breach) => {
                 let outcome = self.count(records)?;
                 self.set_receipt(records, receipt_kind, true);
-                if verdict.is_some() {
+                if breach.is_some() {
                     self.set_receipt(records, BREACH_RECEIPT, true);
                 }
                 if !settles {
@@ -127,7 +135,7 @@ impl SpendBudget {
                 if let (Spending::Record, Some(execution_id)) = (self.spending, self.execution_id) {
                     self.record(records, execution_id, kept_until)?;
                 }
-                Ok(verdict.map_or_else(|| outcome.into(), |verdict| breach_response(verdict, now)))
+                Ok(breach.map_or_else(|| outcome.into(), |breach| breach_response(breach, now)))
             }
         }
     }
@@ -158,6 +166,7 @@ impl SpendBudget {
         if !records.has_tags() || (!is_refused && records.budget(self.id).refused()?.is_empty()) {
             return Ok(());
         }
+        // A reset clears the refused amounts, so the receipt's prefix includes the reset count.
         let kind = format!("f{}:", records.budget(self.id).reset_count);
         if self.has_receipt(records, &kind) == is_refused {
             return Ok(());
@@ -176,7 +185,7 @@ impl SpendBudget {
             budget_id: self.id,
             name: self.key.clone(),
             generation: records.budget(self.id).generation,
-            expires_at: records.now.plus(ttl_ms.unwrap_or(RESERVATION_MS)),
+            expires_at: records.now.plus(ttl_ms.unwrap_or(DEFAULT_RESERVATION_MS)),
             amounts,
             extensions: Extensions::default(),
         };
@@ -210,16 +219,19 @@ impl SpendBudget {
     fn count(&self, records: &mut LimitRecords<'_, '_>) -> Result<UsageOutcome, EngineError> {
         let mut outcome = UsageOutcome::Ok;
         let mut excess = Amounts::new();
-        let has_tags = records.has_tags();
+        let has_extensions = records.has_tags();
         for (dimension, amount) in &self.amounts {
             let budget_id = self.id;
             let budget = records.budget(self.id);
             let before = budget.used(dimension);
-            let base = self.base(budget, dimension, has_tags);
+            // `used` excludes reservations and `taken` includes them. `base` picks the one that limits this call.
+            let base = self.base(budget, dimension, has_extensions);
             let hard_limit = budget.terms.hard_limits.get(dimension);
             let fitting = hard_limit.map_or(*amount, |limit| limit.saturating_sub(base).min(*amount));
             let usage = before.saturating_add(fitting);
             budget.usage.insert(dimension.clone(), usage);
+            // A settlement may fit only by using capacity that others have reserved. Its excess is then 0, which still
+            // closes the budget until usage and reservations together are within the limit.
             if fitting < *amount || !budget.fits(dimension, budget.taken(dimension), 0) {
                 excess.insert(dimension.clone(), amount - fitting);
             }
@@ -240,7 +252,7 @@ impl SpendBudget {
             }
         }
 
-        if has_tags && !excess.is_empty() {
+        if has_extensions && !excess.is_empty() {
             let budget = records.budget(self.id);
             budget.change_refused(&excess, u64::saturating_add)?;
             budget.close(&excess)?;

@@ -33,16 +33,16 @@ pub enum UsageOutcome {
     AlreadyApplied,
 }
 
-/// The way in which amounts count.
+/// The action that a call takes with its amounts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Spending {
-    /// As usage.
+    /// Adds them to the usage.
     Report,
-    /// As usage, and in the ledger of the execution.
+    /// Adds them to the usage, and to the execution's ledger so that they can be refunded.
     Record,
-    /// As a reservation for so many milliseconds.
+    /// Reserves them for this many milliseconds, or for ten minutes if `None`.
     Reserve(Option<u64>),
-    /// As usage in the place of a reservation.
+    /// Releases a reservation, and adds the amounts that were actually spent to the usage.
     Settle,
 }
 
@@ -56,7 +56,7 @@ pub struct SpendBudget {
     pub home: Partition,
     /// The budget.
     pub id: BudgetId,
-    /// The way in which they count.
+    /// The action to take with the amounts.
     pub spending: Spending,
     /// The amounts.
     pub amounts: Amounts,
@@ -73,7 +73,7 @@ pub struct SpendBudget {
 pub struct CountAmounts {
     /// The partition that decides.
     pub home: Partition,
-    /// The call.
+    /// The wrapped command. Its own `home` is not used.
     pub spend: SpendBudget,
 }
 

@@ -39,6 +39,7 @@ impl Decide for StopLease {
         let stop = &self.0;
         let now = context.now;
         let Some(found) = view.find_execution(stop.execution_id) else { return Ok(()) };
+        // An order without an epoch applies to a lease that already existed at the time of the breach.
         let is_target =
             |lease: &Lease| stop.lease_epoch.map_or(lease.acquired_at <= stop.at, |epoch| epoch == lease.lease_epoch);
         if found.vector().ownership_state() != OwnershipState::Leased || !found.lease.as_ref().is_some_and(is_target) {

@@ -84,7 +84,7 @@ pub struct TendTotal {
     pub absent: u64,
     /// The version of the policy, if the pass found the queue empty.
     pub emptied: Option<u64>,
-    /// The number of a scan that has now visited all keys.
+    /// The id of a scan for existing slots, if it has now visited all keys.
     pub counted: Option<u64>,
 }
 

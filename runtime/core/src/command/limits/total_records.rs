@@ -116,7 +116,7 @@ impl LimitRecords<'_, '_> {
         Ok(())
     }
 
-    /// Counts a changed key in its total. Queues it if it would wake a waiter, and takes it out of the queue if not.
+    /// Updates the total for a changed key. The key is in the total's queue only while it could wake a waiter.
     pub fn follow_total(&mut self, id: QuotaPolicyId) -> Result<(), EngineError> {
         let policy_id = self.policy_of(id)?;
         if self.total_over(id)?.is_none() {

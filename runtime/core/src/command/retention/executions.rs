@@ -67,8 +67,8 @@ impl Step for RemoveExecutions {
                 continue;
             }
 
-            let given_up = is_past_retention(view, &execution, &self.cuts, &failures, now);
-            if is_due(view, &execution, given_up, now) && is_idle(view, &execution, &self.cuts)? {
+            let is_released = is_past_retention(view, &execution, &self.cuts, &failures, now);
+            if is_due(view, &execution, is_released, now) && is_idle(view, &execution, &self.cuts)? {
                 remove(view, &execution, now);
                 swept.executions += 1;
             }
@@ -125,9 +125,9 @@ fn links_to_copies(view: &mut View<'_>, message: &Execution) -> Result<bool, Eng
     Ok(false)
 }
 
-/// Returns true if a finished execution may be removed. `given_up` means that its lane or flow no longer keeps it.
-pub(super) fn is_due(view: &mut View<'_>, execution: &Execution, given_up: bool, now: TimestampMs) -> bool {
-    if execution.ended_at().is_none() || !(given_up || execution.own_retention_ms().is_some()) {
+/// Returns true if a finished execution may be removed. `is_released` means that its lane or flow no longer keeps it.
+pub(super) fn is_due(view: &mut View<'_>, execution: &Execution, is_released: bool, now: TimestampMs) -> bool {
+    if execution.ended_at().is_none() || !(is_released || execution.own_retention_ms().is_some()) {
         return false;
     }
     let Some(due_at) = execution.kept_until().filter(|until| now < *until) else { return true };
@@ -193,7 +193,7 @@ pub struct PurgeExecution {
     pub execution_id: ExecutionId,
     /// Its finish time, which tells it apart from a later execution with the same id.
     pub ended_at: Option<TimestampMs>,
-    /// Attempts, and records of its ranges.
+    /// The next batch of its attempts and other dependent records.
     pub records: Vec<Record>,
     /// True for the final batch, which also deletes the execution.
     pub last: bool,

@@ -174,8 +174,8 @@ impl Step for RemoveFlow {
 
         let failures = self.cuts.rules.kept_failures()?;
         let is_removable = |member: &Arc<Execution>| {
-            let given_up = kept_until.is_some() || is_past_retention(view, member, &self.cuts, &failures, now);
-            is_due(view, member, given_up, now)
+            let is_released = kept_until.is_some() || is_past_retention(view, member, &self.cuts, &failures, now);
+            is_due(view, member, is_released, now)
         };
         if !found.iter().flatten().all(is_removable) {
             return Ok(unchanged);

@@ -3,6 +3,9 @@
 //! Each step rechecks the current records, so a concurrent replay either comes first and keeps its execution, or finds
 //! it gone. A removal of several steps first hides the execution or flow, and a cleanup marker resumes it after a
 //! crash.
+//!
+//! The names `DismissReminders` and `Reminded` refer to cleanup markers, not to the reminders of durable actors.
+//! `KeepFlow` sets a flow's own retention period.
 
 mod executions;
 mod flows;

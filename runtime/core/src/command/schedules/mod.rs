@@ -1,6 +1,10 @@
 //! Stores schedules, fires them and creates their runs.
 //!
 //! A schedule and its runs share a partition. One commit thus creates a run and moves the cursor past its time.
+//!
+//! In this module, a *run* is the execution or flow that a schedule creates, and the *target* is its template. A *time*
+//! is one scheduled instant, and the *cursor* is the last time that was handled. A schedule's `conduct` holds its
+//! overlap and catch-up policies. A *set* is all the schedules that one owner declares in code.
 
 mod change;
 mod fire;

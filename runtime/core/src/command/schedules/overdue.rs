@@ -34,8 +34,8 @@ pub(super) fn rolled_back_to(stored: &Schedule, now: TimestampMs) -> TimestampMs
 
 /// Records since when a schedule is paused or retired. Clears that time on an active schedule.
 pub(super) fn mark_inactive(view: &View<'_>, schedule: &mut Schedule, since: TimestampMs) -> Result<(), EngineError> {
-    let rests = !schedule.is_active() && view.format() >= Format::FIVE;
-    schedule.extensions.keep(rests.then_some(&RestsSince(since)))
+    let stores_inactivity = !schedule.is_active() && view.format() >= Format::FIVE;
+    schedule.extensions.keep(stores_inactivity.then_some(&RestsSince(since)))
 }
 
 /// Moves the cursor over the holes that it has reached, and removes them.

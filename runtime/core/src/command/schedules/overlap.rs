@@ -64,8 +64,9 @@ impl LastRun {
         }
 
         // A deploy may have renamed the task. A run that no worker can handle would then skip every later time.
-        let gives_way = is_unclaimed && (schedule.replaces_unclaimed() || (lacks_handler && overlap == Overlap::Skip));
-        let rule = is_open.then_some(if gives_way { Overlap::Replace } else { overlap });
+        let is_replaceable =
+            is_unclaimed && (schedule.replaces_unclaimed() || (lacks_handler && overlap == Overlap::Skip));
+        let rule = is_open.then_some(if is_replaceable { Overlap::Replace } else { overlap });
         Ok(Some(Self { id, rule, unsettled }))
     }
 

@@ -23,7 +23,7 @@ use uuid::Uuid;
 const RUNS_MAX: usize = 16;
 
 /// The number of recent runs that a schedule lists.
-const REMEMBERED: usize = 10;
+const RECENT_RUNS_MAX: usize = 10;
 
 /// Reads the target of a schedule.
 pub(super) fn target(view: &mut View<'_>, schedule: &Schedule) -> Result<Target, Halt> {
@@ -186,7 +186,7 @@ impl Run {
         }
 
         schedule.runs.insert(0, PastRun { id, time: self.time, created_at: on.context.now, cause });
-        schedule.runs.truncate(REMEMBERED);
+        schedule.runs.truncate(RECENT_RUNS_MAX);
         Ok(id)
     }
 }

@@ -89,7 +89,7 @@ fn keep_current(set: &mut ScheduleSet, members: &BTreeMap<String, u64>, now: Tim
 
 impl DeclareSet {
     /// Makes the declared set the present one.
-    fn win(
+    fn make_current(
         &self,
         view: &mut View<'_>,
         mut set: ScheduleSet,
@@ -159,12 +159,12 @@ impl Step for DeclareSet {
             let extensions = Extensions::default();
             let empty =
                 ScheduleSet { namespace, owner, number: 0, members: BTreeMap::new(), earlier: Vec::new(), extensions };
-            return Ok(self.win(view, empty, members)?);
+            return Ok(self.make_current(view, empty, members)?);
         };
 
         let mut set = (*stored).clone();
         let Some(answer) = keep_current(&mut set, &members, on.context.now) else {
-            return Ok(self.win(view, set, members)?);
+            return Ok(self.make_current(view, set, members)?);
         };
         if set != *stored {
             view.put_named(set);
