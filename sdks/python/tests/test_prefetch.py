@@ -279,12 +279,13 @@ def test_a_node_that_refuses_the_prefetch_loses_no_report(leasehold, mock_server
 
 def test_the_repeat_of_a_lost_poll_recovers_its_prefetch(leasehold, mock_server, clock):
     def losing(path, body):
-        if not lost and any(prefetch > 2 * SLOTS for prefetch in relay.prefetches()):
+        if any(prefetch > 2 * SLOTS for prefetch in relay.prefetches()) and once.acquire(blocking=False):
             lost.append(forward(leasehold.url, path, body))
             return 502, b""
         return None
 
     lost = []
+    once = threading.Lock()  # The relay handles requests concurrently.
     leasehold.client.submit_many("t", [None] * 100)
     drain(leasehold, relay := Relay(leasehold, mock_server, change=losing), nothing)
     assert (len(lost), count(leasehold, "completed")) == (1, 100)
