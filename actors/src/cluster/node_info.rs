@@ -1,5 +1,7 @@
 //! The cluster data in the store: each node's info, the operators' placement overrides and the shared secret.
 //!
+//! The store's API and some messages call node info a *card*, and the overrides *wishes*.
+//!
 //! Node info and overrides are JSON. Readers ignore unknown fields, so different versions can run side by side.
 
 use leasehold_backend::{Entropy, Membership, Setting, StoreError, StoreResult};
@@ -40,7 +42,7 @@ pub struct NodeInfo {
     pub rule: u32,
     /// The newest version of records that it reads.
     pub record: u8,
-    /// The version of records that it writes. A node that cannot read it owns nothing.
+    /// The version of records that it writes. A peer that cannot read this version owns no partitions.
     pub writes: u8,
     /// True once the process is shutting down.
     pub leaving: bool,

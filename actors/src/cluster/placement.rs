@@ -111,6 +111,7 @@ impl PlacementTable {
 
         let mut table = Self { roles, owners, pins, room: BTreeMap::new() };
         // Each family breaks ties with its own seed, so that the remainders do not all go to the same node.
+        // The seed takes the place of a partition number in the hash.
         for (number, family) in (1..).zip(FAMILIES) {
             table.share_out(config, family, -number);
         }
@@ -211,7 +212,8 @@ impl PlacementTable {
         self.to_give_up_to(MOVE_SIZE_MAX, node, balances, receives)
     }
 
-    /// Like [`Self::to_give`], for up to `most` partitions. Above [`MOVE_SIZE_MAX`], a move may mix families.
+    /// Like [`Self::to_give`], for up to `most` partitions. On a slow store, `most` exceeds [`MOVE_SIZE_MAX`], and a
+    /// move may then mix families.
     pub fn to_give_up_to(
         &self,
         most: usize,
@@ -244,6 +246,7 @@ impl PlacementTable {
             let count = match (is_leaving, room > 0) {
                 (true, true) => room,
                 // A leaving node must give its partitions away even if that puts the receiver above its share.
+                // The constant keeps that excess small, however large `most` is.
                 (true, false) => MOVE_SIZE_MAX as i64,
                 (false, _) => room.min(excess).max(0),
             };

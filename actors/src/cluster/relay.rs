@@ -33,6 +33,7 @@ pub(super) fn stream_entries(member: Arc<Member>) -> impl Stream<Item = EngineRe
     stream::unfold(state, |(mut pushes, relay, log, mut has_gap)| async move {
         let mut logged = Logged::default();
         while logged.entries.len() < ENTRIES_MAX {
+            // `None` means a gap. The log also sends `None` itself when a head changes without an entry.
             let push = match pushes.try_recv() {
                 Err(TryRecvError::Empty) if has_gap || !logged.entries.is_empty() => break,
                 Err(TryRecvError::Empty) => pushes.recv().await.ok().flatten(),
@@ -68,6 +69,8 @@ pub(super) async fn follow(member: &Member, peer: &Peer) -> EngineResult<Infalli
                 logged = responses.next() => logged?,
             };
 
+            // Also publish to the in-process event hub if it has subscribers. It only gets the entries with `facts`,
+            // which say what happened to an execution.
             let hub = member.engine.node.events.as_ref().filter(|hub| hub.is_heard());
             for Entry { partition, id, entry } in logged.entries {
                 if let Some(hub) = hub.filter(|_| !entry.facts.is_empty()) {
@@ -98,6 +101,7 @@ pub(crate) async fn ask_heads(engine: &EngineHandle) -> BTreeSet<Partition> {
 pub(crate) async fn learn_heads(engine: &EngineHandle) -> EngineResult<()> {
     let env = &*engine.env;
     let Some(cluster) = env.cluster.as_deref() else { return Ok(()) };
+    // Limits how long this call waits for every partition to have an owner that responds.
     let mut holding = Holding::new(cluster, env);
     let mut missing: BTreeSet<_> = env.options.partitions.all().collect();
 

@@ -31,7 +31,7 @@ pub(super) async fn run(member: &Arc<Member>) {
     while let Some(Fetch { node, worker, spec, credits, floors, position, sink }) = fetches.recv().await {
         let owned = member.clone();
         member.incarnation.tasks.spawn(Role::Peer, async move {
-            // If the work may have a quota, claims of a higher priority in the admission queue go first.
+            // If the work may have a quota, wait for the claims of a higher priority in the admission queue.
             if let Some((position, rank)) = &position {
                 position.follow(&*owned.env().clock, *rank).await;
             }
@@ -46,6 +46,7 @@ pub(super) async fn run(member: &Arc<Member>) {
             let is_other_zone = peer.as_ref().is_some_and(|peer| peer.is_other_zone);
             let fetched = match peer {
                 Some(peer) => {
+                    // `searches: false` lets the peer's dispatcher choose the partitions (see `claim_here`).
                     let claim = Claim { worker: spec, credits, searches: false, floors };
                     fetch(&owned.engine, &peer, claim, sink).await.ok()
                 }
@@ -74,7 +75,8 @@ async fn fetch(
     // The claim needs its own request id, so that its tasks can be found if the response is lost.
     let generated_id = match claim.worker.request_id {
         None => Some(RequestId::from_uuid(engine.env.entropy.uuid())),
-        // An id that is not a poll id is kept. Such a worker recovers lost tasks by retrying with the same id.
+        // From a poll id, derive an id for this claim. Any other id yields `None` and is kept, because such a worker
+        // recovers lost tasks by retrying with the same id.
         Some(given) => PollId::of(given).map(|poll| poll.claim(engine.env.entropy.next_u64())),
     };
     claim.worker.request_id = generated_id.or(claim.worker.request_id);
@@ -84,6 +86,7 @@ async fn fetch(
         Ok(claimed) => claimed.into_parts(),
         Err(error) => {
             tracing::debug!(node = %peer.node, %error, "a claim at another node failed");
+            // Routing errors include a broken connection, so the peer may have claimed tasks all the same.
             if generated_id.is_some() && Peer::is_routing_error(&error) {
                 engine.env.tasks.spawn(Role::Peer, requeue_lost_tasks(engine.clone(), claim));
             }
@@ -106,7 +109,8 @@ async fn fetch(
 
 /// Requeues the tasks of a claim whose response was lost, so that they need not wait for their leases to expire.
 ///
-/// The search is complete once every partition has responded and none has a task of this claim.
+/// The search is complete once all `flow_count` partitions that hold executions have responded, and none has a task of
+/// this claim.
 async fn requeue_lost_tasks(engine: EngineHandle, claim: Claim) {
     let Some(request_id) = claim.worker.request_id else { return };
     let clock = &engine.env.clock;
@@ -162,12 +166,15 @@ pub(super) async fn claim_here(member: Arc<Member>, claim: Claim) -> EngineResul
     }
     router.admit_claims()?;
 
+    // `searches` asks for a single task without waiting. Bypass the dispatcher, and try each local partition in turn,
+    // from a random one on.
     if claim.searches {
         let start = member.env().entropy.next_u64() as u16;
         let task = router.claim_one(start, claim.worker.request(None, 1)).await?;
         return Ok(Claimed::new(Vec::from_iter(task), dispatcher.needs()));
     }
 
+    // Otherwise the dispatcher matches the worker once, after the partitions have read the queues of its lanes.
     router.read_lanes(&claim.worker.lanes).ended(clock).await;
     let (sink, tasks) = mpsc::channel(claim.credits as usize);
     let mut inbox = PollInbox::new(router.clone(), dispatcher.clone(), tasks);

@@ -32,7 +32,7 @@ fn call_time(env: &Env) -> Duration {
     env.pace.call_time().max(env.meters.totals().heartbeat_times.last())
 }
 
-/// Returns the maximum number of partitions in one move.
+/// Returns the maximum number of partitions in one move. [`MOVE_SIZE_MAX`] is the limit only on a fast store.
 pub(super) fn move_size(env: &Env) -> usize {
     if call_time(env) < SLOW_STORE_LATENCY { MOVE_SIZE_MAX } else { SLOW_STORE_MOVE_SIZE }
 }

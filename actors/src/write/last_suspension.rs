@@ -16,8 +16,9 @@ const SIGNAL_BYTES: usize = 512;
 
 /// Builds the view for a task from cached records.
 ///
-/// Returns `None` if a record is not cached, if the view is too large, or if the execution record alone does not show
-/// that the suspension applies to the current attempt.
+/// Returns `None` if a record is not cached or the view is too large. It also does so unless the suspension belongs to
+/// the current attempt or is inherited from the one just before. Looking further back would need the earlier attempts'
+/// records.
 pub(crate) fn cached(cache: &impl Source, execution: &Execution) -> Option<SuspensionView> {
     let find = |key: WaitKey| if let Record::Wait(record) = cache.find(&key.into())?? { Some(record) } else { None };
     let id = execution.id.uuid();
@@ -30,6 +31,7 @@ pub(crate) fn cached(cache: &impl Source, execution: &Execution) -> Option<Suspe
         waits.current.as_ref().filter(|last| last.attempt_index == attempt.index || inherits(last.attempt_index))?;
 
     let keys = suspension.observed();
+    // `pointer` is the worker's continuation metadata, which counts toward the size.
     let mut room = BYTES_MAX.checked_sub(suspension.note().pointer.map_or(0, str::len))?;
     let signals = keys.iter().map(|key| {
         let WaitRecord::Signal(signal) = find(WaitKey::Signal(id, *key))? else { return None };

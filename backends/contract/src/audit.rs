@@ -9,7 +9,7 @@ pub const AUDIT_PAGE: usize = 128;
 /// The cursor of an audit. Each store defines what the fields mean.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AuditCursor {
-    /// The number of the pass.
+    /// The current pass, from 0. A store divides its checks into passes, which run one after another.
     pub pass: u8,
     /// The number of a partition.
     pub partition: i32,

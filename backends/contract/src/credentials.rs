@@ -1,7 +1,7 @@
 //! Credentials that can change while a store is open.
 //!
 //! A store reads its password and its certificates for each new connection.
-//! No error of this module holds a secret, a command or a command's output.
+//! An error is an [`Obstacle`], a problem with its fix. It never holds a secret, a command or a command's output.
 
 use crate::{Clock as _, Obstacle, SystemClock};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! Defines the calls that a store adds so that `leasehold migrate --to` can move it.
+//! Defines [`Transfer`], the calls with which `leasehold migrate --to` copies all data to another store. Such a
+//! migration is called a *move* here, and is unrelated to moving a partition between nodes.
 //!
 //! Both stores of a move carry a [`Mark`]. A marked store rejects inbox rows, fails
 //! [`prepare`](crate::Lifecycle::prepare), and registers no node except the one that the mark names.
@@ -36,7 +37,8 @@ pub trait Transfer: Backend {
     /// A concurrent registration or inbox insert either commits before a new mark does, or is rejected.
     async fn swap_mark(&self, expected: Option<&Mark>, new: Option<&Mark>) -> StoreResult<bool>;
 
-    /// Reads about `limit` kept records of all kinds, listed or not, in any order. A record may come twice.
+    /// Reads about `limit` kept records in any order, including the kinds that ordinary scans cannot list. A record may
+    /// come twice.
     async fn scan_all_kept(
         &self,
         partition: Partition,

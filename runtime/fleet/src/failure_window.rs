@@ -1,4 +1,4 @@
-//! Limits the number of failures within a time window.
+//! Detects too many failures within a time window. A fleet counts its handlers' panics and its own loops' failures.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 /// Runs until the fleet drains or stops.
 pub(crate) async fn run(pool: Arc<Pool>) {
     pool.host.ready(&pool.options).await;
+    // The pool publishes whether this loop should claim, pause (`Rest`) or stop.
     let mut wanted = pool.wanted();
     loop {
         let mode = *wanted.borrow_and_update();
@@ -49,11 +50,12 @@ pub(crate) async fn run(pool: Arc<Pool>) {
         while let Some(batch) = tasks.recv().await {
             start(&pool, batch, pool.room());
         }
+        // `close` only revoked the credits. Now tell the pool that no more tasks will arrive from this intake.
         pool.closed();
     }
 }
 
-/// Starts the first `wanted` tasks as slots become free, and requeues the others immediately.
+/// Starts tasks as slots become free. `wanted` is the number to accept, and the others are requeued immediately.
 fn start(pool: &Arc<Pool>, batch: Vec<Assignment>, wanted: usize) {
     run::give_back(pool, pool.admit(batch, wanted));
     run::advance(pool);

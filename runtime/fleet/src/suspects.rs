@@ -1,8 +1,9 @@
 //! Isolates *suspects* from each other: tasks that have used half their reclaims, and may be crashing their workers.
 //!
 //! A crash counts against every lease that the process holds, so innocent tasks become suspects too. To separate them,
-//! a fleet admits one suspect at a time and requeues the others. They are given back unstarted, because a delay would
-//! reset their reclaim count. `docs/design/workers.md#poison-tasks` explains the durations.
+//! a fleet starts suspects at least `apart_ms` apart. Two can run at once, but only after the first has run that long
+//! without a crash. A suspect that arrives sooner is given back unstarted. The fleet does not use the `delay` command
+//! for this, because that would reset the reclaim count. `docs/design/workers.md#poison-tasks` explains the durations.
 
 use crate::lease::Lease;
 use crate::reclaims::Suspect;
@@ -22,6 +23,7 @@ fn random_pause_ms(lease: &Lease) -> u64 {
 #[derive(Default)]
 pub(crate) struct Suspects(watch::Sender<Held>);
 
+/// The suspects that the fleet is tracking.
 #[derive(Default)]
 struct Held {
     current: Option<Current>,
@@ -29,7 +31,7 @@ struct Held {
     aside: BTreeSet<LeaseId>,
 }
 
-/// The suspect that may run. Its times are on the host's steady clock.
+/// The most recently admitted suspect. Its times are on the host's steady clock.
 #[derive(Clone, Copy)]
 struct Current {
     lease_id: LeaseId,
@@ -80,6 +82,8 @@ impl Suspects {
                 return;
             };
             let pause_ms = if current.suspect.is_near_limit {
+                // This may be the task's last chance, so keep new tasks away for longer, but for at most a quarter of
+                // the time until its earliest timeout or deadline.
                 LAST_PAUSE_MAX_MS.min(lease.limits.shortest_ms().unwrap_or(u64::MAX) / 4)
             } else {
                 random_pause_ms(lease)

@@ -12,12 +12,17 @@
 //! A head counts one partition's executions in a group, by priority. A claim has a *floor*: it takes no priority below
 //! that of other known work. It also has a *horizon*: it takes only executions that are among the oldest of their lane.
 //!
-//! A worker may offer more credits than it has free slots, to *prefetch* tasks. Those credits are spent after the slots
-//! of all workers, only on the highest priority of a local backlog, and only while the next head of each of the
-//! worker's lanes allows prefetching. A prefetch never overtakes other work.
+//! A worker may offer more credits than it has free slots, to *prefetch* tasks. A prefetch must never overtake other
+//! work, so those credits are spent only when all of these hold:
+//!
+//! - The free slots of all workers have been matched first.
+//! - The work is on this node, and has the highest priority in the backlog.
+//! - In each of the worker's lanes, the next work may be prefetched: it need not start as soon as it is claimed.
 //!
 //! A partition that is about to commit matches immediately. One commit can thus make an execution ready and claim it.
-//! A committer waits for the claims of a small worker. One commit can thus end an execution and claim the next.
+//! A committer waits for the claims of a worker with few slots. One commit can thus end an execution and claim the
+//! next. It waits until all copies of the guard `board.round` are dropped (see `gather`). That guard is unrelated to
+//! the `Rounds` of fair lanes.
 //!
 //! # Authority
 //!
@@ -87,7 +92,8 @@ pub struct WorkerSpec {
 }
 
 impl WorkerSpec {
-    /// Returns a claim of at most `max` executions for this worker.
+    /// Returns a claim of at most `max` executions for this worker's free slots. It has no floor, horizon or size
+    /// limit, and no position in the admission queue.
     pub(crate) fn request(&self, group: Option<Arc<ReadyGroup>>, max: u32) -> ClaimRequest {
         let Self { lanes, worker_id, worker_instance_id, holder, capabilities, lease_ttl_ms, request_id } =
             self.clone();
@@ -140,6 +146,7 @@ struct Inner {
     actor: OnceLock<ActorRef<Gathered>>,
     next_worker: AtomicU64,
     board: Mutex<Board>,
+    /// Makes committers wait for claims. It is unrelated to the message [`Gathered`].
     gather: Gather,
     matching: OnceLock<Matching>,
     router: OnceLock<Router>,
@@ -194,9 +201,11 @@ impl DispatcherHandle {
         let mut board = self.board();
         change(&mut board);
         if !board.match_queued && !board.is_open() {
+            // Credits or work are missing, so nothing can match here. Just tell the other nodes about any new work.
             return board.announce();
         }
 
+        // If the worker has few slots, delay the next commit until the claims of the coming pass are staged.
         if board.round.is_none() {
             board.round = board.size(worker).and_then(|size| self.inner.gather.begin(size));
         }
@@ -225,6 +234,7 @@ impl DispatcherHandle {
         board.match_queued &= !queued;
         self.update_settings(&mut board);
         let matches = board.match_all(matching.claim_batch);
+        // Each match has its own copy of the guard, so the committer now waits only for those claims.
         board.round.take_if(|_| queued);
         board.announce();
         matches
@@ -262,7 +272,7 @@ impl DispatcherHandle {
 
     /// Removes the work of a partition that this node no longer serves.
     pub fn gone(&self, partition: Partition) {
-        // Lower priorities may have waited for its scan.
+        // Match again: lower priorities may have been held back while this partition was reading more urgent work.
         self.change(|board| board.forget(partition));
     }
 
@@ -271,7 +281,8 @@ impl DispatcherHandle {
         self.open_within(None, spec, sink, credits, 0)
     }
 
-    /// Like [`Self::open`], with a prefetch and a limit on the response. A poll is removed when its `room` is closed.
+    /// Like [`Self::open`], with a prefetch. `room` counts the bytes left in a poll's response, and closing it removes
+    /// the poll from the board.
     pub(crate) fn open_within(
         &self,
         room: Option<PollBudget>,
@@ -298,7 +309,8 @@ impl DispatcherHandle {
         self.change_for(worker, |board| board.credit(worker, credits));
     }
 
-    /// Adds credits to a worker that has no slot for its last `prefetch` credits. Those are spent only if `is_wanted`.
+    /// Adds credits to a worker that has no slot for its last `prefetch` credits. Those are spent only if `is_wanted`,
+    /// which says that the worker currently wants to prefetch.
     pub(crate) fn credit_ahead(&self, worker: WorkerKey, credits: u32, prefetch: u32, is_wanted: bool) {
         self.change_for(worker, |board| board.credit_ahead(worker, credits, prefetch, is_wanted));
     }
@@ -375,7 +387,7 @@ impl DispatcherHandle {
         receiver
     }
 
-    /// Returns the ready work of this node.
+    /// Returns this node's *needs*: its ready work that still needs a worker, which it reports to its peers.
     pub(crate) fn needs(&self) -> Needs {
         let mut board = self.board();
         let Some(remote_work) = &mut board.remote_work else { return Needs::default() };
@@ -415,7 +427,8 @@ impl DispatcherHandle {
 
         let key = WorkerKey(self.inner.next_worker.fetch_add(1, Ordering::Relaxed));
         board.open(key, Box::new(spec), sink, credits, Some(room));
-        // A remote worker cannot wait on this board, so its first claim ignores the limit on claims in flight.
+        // A remote worker cannot wait on this board, so its first claim ignores the limit on claims in flight, which
+        // `has_room` checks.
         while let Some(found) = board.match_guest(key, floors, matching.claim_batch) {
             matches.extend(found);
             if !board.has_room() {

@@ -44,6 +44,7 @@ pub struct State {
     pub(super) reconcilers: Reconcilers,
     pub(super) commit: Commit,
     pub(super) scanners: Scanners,
+    /// The metrics of running attempts, and the ownership term. The table of leases is `generation.leases`.
     pub(super) leases: Leases,
 }
 
@@ -89,8 +90,8 @@ impl State {
 
     /// Handles one message.
     pub(super) fn handle(&mut self, mut message: PartitionMsg) {
-        // A committer may be waiting for this guard (see `gather`). Hold it until `make_progress` has announced the
-        // claim.
+        // `round` is a guard that delays the next commit, so that this claim can join it (see `gather`). Hold it until
+        // `make_progress` has told the committer about the staged claim.
         let _round = if let PartitionMsg::Claim(request, _) = &mut message { request.round.take() } else { None };
 
         if self.generation.is_stale(&message) {
@@ -116,14 +117,18 @@ impl State {
             }
             PartitionMsg::DueScanned { asked, result, .. } => self.due_scanned(asked, result),
             PartitionMsg::Recovered { result, .. } => self.recovered(result),
+            // A commit has succeeded or failed.
             PartitionMsg::Settled { commit, settled, .. } => self.settled(commit, settled),
+            // A page of timers to adjust after a clock step. This `round` identifies the sweep that asked for it.
             PartitionMsg::Swept { result, round } => self.scanners.rebasing.scanned(result, round),
             PartitionMsg::ReadLanes(tickets) => tickets.into_iter().for_each(|ticket| self.read_lane(ticket)),
+            // Start reading the lanes that workers asked for before the router knew this partition.
             PartitionMsg::Routed => self.open_wanted(),
             PartitionMsg::Give(port) => self.handover.port = Some(port),
             PartitionMsg::OwnershipTerm(port) => self.issue_term(port),
             PartitionMsg::Reload => self.reload_asked = true,
             PartitionMsg::Census { page, edge, port } => {
+                // `edge` is the cursor up to which the census has now counted.
                 self.commit.metrics.page(page, edge);
                 port.send(()).unwrap_or_default();
             }
@@ -143,7 +148,8 @@ impl State {
             PartitionMsg::ClaimedBefore(request, port) => self.claimed_before(request, port),
             PartitionMsg::Watch(id, port) => self.watch(id, port),
             PartitionMsg::Advertise => {
-                // This message follows each heartbeat, which may have detected a clock step.
+                // This message follows each heartbeat, and triggers all periodic housekeeping. If the heartbeat has
+                // detected a clock step, reading the time starts a sweep. A sweep whose read failed resumes.
                 self.moment();
                 self.scanners.rebasing.stall(false);
                 self.clear_delivered();
@@ -167,7 +173,8 @@ impl State {
             self.hand_over();
             self.reload_if_asked();
 
-            // Run the decisions that need no message.
+            // Run the decisions that need no message: timer adjustments after a clock step, the one-by-one retries
+            // after a failed commit, and unfinished cascades.
             self.sweep();
             self.run_alone();
             self.advance_flows();
@@ -182,6 +189,7 @@ impl State {
                 break;
             }
             for (mut request, sink) in claims {
+                // These claims join the commit that this partition already has open, so no committer needs to wait.
                 request.round = None;
                 self.claim_as_asked(request, sink);
             }
@@ -191,7 +199,8 @@ impl State {
         self.scanners.tickets_done.clear();
         self.generation.cache.count_backlog(self.generation.backlog.bytes());
 
-        // Prioritise the partition's recovery if anything is waiting for it.
+        // Prioritise the partition's recovery if anything is waiting for it. The `hurry` token is only a signal:
+        // cancelling it tells the recovery to hurry, and stops nothing.
         let has_waiting_work = !self.parked.is_empty() || self.commit.isolation.first_deadline().is_some();
         if !self.serves() && has_waiting_work {
             self.scanners.hurry.cancel();
@@ -211,6 +220,7 @@ impl State {
         let may_write = self.serves() && !self.commit.isolation.is_active() && !self.env.backend.is_full();
         if may_write && self.env.options.automatic {
             let now = self.env.time.now();
+            // This timer deletes the idempotency keys that the SDKs generated.
             let timer = self.reconcilers.generated_keys.timer_if_due(self.partition, now);
             let changes: Vec<_> =
                 timer.into_iter().chain(self.commit.history.renew(&self.env, &self.commit.metrics, now)).collect();

@@ -97,6 +97,7 @@ impl Decide for Claim {
         if !execution.spec.requirements.is_subset_of(&self.capabilities) {
             return Ok(ClaimOutcome::Skipped(Skip::Mismatch));
         }
+        // Only an active or draining lane gives work to workers.
         if !lanes::hands_out(view, &execution.lane_id) {
             return Ok(ClaimOutcome::Skipped(Skip::Gone));
         }
@@ -106,6 +107,7 @@ impl Decide for Claim {
             return Ok(ClaimOutcome::Skipped(Skip::Gone));
         }
         if execution.has_missed_start(now) {
+            // Both deadlines use this phase. `expire` records the missed start as the reason.
             expire(view, &execution, ExpirePhase::ExecutionDeadline, context)?;
             return Ok(ClaimOutcome::Skipped(Skip::Gone));
         }
@@ -118,6 +120,8 @@ impl Decide for Claim {
             lease_id: self.lease_id,
             lease_ttl_ms: self.lease_ttl_ms,
         };
+        // Other commands can override the policy, time limits, reclaim cap and logged reason. This one overrides
+        // nothing, so it passes `None` here and below.
         let fresh = FreshAttempt {
             attempt_id: self.attempt_id,
             policy_json: None,

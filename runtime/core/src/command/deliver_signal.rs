@@ -38,13 +38,16 @@ const REFUSAL_STAMP_INTERVAL_MS: u64 = 1_000;
 
 /// Arguments of `deliver_signal`.
 ///
-/// Refused, in this order, with `invalid_input` (strings) and
-/// `payload_too_large`, `execution_not_found`, what
-/// [`crate::token::Keyring::verify`] says of the token (`invalid_token` as
-/// well for a missing waitpoint and for one of another execution; the failure
-/// is noted), `target_not_signalable` (ended, or neither suspended nor the
-/// waitpoint active), `waitpoint_closed`, `waitpoint_not_found` (no part of
-/// the open suspension) and `signal_limit_exceeded`.
+/// The first check that fails determines the error:
+///
+/// 1. `invalid_input` or `payload_too_large`: a string or the payload is not acceptable.
+/// 2. `execution_not_found`.
+/// 3. An error of [`crate::token::Keyring::verify`], or `invalid_token` if the waitpoint is missing or belongs to
+///    another execution. This failure is recorded.
+/// 4. `target_not_signalable`: the execution has finished, or it is not suspended and the waitpoint is not active.
+/// 5. `waitpoint_closed`.
+/// 6. `waitpoint_not_found`: the waitpoint is not part of the open suspension.
+/// 7. `signal_limit_exceeded`.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct DeliverSignal {
     /// The id of the execution.
@@ -258,6 +261,7 @@ impl DeliverSignal {
         waitpoint.last_signal_at = Some(now);
 
         let satisfied = effect == SignalEffect::ResumeConditionSatisfied;
+        // A wait for a quorum can also end because so many approvers have rejected that it cannot be reached.
         let resumes = satisfied || suspension.is_rejected();
         let delay_ms = if self.resume_delay_ms > 0 {
             self.resume_delay_ms

@@ -52,7 +52,8 @@ impl Source {
         }
     }
 
-    /// Returns true if the caller acts as the worker and so must prove its lease.
+    /// Returns true if the caller acts as the worker and so must prove its lease. A cancel through a task's handle has
+    /// the custom source `worker`.
     pub fn is_worker(&self) -> bool {
         matches!(self, Self::LeaseHolder) || matches!(self, Self::Custom(name) if name == "worker")
     }
@@ -83,7 +84,7 @@ impl FenceTriple {
     /// No fence.
     pub const NONE: Self = Self { lease_id: None, lease_epoch: None, attempt_id: None };
 
-    /// Returns the complete fence, or `None` if no field is set.
+    /// Checks that all fields are set or none. Returns the complete fence, or `None` if no field is set.
     ///
     /// # Errors
     ///
@@ -102,6 +103,8 @@ impl FenceTriple {
     }
 }
 
+// The rule is in `give_back.rs`, and fails with the errors of `validate` below. With `started`, the next run gets as
+// much time before its attempt timeout as this run had when it began.
 /// Arguments of `give_back`. Refused by the validation sequence of writes under a lease.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 #[non_exhaustive]

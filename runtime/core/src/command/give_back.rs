@@ -1,7 +1,10 @@
 //! `give_back`: returns a claimed task to its queue, for example when its worker shuts down.
 //!
 //! If the handler has not started, the claim is undone. Only the lease epoch keeps its new value, so that the old
-//! fence stays invalid. If the handler has started, the attempt is interrupted and runs again.
+//! fence stays invalid. If the handler has started, the attempt is interrupted (*cut off*) and runs again.
+//!
+//! This file also has `SettleDelivery`, which decides whether the task of a lost poll is given back or delivered to the
+//! retry of that poll.
 
 use super::expire_execution::{ExpirePhase, expire};
 pub use super::fencing::GiveBack;
@@ -104,6 +107,7 @@ pub struct SettleDelivery {
     pub is_delivered: bool,
 }
 
+// The command is dispatched as a `Step`, which only forwards to the `Decide` rule below.
 impl Step for SettleDelivery {
     fn subject(&self) -> Subject {
         Subject::Execution(self.execution_id)
@@ -138,6 +142,8 @@ impl Decide for SettleDelivery {
         let mut next = (*held.execution).clone();
         // The handler cannot have run while the response with its task was lost.
         let has_new_timeout = self.is_delivered && next.restart_timeout_on_call(context.now);
+        // Once the task is delivered, another delivery succeeds and a give-back fails. Neither changes anything, unless
+        // the delivery has restarted the timeout, which must be stored below.
         if is_handed_out && !has_new_timeout {
             return Ok(self.is_delivered);
         }
@@ -160,6 +166,7 @@ impl Execution {
     }
 }
 
+/// Returns true if the current lease repeats a run that was cut off, by a give-back or by a budget.
 fn is_rerun(execution: &Execution) -> Result<bool, EngineError> {
     Ok(execution.extension::<Rerun>()? == Some(Rerun(execution.lease_epoch)))
 }
@@ -188,19 +195,24 @@ fn is_attempt_referenced(view: &mut View<'_>, execution: &Execution) -> bool {
 /// Undoes the claim that issued `lease`.
 fn unclaim(view: &mut View<'_>, next: &mut Execution, lease: &Lease, now: TimestampMs) -> Result<(), EngineError> {
     let began = began_attempt(next)?;
+    // The claim of a rerun cleared the mark that the run before it was cut off. `GIVEN_BACK` restores that mark, so
+    // that the next claim is a rerun too.
     let cause = if is_rerun(next)? { Attempt::GIVEN_BACK } else { UNCLAIMED };
 
+    // The time under this lease does not count toward the attempt timeout.
     leasing::restore_time(next);
     leasing::release(view, next, UNCLAIMED, now);
     let vector = if began { withdraw_attempt(view, next, lease, now)? } else { reopen(next, cause, now) };
     next.transition(vector, now);
 
     next.extras.change(|extras| {
-        // Aging is tied to the lease epoch, so carry it over to keep the execution at the front of its queue.
+        // A boost for having waited long applies only in the lease epoch `aged_in`. The claim raised the epoch, so
+        // carry the boost over to keep the execution at the front of its queue.
         if extras.aged_in.is_some_and(|aged| aged.next() == lease.lease_epoch) {
             extras.aged_in = Some(lease.lease_epoch);
         }
-        // Mark the quota ticket as unused. The next claim reuses it, or the quota's audit frees its slot and rate.
+        // If the lease held a quota slot (`seated`), clear that flag and lower `turn` by one, which makes its ticket
+        // valid again. The next claim reuses the ticket, or the quota's audit frees its slot and rate.
         extras.gate.turn -= u64::from(std::mem::take(&mut extras.gate.seated));
     });
     Ok(())
@@ -212,6 +224,7 @@ fn reopen(next: &mut Execution, cause: &str, now: TimestampMs) -> StateVector {
         attempt.lifecycle = AttemptLifecycle::Suspended;
         attempt.ended_at = None;
         attempt.suspended_at.get_or_insert(now);
+        // Without a real suspension, this field holds the cause of the interruption, which `was_cut_off` reads.
         attempt.suspension_id.get_or_insert_with(|| cause.to_owned());
     }
     next.vector().interrupted(Park::Eligible)

@@ -55,6 +55,8 @@ impl NameLimit {
         }))
     }
 
+    /// Adds the name unless the record has one. The trait `Named` is unrelated: it marks records that know their own
+    /// key.
     fn store<T: Named + Clone>(
         &self,
         view: &mut View<'_>,

@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 /// Arguments of `reschedule_execution`.
 ///
-/// Refused, in this order, with `execution_not_found`, `execution_not_eligible`
-/// (not eligible, delayed or waiting for a limit) and `grant_already_exists`.
+/// The execution must be eligible, delayed or waiting for a limit. The errors, in the order of their checks, are
+/// `execution_not_found`, `execution_not_eligible` and `grant_already_exists`.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RescheduleExecution {
     /// The execution.
@@ -57,6 +57,7 @@ impl Decide for RescheduleExecution {
             next.blocking_detail = None;
             // Even an execution that is due now stays delayed, until its timer promotes it.
             next.delay_until = Some(delay_until.unwrap_or(now));
+            // The start deadline (`start_within_ms`) counts from the new due time.
             next.count_start_from(delay_until, now)?;
             vector = vector.parked(Park::Until(DelayReason::Requested));
             next.transition(vector, now);

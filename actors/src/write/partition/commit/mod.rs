@@ -21,20 +21,22 @@ use pending_metrics::PendingMetrics;
 use release::Waiting;
 use std::sync::Arc;
 
-/// The staged changes, and the responses that wait for them.
+/// The state of the commit path, which lasts as long as the actor: staged changes and the responses that wait for them.
 pub(super) struct Commit {
     committer: CommitterHandle,
     events: EventHub,
     pub slot: Arc<Slot>,
-    /// The epoch with which this generation began.
+    /// The epoch at the latest load. Each recovery overwrites it.
     pub loaded_epoch: u64,
     /// The number of the latest durable commit.
     pub durable: u64,
     /// The commit of the latest staged change.
     pub last_staged: u64,
     pub metrics: PendingMetrics,
+    /// Maintains the stored counts of finished executions.
     pub history: History,
     pub waiting: Waiting,
+    /// Retries the commands of a failed commit one by one, so that only the one that caused the failure fails.
     pub isolation: Isolation,
 }
 

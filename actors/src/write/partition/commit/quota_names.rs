@@ -1,7 +1,10 @@
 //! Tracks which quotas a partition stores, so that looking up a quota key without a record needs no read.
 //!
-//! The ids are listed once per generation, after the first change to pooled slots. Changes are tracked from the start
-//! of the generation, so the set contains every stored quota, and possibly some deleted ones.
+//! A quota's *name* here is the name of its record, which is its id.
+//!
+//! A key whose slots are pooled needs no record of its own. So the ids are listed only after the first change to pooled
+//! slots, once per generation. Changes are tracked from the start of the generation, so the set contains every stored
+//! quota, and possibly some deleted ones.
 
 use leasehold_core::decision::Change;
 use leasehold_core::record::{RecordKey, RecordKind};

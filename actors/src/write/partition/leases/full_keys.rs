@@ -14,6 +14,7 @@ use leasehold_core::record::{Execution, RecordKey, band};
 impl FullKey {
     /// Returns the quota key that refused an execution, or `None` if the limit is not per key.
     pub(crate) fn of(execution: &Execution, refusal: &Refusal) -> Option<Self> {
+        // Each key has its own quota id, so an id other than the policy's belongs to a key.
         let is_key = matches!(refusal.limit, LimitId::Quota(id) if Some(id) != execution.quota_policy_id());
         is_key.then(|| Self {
             group: ReadyGroup { lane_id: execution.lane_id.clone(), requirements: execution.spec.requirements.clone() },
@@ -35,6 +36,8 @@ impl State {
                 self.want(&[RecordKey::Execution(id)]);
                 continue;
             };
+            // Skip an execution that the quota has woken because it has capacity (`called`), or that is already
+            // admitted (`cached`). Of the others, block those whose key is the full one, as `quota_id` shows.
             let has_room = execution.gate().called || self.generation.admissions.cached.contains_key(&id);
             if !has_room && execution.quota_id().map(LimitId::Quota) == Some(full.refusal.limit) {
                 // If the execution's flow is not cached, this only requests it. The next refusal tries again.

@@ -16,9 +16,9 @@ pub(crate) enum Phase {
     Reloading,
     /// It waits for its last commit, and then consents to a move.
     Leaving,
-    /// It has consented to the move, and drains its mailbox.
+    /// It has consented to the move, and handles the actor messages that are still queued.
     Given,
-    /// It has failed its callers, and stops.
+    /// It has lost the partition and sent errors to its waiting callers, and stops.
     Lost,
 }
 

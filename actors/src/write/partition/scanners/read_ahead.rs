@@ -1,4 +1,7 @@
 //! Reads the next ready executions after a claim that has missed the cache, so that later claims wait for no load.
+//!
+//! The results go into `generation.backlog`, which has one buffer for each group and is separate from the record cache.
+//! An execution moves from there into the cache when a claim chooses it.
 
 use super::backlog::Read;
 use super::ready::group_of;
@@ -44,6 +47,7 @@ impl State {
             return false;
         }
 
+        // Remember the cache miss, so that `read_ahead` acts after this claim.
         self.generation.backlog.is_needed = true;
         if self.generation.backlog.get(id).is_some_and(|item| matches!(item.read, Read::Coming(_))) {
             self.env.hurry_loads(self.partition);
@@ -63,6 +67,7 @@ impl State {
             }
         }
 
+        // `want` requests a load, and returns true, if the record is still not cached.
         let lacks_record = self.want(&[key]);
         let lacks_payload = !self.generation.cache.knows_blob(&payload)
             && (lacks_record || self.generation.cache.execution(id).is_some());
@@ -86,6 +91,7 @@ impl State {
         self.read_next(&group, bytes);
 
         // Claims have reached this partition, so they will soon reach others. Spare a slow store the extra reads.
+        // `note_use` returns true at most once for each window.
         let is_first_claim = self.generation.ready.window_mut(&group).is_some_and(Window::note_use);
         if is_first_claim && !self.env.loads.allowance.is_reduced() {
             self.dispatcher.announce_upcoming(group, bytes);
@@ -94,6 +100,7 @@ impl State {
 
     /// Reads what the first claims of a group will need, if its window has only had its short first scan.
     pub(crate) fn prepare_for_claims(&mut self, group: &ReadyGroup, bytes: usize) {
+        // `end_preview` lets the window scan further, and returns true at most once.
         if self.serves() && self.generation.ready.window_mut(group).is_some_and(Window::end_preview) {
             self.want(&[RecordKey::Lane(group.lane_id.clone())]);
             self.read_next(group, bytes);
@@ -102,7 +109,8 @@ impl State {
 
     /// Reads the next executions of a group. `bytes` is the estimated size of each.
     pub(crate) fn read_next(&mut self, group: &ReadyGroup, bytes: usize) {
-        // Leave the rest of the buffer for scanned records further back in the queue.
+        // `share` is the size of this group's buffer in bytes, and `allowance` the current size limit of one load.
+        // Leave two fifths of the buffer for scanned records further back in the queue.
         let room = (self.generation.backlog.share() * 3 / 5).min(self.env.loads.allowance.size());
         let depth = (room / bytes).min(DEPTH_MAX);
 

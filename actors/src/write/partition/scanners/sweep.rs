@@ -1,4 +1,7 @@
-//! Tracks the sweep through a partition's timers after a step of the clock.
+//! Tracks the progress of a *sweep*, which adjusts a partition's timers after the clock has jumped (a *step*).
+//!
+//! The sweep *rebases* each execution: it shifts its lease, backoff and attempt timeout by the size of the step, so
+//! that they keep their duration. `rebase.rs` does that work, and this file holds its state.
 
 use crate::env::time::StepCount;
 use leasehold_backend::{DueEntry, StoreResult};
@@ -20,13 +23,17 @@ pub(crate) enum Scan {
 
 #[derive(Debug)]
 pub(crate) struct Sweep {
-    /// Executions that wait for their records.
+    /// The executions to rebase next, once their records are loaded.
     pub(crate) pending: Vec<Uuid>,
     pub(crate) scan: Scan,
     pub(crate) scanning: bool,
-    /// The store lists every timer from before the step once this commit is durable.
+    /// The scan must wait until this commit is durable, or it would miss timers that were staged before the step.
     pub(crate) after_commit: u64,
-    /// Executions that changed since the step. `None` if this generation began after it.
+    /// The executions that changed since the step, which must not be shifted again. Their timestamps cannot show this,
+    /// because the same time occurs twice after a backward step.
+    ///
+    /// `None` if unknown, as after a reload. An ambiguous timestamp then counts as after the step, which can make a
+    /// timer late but never early.
     pub(crate) changed: Option<HashSet<Uuid>>,
     /// True after a failed read, until the next heartbeat.
     pub(crate) stalled: bool,
@@ -36,7 +43,8 @@ pub(crate) struct Sweep {
 #[derive(Debug, Default)]
 pub(crate) struct Rebasing {
     pub(crate) seen: StepCount,
-    /// The number of backward steps whose sweep has finished.
+    /// The number of backward steps whose sweep has finished. Only those need a scan of the stored timers. A forward
+    /// step makes timers due early, and they are rebased when they fire.
     pub(crate) swept_back: u64,
     /// Counts sweeps, so that a late page of an earlier one is dropped.
     pub(crate) round: u64,

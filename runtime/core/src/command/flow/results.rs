@@ -11,7 +11,10 @@ pub fn request(create: &mut CreateExecution) {
     }
 }
 
-/// Returns the bytes from the start of the member's own payload. For a wrapped payload, the wrapper's rest follows.
+/// Returns the payload without the wrapper's opening `{"payload":`, if it is wrapped.
+///
+/// The end of the wrapper is not removed. A caller that needs only the member's own payload must stop after the first
+/// JSON value.
 #[doc(hidden)]
 pub fn own_payload(create: &CreateExecution) -> &[u8] {
     let inner = create.input_payload.strip_prefix(br#"{"payload":"#);

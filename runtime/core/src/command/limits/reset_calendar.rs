@@ -1,4 +1,7 @@
-//! Sets the options of a budget that lie outside its terms: a calendar for its resets, and `finish_started`.
+//! Creates or updates a budget together with two options: a cron calendar for its resets, and `finish_started`.
+//!
+//! `DefineBudget` and `AdjustBudget` set the `BudgetTerms`, such as the limits and the reset interval. That stored
+//! struct cannot gain fields, so this command wraps either of them and stores the two options as extensions.
 
 use super::define::{AdjustBudget, DefineBudget, LimitOutcome};
 use super::records::LimitRecords;
@@ -8,7 +11,7 @@ use crate::format::Format;
 use crate::partition::Partition;
 use crate::record::limits::ResetCalendar;
 
-/// The creation or the update that sets a calendar.
+/// The wrapped creation or update.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub enum BudgetChange {
     /// A creation. An existing budget keeps its resets.
@@ -18,6 +21,8 @@ pub enum BudgetChange {
 }
 
 /// Creates or changes a budget together with its options. Returns true if it created the budget.
+///
+/// Despite its name, it may set only `finish_started`. With neither option, callers send the wrapped command instead.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SetResetCalendar {
     /// The partition that decides.
@@ -51,6 +56,7 @@ impl SetResetCalendar {
             return Err(EngineError::invalid_input("reset_cron and reset_interval_ms: give only one of them"));
         }
 
+        // A cron text can name its own zone, which then replaces the current one.
         let current_zone = present.filter(|_| !names_zone(text)).map(|present| present.time_zone.as_str());
         let calendar = Calendar::cron(text, self.time_zone.as_deref().or(current_zone)).map_err(with_field_names)?;
         let owned = |text: Option<&str>| text.unwrap_or_default().to_owned();
@@ -63,9 +69,11 @@ impl SetResetCalendar {
     }
 
     pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<bool, EngineError> {
+        // At least one option is given, so without `finish_started` there is a calendar.
         let Some(finishes) = self.finish_started else { return self.set_calendar(records) };
         records.view.format().require(Format::SIX, "finish_started")?;
 
+        // Apply the wrapped command, with the calendar if there is one. Then set `finish_started`.
         let is_created = match &self.change {
             _ if self.has_calendar() => self.set_calendar(records)?,
             BudgetChange::Define(define) => define.rule(records)? == LimitOutcome::Created,
@@ -116,6 +124,7 @@ impl SetResetCalendar {
 fn with_field_names(error: EngineError) -> EngineError {
     match error {
         EngineError::Validation { kind, detail } => {
+            // The detail starts with the name of the invalid field, such as `cron`.
             EngineError::validation(kind, format!("reset_{}", detail.replace("every_ms", "reset_interval_ms")))
         }
         other => other,

@@ -119,6 +119,7 @@ impl FinishMessages {
             view.put_execution(Arc::new(next));
         }
 
+        // Derive the reminders' id from an index that no tell can have.
         reminders::change(view, context, (&sender, address), finished, uuid(usize::MAX))
     }
 }
@@ -175,6 +176,7 @@ impl Decide for FinishMessages {
         // An operator may have edited the state, or a follower may have been cancelled, while the worker ran.
         let mut mailbox = open(view, &address);
         let stored = state::read(view, &address);
+        // `mailbox.first` lists the ids at the start of the queue, beginning with the front.
         let followers_match = self.messages.iter().enumerate().skip(1).all(|(at, message)| {
             mailbox.first.get(at) == Some(&message.execution_id)
                 && view

@@ -41,6 +41,8 @@ pub(super) fn at_entry(index: usize, error: EngineError) -> EngineError {
 pub(super) fn write(write: &WriteSteps) -> Result<(), EngineError> {
     at_most("entries", write.entries.len(), WRITE_ENTRIES_MAX)?;
     at_most("spawns", write.spawns(), WRITE_SPAWNS_MAX)?;
+    // `linger_ms` marks a write from a handler that still runs after a cancel or timeout. It extends the lingering
+    // lease, so that the undos wait longer. Such a handler may only report the outcomes of its steps.
     if let Some(ms) = write.linger_ms {
         let is_outcome = |new: &NewEntry| matches!(new.kind, EntryKind::Result | EntryKind::Error | EntryKind::GaveUp);
         if ms > LINGER_MS_MAX || write.park.is_some() || !write.entries.iter().all(is_outcome) {
@@ -67,16 +69,23 @@ pub(super) fn write(write: &WriteSteps) -> Result<(), EngineError> {
 fn fields(new: &NewEntry) -> Result<(), EngineError> {
     const TIME: &str = "sleep_ms or wake_at";
     let (required, optional): (&[&str], &[&str]) = match new.kind {
+        // A step that has itself reversed the steps in `names`, whose undos are dropped.
         EntryKind::Result if new.names.is_some() => (&["name", "names"], &["value", "took_ms"]),
+        // `of` is always the sequence number of an earlier entry. Here it is the message that the step receives.
         EntryKind::Result => (&["name"], &["value", "took_ms", "undo", "of"]),
         EntryKind::Error => (&["reason"], &["name", "category", "took_ms", TIME]),
         EntryKind::Sleep => (&["name", TIME], &[]),
+        // `of` is a forgotten spawn, whose child this one asks to adopt.
         EntryKind::Spawn => (&["name", "child"], &["of", "undo"]),
         EntryKind::GaveUp => (&["name"], &[]),
         EntryKind::Close => (&["name", "topic"], &[]),
+        // Restarts the workflow, and deletes the entries below `floor`.
         EntryKind::Forget if new.floor.is_some() => (&["floor"], &["value", "from"]),
+        // Forgets all steps from this sequence number on.
         EntryKind::Forget if new.from.is_some() => (&["from"], &[]),
+        // Revokes one `gave_up` entry.
         EntryKind::Forget if new.of.is_some() => (&["of"], &[]),
+        // Forgets steps by name.
         EntryKind::Forget => (&["names"], &[]),
         EntryKind::Woke => (&[], &[]),
         EntryKind::Ended | EntryKind::Message | EntryKind::Kept | EntryKind::Unknown => {
@@ -101,6 +110,7 @@ fn fields(new: &NewEntry) -> Result<(), EngineError> {
     ];
 
     for (field, is_given) in given {
+        // Unless a field is optional, it must be given if it is required, and absent otherwise.
         if is_given != required.contains(&field) && !optional.contains(&field) {
             let verb = if is_given { "takes no" } else { "needs" };
             return invalid(format!("this `{}` {verb} {field}", new.kind.as_str()));
@@ -142,6 +152,7 @@ fn entry(new: &NewEntry, seen: u64, is_last: bool) -> Result<(), EngineError> {
         Some(floor) if floor.saturating_sub(1) > seen => {
             invalid(format!("floor: {floor} would delete entries after {seen}, which the write has not seen"))
         }
+        // `from: 1` means all steps, so it is redundant but not wrong.
         Some(_) if new.from.is_some_and(|from| from != 1) => invalid("from: a restart forgets all steps; leave it out"),
         Some(_) if !is_last => invalid("a restart must be the last entry of its write"),
         _ => Ok(()),
