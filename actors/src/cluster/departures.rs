@@ -16,6 +16,7 @@ const REPORTED_MAX: usize = 32;
 impl Cluster {
     /// Records that the roster no longer lists a peer. The peer counts as lost unless it announced its shutdown.
     pub(super) fn note_gone(&self, env: &Env, peer: &Peer, info: &NodeInfo) {
+        // A node of weight 0 owns no partitions, so it adds nothing to the throughput.
         if info.weight > 0.0 {
             // The peer's counters are gone, so cluster-wide throughput is only accurate from now on.
             env.meters.restart_window(env.clock.monotonic());
@@ -45,6 +46,7 @@ impl Cluster {
     pub(crate) fn missing_nodes(&self, answered: &[NodeId]) -> Vec<String> {
         let directory = self.directory();
         let is_missing = |node: &NodeId| {
+            // True once the peer has announced that it is leaving, even if it is still running.
             let has_left = directory.peers.get(node).is_some_and(|peer| peer.has_left());
             Some(*node) != directory.node
                 && !answered.contains(node)

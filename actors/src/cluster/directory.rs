@@ -52,6 +52,7 @@ pub(super) struct Directory {
     pub ownerless_since: Option<Duration>,
     /// True while this node has no lease, and a peer has shown that the store works for others.
     pub is_shut_out: bool,
+    /// Tracks the roster reads that verify unknown calling nodes, and the callers that were rejected.
     pub callers: Callers,
 }
 
@@ -65,8 +66,10 @@ impl Directory {
     pub fn roles(&self) -> BTreeMap<NodeId, NodeRole> {
         let written = self.written();
         let role = |node: NodeId, info: Option<&NodeInfo>| match self.peers.get(&node).map(|peer| peer.reach()) {
+            // It keeps its partitions and receives no more.
             Some(Reachability::Unreachable(_)) => NodeRole::Fixed,
             Some(Reachability::Up { is_leaving: true }) => NodeRole::Leaving,
+            // `record` is the newest record version that the node can read.
             _ if info.is_some_and(|info| info.record < written) => NodeRole::Leaving,
             _ => NodeRole::of(node, info, &self.overrides),
         };

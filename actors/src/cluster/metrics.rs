@@ -12,6 +12,7 @@ impl EngineHandle {
         let Some(cluster) = &self.env.cluster else { return };
         let peers: Vec<_> = cluster.directory().peers.values().cloned().collect();
 
+        // `count` writes any integer sample, whether the metric is a counter or a gauge.
         for peer in &peers {
             samples.count(Metric::LinkUp, &[&peer.address], u64::from(peer.is_up()));
         }
@@ -22,6 +23,7 @@ impl EngineHandle {
                 peers.iter().map(|peer| peer.link.waiting(channel) as u64).sum(),
             );
         }
+        // These callers are waiting for a partition to get an owner.
         samples.count(Metric::HeldCallers, &[], cluster.held.load(Ordering::Relaxed) as u64);
 
         let meters = cluster.meters();

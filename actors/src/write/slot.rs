@@ -39,11 +39,11 @@ struct Inner {
     partition: Partition,
     epoch: u64,
     nonce: u64,
-    /// Commits of this epoch so far.
+    /// The number of commits in this epoch so far. The store checks it against the partition's head.
     seq: u64,
     /// The number of the next event of this epoch.
     next_event: u64,
-    /// The number of the commit that takes what is staged now.
+    /// The local number of the next commit, for which responses wait. Unlike `seq`, it keeps growing across epochs.
     commit: u64,
     time: TimestampMs,
     staged: Merged,
@@ -52,9 +52,10 @@ struct Inner {
     /// The cause of the command that is being decided.
     current_cause: Option<Acknowledged>,
     blob_bytes: usize,
+    /// True from when changes are staged until a committer takes them, so that they are announced only once.
     queued: bool,
     poisoned: bool,
-    /// Generation of the slot, incremented by each reset.
+    /// The slot's generation, incremented by each reset. It is unrelated to an execution's admission `turn`.
     turn: u64,
 }
 
@@ -206,6 +207,7 @@ mod tests {
         ChangeSet { inbox: vec![number], ..ChangeSet::default() }
     }
 
+    /// An announcement from before a reset must not take the changes that were staged after it.
     #[test]
     fn word_from_before_a_new_start_takes_nothing_and_leaves_it_to_the_next() {
         let slot = Slot::new(Partition::flow(1), 10, 7);

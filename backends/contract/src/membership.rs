@@ -44,9 +44,9 @@ pub struct Owner {
 pub enum Setting {
     /// The secret with which nodes authenticate each other.
     Secret,
-    /// The placement overrides: the operators' holds, drains and pins.
+    /// The operators' placement overrides: paused rebalancing, drained nodes and pinned partitions.
     Wishes,
-    /// Lost commits, lagging replicas and stranded work, for the findings.
+    /// For the findings: lost commits, lagging replicas, and parents that a store failover left waiting for a child.
     Incidents,
 }
 
@@ -79,7 +79,7 @@ pub trait Membership: Send + Sync {
     /// Takes partitions with the consent of their owner, who may be alive.
     ///
     /// A partition is taken only if the owner and the epoch in `given` are the stored ones. In all else this acts as
-    /// [`take_partitions`](crate::Ownership::take_partitions).
+    /// [`take_partitions`](crate::Ownership::take_partitions), so each new epoch is at least `epoch_floor`.
     async fn take_given(&self, node: NodeId, nonce: u64, given: &[Owner], epoch_floor: u64) -> StoreResult<Vec<Taken>>;
 
     /// Stores `new` if the setting has the value `expected`, atomically and durably. Returns the value afterwards.

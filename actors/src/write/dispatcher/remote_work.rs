@@ -25,14 +25,14 @@ pub(crate) struct Fetch {
     pub credits: u32,
     pub floors: Floors,
     /// Set if the work may have a quota: the claim's position in the admission queue, and its rank.
-    /// It waits for better ranks.
+    /// Claims with a better (lower) rank go first.
     pub position: Option<(QueuePosition, i64)>,
     pub sink: mpsc::Sender<Vec<Assignment>>,
 }
 
 /// The state that the board has only in a cluster.
 pub(super) struct RemoteWork {
-    /// The needs of each node, and true if it is in another zone.
+    /// The ready work that each node advertises (its *needs*), and true if the node is in another zone.
     pub needs: BTreeMap<NodeId, (Needs, bool)>,
     /// The serial number of the last list of ready work that this node advertised.
     pub serial: u64,
@@ -72,7 +72,9 @@ impl RemoteWork {
             .map(|(_, node, need)| (node, need))
     }
 
-    /// Returns the lowest rank that any node has named for a group, in the band of `near`.
+    /// Returns the lowest advertised rank of a group that has the same priority as the rank `near`.
+    ///
+    /// Fair lanes take their current round from it. It includes work whose `count` has been used up by claims.
     pub fn lowest(&self, group: &ReadyGroup, near: i64) -> Option<i64> {
         let all = self.needs.values().flat_map(|(needs, _)| &needs.groups);
         let of_group = all.filter(|need| need.lane_id == group.lane_id && need.requirements == group.requirements);

@@ -3,6 +3,8 @@
 //! A *waiter* is an execution that a limit has refused. An *alarm* is a stored time at which a limit or one of its
 //! records needs attention. A pass reads the limit from the store, sends commands to the partitions of the executions,
 //! and then stores its results with one `TendLimit` command, called `step` here.
+//!
+//! A policy can give each *key*, such as a customer, its own quota. Its *total* is a limit on all keys together.
 
 use crate::env::Env;
 use crate::env::store_error::engine_error;
@@ -114,11 +116,13 @@ impl LimitMaintenance<'_> {
         let mut result = Ok(());
         if let Some(policy) = quota.as_ref().filter(|quota| quota.stores_total()) {
             match Box::pin(self.tend_total(policy)).await {
+                // The total had work and has stored its own pass, so only a due audit is a reason to continue.
                 Ok(true) if audited.is_none() => return Ok(()),
                 tended => result = tended.map(drop),
             }
         }
 
+        // `calls` returns the number of waiters to wake now.
         // `absent` counts the executions that were woken earlier but not claimed in time.
         let now = self.env.time.now();
         let (head, max_wakes, absent) = match (&budget, &quota) {
@@ -132,6 +136,7 @@ impl LimitMaintenance<'_> {
         let mut step = TendLimit { absent, ..TendLimit::new(self.home, limit) };
         result = self.wake(&mut step, head.version, max_wakes, false).await?.and(result);
         if let Some(quota) = audited {
+            // `doubts` counts audit requests. Passing it on lets the rule detect one that arrived during this audit.
             step.audited = Some((quota.doubts, self.audit(quota, now, &mut step.effects).await?));
         }
         self.router.submit(step).await.and(result)
@@ -163,6 +168,8 @@ impl LimitMaintenance<'_> {
         // budget does not need this, because it eventually wakes all waiters. Nor does a page that empties the queue.
         let mut aged = waiters.first().filter(|_| first_is_aged).map(|first| first.execution_id);
         let can_starve = matches!(limit, LimitId::Quota(_)) && step.emptied.is_none();
+        // Both calls on `shares` update it. `earn` counts these wake-ups, and after enough of them returns the rank at
+        // which a lower priority starts. `serve` records whose turn it was, and checks that it has waited long enough.
         if can_starve
             && let Some(last) = waiters.last_mut()
             && let Some(rank) = self.env.shares.earn(limit, last.rank, max_wakes as usize, now)
@@ -247,6 +254,7 @@ impl LimitMaintenance<'_> {
         let mut active = 0;
         let mut reserved = Amounts::new();
         let mut is_mislisted = false;
+        // The effects that repair the policy's list of pooled slot pages.
         let mut doubts = Vec::new();
         let mut has_total = false;
 
@@ -264,6 +272,7 @@ impl LimitMaintenance<'_> {
             (_, Some(quota)) => {
                 self.each(limit.uuid(), |page: Arc<Slots>| active += page.held.len() as u64).await?;
                 has_total = quota.stores_total();
+                // Only a policy has such a list. The quota of a single key does not.
                 is_mislisted = !quota.is_of_key() && self.is_mislisted(&quota, &mut doubts).await?;
                 quota.head
             }
@@ -284,7 +293,8 @@ impl LimitMaintenance<'_> {
 
     /// Returns true if a policy's list of pooled slot pages differs from the stored pages.
     ///
-    /// For each unlisted page, adds an effect to `doubts` that puts it back on the list.
+    /// For each unlisted page, adds an audit request (`Effect::Doubt`) to `doubts`. Applying it opens the page, and
+    /// `LimitRecords::close` puts every open page that has slots on the list.
     async fn is_mislisted(&self, policy: &Quota, doubts: &mut Vec<Effect>) -> EngineResult<bool> {
         let listed = policy.pooled_partitions()?;
         let pages = self.pooled(policy.id).await?;

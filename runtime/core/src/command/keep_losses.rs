@@ -18,12 +18,14 @@ impl Step for NoteLoss {
     fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<(), Halt> {
         let view = &mut view.view;
         let key = self.lost.key();
+        // Name the timer after the counter. `kept` returns the kind and name under which a record is stored.
         let timer_name = key.kept().map(|(_, name)| name).unwrap_or_default();
 
         let mut loss = Loss { last: self.lost.clone(), count: 1, extensions: Extensions::default() };
         let old = view.named::<Loss>(&key);
         if let Some(old) = &old {
-            // An intent may be delivered more than once.
+            // An intent may be delivered more than once. Only a repeat of the latest loss is detected, so the count can
+            // be too high.
             if old.last == self.lost {
                 return Ok(());
             }

@@ -5,7 +5,7 @@ use super::flow::{FlowView, Halt, On};
 use super::rule::Yields;
 use crate::record::RecordKey;
 
-/// A rule on any records of one partition, of any family.
+/// A rule on any records of one partition, of any family. `Yields` only supplies its `Outcome` type.
 ///
 /// To change an execution's state, call its rule through `member_step::decide`, so that its flow is updated too.
 pub(crate) trait Step: Yields {

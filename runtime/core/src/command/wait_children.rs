@@ -1,4 +1,6 @@
 //! `wait_children`: releases the worker's lease until the execution's dependencies in its flow have finished.
+//!
+//! The "children" are its upstreams in the flow, not executions that a workflow step has spawned.
 
 use super::delay::Delayed;
 use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
@@ -24,6 +26,7 @@ pub struct WaitChildren {
 }
 
 impl Decide for WaitChildren {
+    // The closure selects the response's state field, which the flow updates if it blocks the execution.
     const IN_FLOW: Option<InFlow<Self>> =
         Some(InFlow::AwaitDependencies(|outcome: &mut Delayed| &mut outcome.public_state));
 

@@ -49,6 +49,7 @@ impl State {
             self.generation.cache.absent(WaitKey::Waits(id.uuid()).into());
         }
 
+        // Once a commit reaches its size limit, all commands but renewals wait until it is durable.
         let awaits_room = self.generation.full_commit.is_some() && !matches!(submit.command, Command::RenewLease(_));
         if !self.serves() || awaits_room || self.want(&submit.command.keys()) {
             self.parked.push_back(Parked::Command(Box::new(submit)));
@@ -116,16 +117,19 @@ impl State {
             Ok(loaded) => {
                 for (key, record) in keys.into_iter().zip(loaded.records) {
                     self.generation.cache.loaded(key.clone(), record);
+                    // If this is a lane's record, apply whether the lane may hand out work.
                     self.note_lane(&key);
                 }
                 for (key, blob) in blobs.into_iter().zip(loaded.blobs) {
                     self.generation.cache.loaded_blob(key, blob);
                 }
+                // Deferred flow work may have been waiting for this load.
                 self.generation.flows.loaded();
                 self.run_parked();
             }
             Err(error) => {
                 self.env.store_health.note(&error);
+                // Pause the shifting of timers after a clock jump, which also needs the store.
                 self.scanners.rebasing.stall(true);
                 let error = store_error::engine_error("load", self.env.backend.tag(), error);
                 self.fail_parked(&error);
@@ -169,6 +173,7 @@ impl State {
             }
         }
 
+        // A failed load also ends the wait of deferred flow work, so that it can retry.
         self.generation.flows.loaded();
         // If the isolated command was waiting for records, it has just failed. Let the next one start.
         self.commit.isolation.answered(None);
@@ -202,6 +207,7 @@ impl State {
             return;
         }
 
+        // A command that issues waitpoint tokens needs a signing key.
         if submit.command.mints() {
             self.ensure_key();
         }
@@ -225,6 +231,7 @@ impl State {
     }
 
     /// Notes that the isolated command, if any, is decided. The next one starts once `commit` is durable.
+    /// A `commit` of 0 means that there is nothing to wait for.
     fn isolated_command_decided(&mut self, commit: u64) {
         self.commit.isolation.answered((commit > self.commit.durable).then_some(commit));
     }
@@ -243,7 +250,7 @@ impl State {
     /// records are missing, it requests them and leaves the command undecided.
     pub(crate) fn decide(&mut self, command: &Command) -> Tried {
         let moment = self.moment();
-        // A grace defers the timeout, so it comes first.
+        // Each call returns false only if records are missing. A grace period defers the timeout, so it comes first.
         if !self.rebase_for(command, &moment)
             || !self.grant_grace_for(command, moment.now)
             || !self.time_out_for(command, moment.now)
@@ -252,6 +259,7 @@ impl State {
         }
 
         // Background commands draw no random number, so that their timing cannot change the numbers that callers get.
+        // They address a whole partition. So does `TakeGuard`, but it comes from a caller of `check_admission`.
         let needs_random =
             matches!(command, Command::TakeGuard(_)) || !matches!(command.subject(), Subject::Partition(_));
         self.decide_at(command, moment.now, if needs_random { self.env.entropy.unit() } else { 0.0 })
@@ -328,9 +336,12 @@ impl State {
         match self.decide(&command) {
             Tried::Decided(Ok(_), _) => {
                 if let Command::HoldBack(held) = &command {
+                    // Claims have skipped this execution since its limit refused it. Now the limit decides when it
+                    // wakes.
                     self.end_cooldown(held.execution_id.uuid());
                 }
             }
+            // Before format 4, the partition uses `Delay` to give back a task that did not reach its worker.
             Tried::Decided(Err(error), _) if matches!(command, Command::Delay(_)) => {
                 tracing::debug!(partition = %self.partition, %error, "an undelivered task was not given back");
             }

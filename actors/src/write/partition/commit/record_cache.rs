@@ -1,7 +1,7 @@
 //! Caches the records on which commands are decided, including staged changes.
 //!
 //! A record is never evicted before its changes are durable. Other records count against a byte limit for the whole
-//! node. The oldest is evicted first, with a second chance if it was used recently. Executions with a long delay and
+//! node. The oldest is evicted first, with a second chance if it changed recently. Executions with a long delay and
 //! records of rarely read (*cold*) kinds are evicted as soon as they are durable.
 
 use super::quota_names::QuotaNames;
@@ -21,6 +21,7 @@ struct Entry {
     record: Option<Record>,
     /// The commit that contains the record's last change.
     staged_in: u64,
+    /// True if the record has changed since it was cached or last passed over for eviction. Reads do not count.
     used: bool,
     bytes: usize,
 }
@@ -33,6 +34,7 @@ pub struct RecordCache {
     order: VecDeque<RecordKey>,
     /// Executions with a long delay and cold records, each with the commit after which it can be evicted.
     evict_early: VecDeque<(u64, RecordKey)>,
+    /// This partition's usage of the node's memory limit.
     part: CachePart,
     /// The greatest estimated capacities of `entries` and `blobs` since they last shrank.
     capacities: [usize; 2],
@@ -43,6 +45,7 @@ pub struct RecordCache {
     /// True if the partition started empty and only `is_dropped_early` records have been evicted. Any other record that
     /// is not cached then does not exist.
     complete: bool,
+    /// The ids of the existing quotas, which can prove without a load that a quota is absent.
     pub(crate) quota_names: QuotaNames,
     partitions: PartitionConfig,
 }
@@ -59,6 +62,7 @@ fn has_long_delay(record: Option<&Record>) -> bool {
     })
 }
 
+/// Returns true for a kind of record that no rule reads, so writing it does not add it to the cache.
 fn is_uncached(key: &RecordKey) -> bool {
     key.attributes().is_some_and(|attributes| attributes.uncached)
 }
@@ -161,8 +165,8 @@ impl RecordCache {
 
     fn count_tables(&mut self) {
         let [entries, blobs] = &mut self.capacities;
-        // A table whose entries come and go grows until it is half empty. Its real capacity depends on its random
-        // hasher, and would keep a seed of the simulation from repeating.
+        // Estimate twice the length, because repeated inserts and removals grow a hash table to about that capacity.
+        // The real capacity depends on the random hasher, so using it would make simulations unrepeatable.
         *entries = (2 * self.entries.len()).max(*entries);
         *blobs = (2 * self.blobs.len()).max(*blobs);
         let bytes = table_bytes::<RecordKey, Entry>(*entries)

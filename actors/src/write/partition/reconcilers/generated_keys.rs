@@ -26,6 +26,7 @@ pub(crate) struct GeneratedKeys(Vec<Arc<Idempotency>>);
 impl GeneratedKeys {
     /// Gathers the keys of changes that are about to be staged, and adds the timers to them.
     pub fn follow(&mut self, env: &Env, partition: Partition, set: &mut ChangeSet, now: TimestampMs) {
+        // `keeps_all` means that retention is turned off.
         if env.keeps_all || env.format.in_force() < Format::FOUR {
             return;
         }
@@ -53,6 +54,7 @@ impl GeneratedKeys {
         let last = keys.iter().max_by_key(|known| known.expires_at)?;
         let reminders =
             keys.iter().map(|known| Arc::new(CleanupMarker::at_once(Reminded::Key(known.key.clone())))).collect();
+        // Dismissing a key's cleanup marker is what deletes the key. The marker itself need not be stored.
         let command = StoredCommand::of(&DismissReminders { partition, reminders })
             .inspect_err(|error| tracing::error!(%partition, %error, "generated keys stay as long as their executions"))
             .ok()?;

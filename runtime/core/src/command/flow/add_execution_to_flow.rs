@@ -63,6 +63,7 @@ impl DecideFlow for AddExecutionToFlow {
         let flow_id = self.flow_id;
         let execution_id = self.execution_id;
         check_home(self.partition, execution_id)?;
+        // This refuses a flow that is cancelled or still being built from a declaration.
         let flow = view.growing_flow(flow_id)?;
         let execution = view.execution(execution_id)?;
         if let Some(other) = execution.flow_id.filter(|other| *other != flow_id) {
@@ -72,6 +73,7 @@ impl DecideFlow for AddExecutionToFlow {
             return Ok(AddOutcome::AlreadyMember { execution_id, node_count: flow.node_count });
         }
         let ordinal = flow.node_count;
+        // Enforce the maximum number of members, which are the *nodes* of the flow's graph.
         check_nodes(ordinal as usize + 1)?;
 
         let now = on.context.now;

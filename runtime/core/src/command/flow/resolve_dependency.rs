@@ -12,9 +12,10 @@ use crate::ids::{EdgeId, ExecutionId, FlowId};
 use crate::record::flow::{FlowKey, OutEdge, Work};
 use crate::state::TerminalOutcome;
 
-/// Arguments of `resolve_dependency`. Refused with `invalid_input` (an
-/// outcome that is none) and `invalid_dependency` (not applied), in this
-/// order.
+/// Arguments of `resolve_dependency`.
+///
+/// Refused with `invalid_input` if the outcome is `none` (not finished), and then with `invalid_dependency` if the
+/// dependency is unknown or *not applied*: the graph has it, but the downstream does not wait for it yet.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ResolveDependency {
     /// The id of the flow.
@@ -35,6 +36,7 @@ impl DecideFlow for ResolveDependency {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Resolution, Halt> {
+        // The bucket classifies the outcome as succeeded, failed or skipped.
         let bucket = Bucket::of(self.upstream_outcome)
             .ok_or_else(|| EngineError::invalid_input("upstream_outcome: none, which is no end"))?;
         let invalid = || EngineError::validation(ValidationKind::InvalidDependency, "not applied");
@@ -44,6 +46,7 @@ impl DecideFlow for ResolveDependency {
                 edge.downstream == self.downstream_execution_id && edge.upstream == self.upstream_execution_id
             })
             .ok_or_else(invalid)?;
+        // Here a slot is one dependency's entry in the downstream's join, and `Staged` means not applied yet.
         match view.member(self.flow_id, edge.downstream)?.inbound.slot(edge.slot) {
             None | Some(SlotState::Staged) => return Err(invalid().into()),
             Some(SlotState::Satisfied | SlotState::Impossible) => return Ok(Resolution::AlreadyResolved),
@@ -90,6 +93,7 @@ impl DecideFlow for CascadeCompletion {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<CascadeOutcome, Halt> {
+        // `synchronous` is always true, even if work that does not fit in this commit is left as a continuation.
         let nothing = CascadeOutcome { resolved: 0, cascaded_children: 0, synchronous: true };
         let Some(execution) = view.find_execution(self.execution_id)? else { return Ok(nothing) };
         if !execution.vector().is_terminal() || execution.flow_id != Some(self.flow_id) {
@@ -124,6 +128,7 @@ impl DecideFlow for AdvanceFlow {
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Advanced, Halt> {
         let Some(flow) = view.find_flow(FlowKey::Flow(self.flow_id))? else { return Ok(Advanced { more: false }) };
+        // A flow that is built in several parts is *sealed* by the last one. Cancel it if that did not arrive in time.
         if !flow.sealed
             && flow.cancelled.is_none()
             && view.find_build(FlowKey::Build(self.flow_id))?.is_some_and(|build| build.expires_at <= on.context.now)

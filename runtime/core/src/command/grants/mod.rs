@@ -29,8 +29,11 @@ pub(super) struct Terms<'a> {
     pub purpose: GrantPurpose,
     pub worker_id: &'a WorkerId,
     pub worker_instance_id: &'a WorkerInstanceId,
+    /// A digest of the worker's capabilities, for logs.
     pub capability_hash: Option<&'a str>,
+    /// The caller's record of its routing decision, stored but not interpreted.
     pub route_snapshot_json: Option<&'a str>,
+    /// The caller's summary of its admission decision, stored but not interpreted.
     pub admission_summary: Option<&'a str>,
     pub grant_ttl_ms: u64,
 }

@@ -106,7 +106,9 @@ fn queue_again(blocked: &mut Execution, before: &Execution) -> Result<(), Engine
     if before.ranked_at() < ran_until { blocked.rank_from(before.last_transition_at.max(ran_until)) } else { Ok(()) }
 }
 
-/// Makes a refused execution wait for its limit. One that lost its lease stays active, but is not offered.
+/// Makes a refused execution wait for its limit.
+///
+/// One that lost its lease keeps its active state, but is not offered for a reclaim while `waits_for` is set.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct HoldBack {
     /// The execution.
@@ -137,6 +139,7 @@ impl Step for HoldBack {
                 LimitId::Budget(_) => AdmissionBlock::WaitingForBudget,
                 LimitId::Quota(_) => AdmissionBlock::WaitingForQuota,
             };
+            // Describe the refusal to users, with the name of the quota key if there is one.
             let detail = Some(self.refusal.for_key(before.quota_key()?));
             BlockExecution { execution_id, reason, detail }.decide(view, on.context)?;
         }
@@ -161,7 +164,7 @@ pub struct WakeWaiters {
     pub home: Partition,
     /// The waiters.
     pub waiters: Vec<Waiter>,
-    /// A waiter that is also aged, so that higher-priority work does not take the capacity that it was woken for.
+    /// A waiter to move ahead of higher-priority work (see `Age`), which would otherwise take the freed capacity.
     pub aged: Option<ExecutionId>,
 }
 
@@ -222,14 +225,18 @@ impl Step for AuditSlots {
         let mut effects = Vec::new();
         for &(id, slot) in &self.slots {
             let execution = view.view.find_execution(id);
+            // The quota has a slot for this execution, so a lease or grant means that the slot is in use.
             let seated = execution.as_deref().is_some_and(Execution::is_taken);
             let lingering = execution.as_deref().map(Execution::extension::<Lingering>).transpose()?.flatten();
             let unused = execution.filter(|found| slot.ticket > found.gate().turn);
             if let Some(found) = &unused {
-                // An execution that runs under an earlier ticket takes this one over.
+                // Use up the ticket, so that a late claim cannot start on a freed slot. If the execution is running
+                // under an earlier ticket, it keeps the slot: a quota has only one per execution, and releases it only
+                // for a `turn` that has reached the slot's ticket.
                 set_gate(&mut view.view, found, AdmissionState { turn: slot.ticket, seated, ..found.gate() });
             }
 
+            // A slot *lingers* when its lease has ended but the handler may still be running.
             // Only its own timer frees a lingering slot, because after an outage the slot first gets a grace period.
             if !seated && lingering.is_none() {
                 effects.push(Effect::Revoke(self.id, id, slot, unused.is_some()));

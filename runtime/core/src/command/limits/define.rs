@@ -1,4 +1,7 @@
 //! Creates, changes, resets and deletes limits.
+//!
+//! A budget has three kinds of dependent records. A *receipt* deduplicates a usage report, a *reservation* sets an
+//! amount aside before it is spent, and a *ledger* holds one execution's spending so that it can be refunded.
 
 use super::records::LimitRecords;
 use crate::error::{EngineError, Entity, ValidationKind};
@@ -137,7 +140,8 @@ impl AdjustBudget {
             budget.schedule(now)?;
         }
 
-        // New terms may leave room, so earlier refusals no longer block starts.
+        // New terms may leave room. `open` stops earlier refusals from blocking starts. `drop_queue` removes only the
+        // state that paces wake-ups: the waiters stay, and may all wake.
         budget.open();
         budget.drop_queue();
         normalise(budget)?;
@@ -158,15 +162,19 @@ impl ResetUsage {
     pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Box<Budget>, EngineError> {
         records.view.notify(records.now, Notice::BudgetReset { budget_id: self.id });
         let now = records.now;
+        // True if the store's format supports extensions such as `Period`.
         let has_tags = records.has_tags();
         let budget = defined_budget(records, self.id)?;
 
-        // Zero every dimension. Drop unused ones without a hard limit, so they stop counting toward the maximum.
+        // `take` zeroes every dimension. Those that were already zero and have no hard limit are dropped, so that they
+        // stop counting toward `DIMENSIONS_MAX`.
         budget.usage.retain(|name, used| std::mem::take(used) > 0 || budget.terms.hard_limits.contains_key(name));
         budget.last_breach = None;
+        // Reopen the budget, let all waiters wake, and clear the sum of refused spending.
         budget.forget_refusals();
 
         budget.reset_count += 1;
+        // Only ledgers of the current period can be refunded.
         budget.extensions.keep(has_tags.then_some(&Period(budget.reset_count)))?;
         budget.schedule(now)?;
         Ok(Box::new(budget.clone()))
@@ -272,6 +280,7 @@ impl DeleteLimit {
                 budget.extensions.remove::<Period>();
                 budget.extensions.remove::<ResetCalendar>();
                 budget.extensions.remove::<StopOrder>();
+                // The emptied record stays until `kept_until`, so that its generation outlives all dependent records.
                 let Budget { head, kept_until, extensions, .. } = budget.clone();
                 *budget = Budget { head, generation, kept_until, extensions, ..Budget::unused(id) };
             }

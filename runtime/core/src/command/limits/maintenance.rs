@@ -1,5 +1,7 @@
 //! Maintains budgets and quotas: applies the effects that executions send them, handles their due alarms, and repairs
 //! their counters.
+//!
+//! `define.rs` explains a budget's receipts, reservations and ledgers, and `admission.rs` explains tickets and turns.
 
 use super::define::ResetUsage;
 use super::records::{LimitRecords, replace};
@@ -38,6 +40,7 @@ pub(super) fn apply(records: &mut LimitRecords<'_, '_>, effect: &Effect) -> Resu
                 records.view.set(waiter.key(), waits.then(|| Arc::new(waiter).into_record()));
                 let by = if waits { 1 } else { -1 };
                 if let LimitId::Quota(id) = waiter.limit {
+                    // The second value holds the quota's waiter counts by priority, its *contenders*.
                     records.contenders(id)?.1.count_waiter(waiter.rank, by);
                 }
                 let head = records.head(waiter.limit);
@@ -48,8 +51,11 @@ pub(super) fn apply(records: &mut LimitRecords<'_, '_>, effect: &Effect) -> Resu
                 }
             }
         }
+        // The execution is done with its slot. A higher ticket belongs to a later admission, and stays.
         Effect::Release(quota, id, turn) => free(records, quota, id, false, |slot| slot.ticket <= turn)?,
+        // An external scheduler undoes its `check_admission`. Only such slots have ticket 0.
         Effect::RollBack(quota, id) => free(records, quota, id, true, |slot| slot.ticket == 0)?,
+        // An audit found that the execution is not running. The slot stays if it has changed since.
         Effect::Revoke(quota, id, seen, unused) => free(records, quota, id, unused, |slot| *slot == seen)?,
         Effect::Doubt(quota, id) => {
             // The slot may be unused, so request an immediate audit. A pooled slot is audited by its policy.
@@ -64,6 +70,7 @@ pub(super) fn apply(records: &mut LimitRecords<'_, '_>, effect: &Effect) -> Resu
                 quota.doubts += 1;
             }
         }
+        // Delete the record of the execution's spending, without refunding it.
         Effect::Forget(budget, id) => drop(take_ledger(records, budget, id)),
         Effect::Refund(budget, id) => refund(records, budget, id)?,
         Effect::Stop(_) | Effect::Command(_) | Effect::Post(_) => {
@@ -89,11 +96,13 @@ fn refund(records: &mut LimitRecords<'_, '_>, id: BudgetId, execution_id: Execut
     for (dimension, used) in &mut budget.usage {
         *used = used.saturating_sub(ledger.amounts.get(dimension).copied().unwrap_or(0));
     }
+    // `closed` names the dimension that had no room for a refused amount. The refund may have made room.
     budget.closed = None;
 
     let stop = budget.last_breach.as_ref().and_then(|breach| breach.stop.as_ref());
     if stop.is_some_and(|stop| stop.execution_id == execution_id && !stop.fails) {
-        // The execution's next run spends these amounts again, and would be suspended at the same point.
+        // The execution's next run spends these amounts again, and would be blocked at the same point. So add them to
+        // the room that the budget needs before it admits work again.
         budget.close_further(&ledger.amounts)?;
     }
     Ok(())
@@ -112,6 +121,7 @@ fn free(
             page.held.remove(place);
         }
         let policy_id = page.policy_id;
+        // Called for its side effect: it recounts the slots in the policy's total, the limit across all its keys.
         return records.total_over(policy_id).map(drop);
     }
 
@@ -191,7 +201,8 @@ pub struct TendLimit {
 }
 
 impl TendLimit {
-    /// Returns a pass without results. Running it makes a key reread its policy.
+    /// Returns a pass without results. Running it on a per-key quota still updates the record, so `LimitRecords::close`
+    /// copies the policy's current terms into it.
     pub const fn new(home: Partition, limit: LimitId) -> Self {
         Self { home, limit, effects: Vec::new(), woken: 0, absent: 0, emptied: None, audited: None }
     }
@@ -217,6 +228,7 @@ impl TendLimit {
 
         match self.limit {
             LimitId::Budget(id) => {
+                // The budget uses this count to pace further wake-ups.
                 records.budget(id).note_woken(self.woken, self.emptied, now)?;
                 if records.budget(id).next_reset_at.is_some_and(|at| at <= now) {
                     ResetUsage { home: self.home, id }.rule(records)?;
@@ -224,6 +236,7 @@ impl TendLimit {
             }
             LimitId::Quota(id) => {
                 let (quota, contenders) = records.contenders(id)?;
+                // Count the woken executions that are yet to be claimed: first by priority, then for the whole quota.
                 contenders.count_wakings(self.woken_ranks(), self.absent > 0);
                 quota.count_calls(self.woken, self.absent, now);
                 // If another audit was requested meanwhile, leave it due.

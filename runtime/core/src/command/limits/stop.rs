@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 const CAUSE: &str = "budget_exceeded";
 
-/// Fails or suspends an execution as its budget has ordered. Does nothing if the breaching lease has already ended.
+/// Fails or blocks an execution as its budget has ordered. Does nothing if the breaching lease has already ended.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct StopLease(pub Stop);
 
@@ -52,6 +52,7 @@ impl Decide for StopLease {
             leasing::end_attempt(&mut next, AttemptLifecycle::EndedFailure, Some(&reason), Some(CAUSE), now);
             next.failure_reason = Some(reason);
             leasing::release(view, &mut next, "failed_terminal", now);
+            // `false` tells the completion event that no cascade in a flow caused this outcome.
             leasing::terminate(view, &mut next, TerminalOutcome::Failed, false, now);
         } else {
             leasing::cut_off(view, &mut next, CAUSE, Park::Blocked(BlockedBy::Budget), now);

@@ -9,6 +9,11 @@
 //! mailbox is its poison message. A rule reads a mailbox with `open`, edits it, and stages it with `Mailbox::close`.
 //!
 //! [`follow`] inspects the changes of every command, so the next message starts however the previous one finished.
+//!
+//! - `enrol` marks a new execution as a message, and `join` later puts it in the queue.
+//! - `yields` records what is needed to break a deadlock, and `give_way` then reorders the queue.
+//! - The timer `LookAtMailbox` marks a mailbox as stuck if its front has not changed.
+//! - The timer `EndUnrun` finishes a message without running it.
 
 mod create;
 mod ending;

@@ -34,6 +34,7 @@ impl Step for SendMessages {
                 outcomes.push(Err(EngineError::invalid_input(detail)));
                 continue;
             }
+            // `Writer::Waits` means that the sender awaits the response, so a closed lane or full mailbox may refuse.
             // A refused create has staged nothing, so the rest can continue. A fault may leave partial changes.
             match create.create(&mut view.view, on.context, Writer::Waits) {
                 Err(refused) if is_fault(&refused.error) => return Err(refused.into()),

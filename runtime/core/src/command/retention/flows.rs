@@ -2,6 +2,9 @@
 //!
 //! The first steps check, one page at a time, that every member may be removed. Then the header is deleted, which hides
 //! the flow, followed by the members in order. The summary stores the progress, so it is deleted last.
+//!
+//! Cleanup markers bring the sweep back to a flow. `FlowAgain` requests another check. `FlowRemains` marks a partly
+//! removed flow, and is written automatically with its summary (`CleanupMarker::derived`).
 
 use super::executions::{is_due, is_idle, is_past_retention, raise_horizon, remove};
 use super::markers::{discard, set_marker};
@@ -140,7 +143,8 @@ impl Step for RemoveFlow {
         let now = on.context.now;
         let unchanged = FlowSwept::default();
 
-        // Also use the sweep's time, because the sweep dismisses the cleanup marker by that time.
+        // Delete the expired tombstone that `reserve_id` left. The sweep deletes its marker by the sweep's own time, so
+        // if that is ahead of `now`, comparing only with `now` would leave the tombstone behind for ever.
         let has_expired = |removed: &Arc<RemovedFlow>| removed.expires_at <= now.max(self.cuts.at);
         if let Some(removed) = view.named(&RemovedFlow::key_of(flow_id)).filter(has_expired) {
             view.set(removed.key(), None);
@@ -156,9 +160,11 @@ impl Step for RemoveFlow {
 
         let Some(FlowRecord::Flow(flow)) = find(view, FlowKey::Flow(flow_id)) else { return Ok(unchanged) };
         let kept_until = summary.kept_until();
+        // Keep the flow while it or any member is unfinished, or its own retention period, if any, is still running.
         if summary.ended_at().is_none() || summary.counts.total() != flow.node_count || Some(now) < kept_until {
             return Ok(unchanged);
         }
+        // Check again later if it has deferred work, or is still being built (not yet `sealed`).
         if summary.work_left || summary.cancels_pending || !(flow.sealed || flow.cancelled.is_some()) {
             set_marker(view, CleanupMarker { due_at: self.cuts.at.plus(AGAIN_MS), of: Reminded::FlowAgain(flow_id) });
             return Ok(unchanged);
@@ -174,13 +180,16 @@ impl Step for RemoveFlow {
 
         let failures = self.cuts.rules.kept_failures()?;
         let is_removable = |member: &Arc<Execution>| {
+            // The flow's own retention, which has passed by now, replaces the rule of the member's lane.
             let is_released = kept_until.is_some() || is_past_retention(view, member, &self.cuts, &failures, now);
+            // The member may also have its own reason to be kept longer, such as its own retention period.
             is_due(view, member, is_released, now)
         };
         if !found.iter().flatten().all(is_removable) {
             return Ok(unchanged);
         }
         for member in found.iter().flatten() {
+            // A finished member may still be settling, trimming its journal or pausing a mailbox.
             if !is_idle(view, member, &self.cuts)? {
                 return Ok(unchanged);
             }
@@ -191,6 +200,7 @@ impl Step for RemoveFlow {
 
         discard(view, FlowKey::Flow(flow_id));
         reserve_id(view, &flow, found.iter().flatten().next(), now);
+        // Retention's horizon is the latest finish time of anything that this partition has removed.
         raise_horizon(view, summary.ended_at());
         Ok(FlowSwept { begun: true, executions: remove_members(view, &summary, on)?, ..unchanged })
     }
@@ -213,6 +223,7 @@ fn remove_members(view: &mut View<'_>, summary: &FlowSummary, on: &On<'_>) -> Re
     let flow_id = summary.flow_id;
     let mut cursor = summary.removal().unwrap_or_default();
     let mut removed = 0;
+    // `page` is a page of members, whereas `cursor.page` counts the current member's pages of inbound edges.
     let page = cursor.member / PAGE_MEMBERS;
 
     let offset = (cursor.member % PAGE_MEMBERS) as usize;

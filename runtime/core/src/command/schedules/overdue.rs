@@ -22,7 +22,8 @@ use crate::view::View;
 /// The maximum number of holes, bounded because every firing rewrites them. Older times count as missed.
 const HOLES_MAX: usize = 1000;
 
-/// An old set that returns after this long counts as a new release, and does not catch up on the times in between.
+/// Redeploying an earlier set of declared schedules is a rollback (see `set.rs`). After this long it counts as a new
+/// release instead, and does not catch up on the times in between.
 const ROLLBACK_AGE_MS_MAX: u64 = 7 * 86_400_000;
 
 /// Returns when a rollback takes effect: at the change that it undoes if nothing ran since, and otherwise now.
@@ -35,6 +36,7 @@ pub(super) fn rolled_back_to(stored: &Schedule, now: TimestampMs) -> TimestampMs
 /// Records since when a schedule is paused or retired. Clears that time on an active schedule.
 pub(super) fn mark_inactive(view: &View<'_>, schedule: &mut Schedule, since: TimestampMs) -> Result<(), EngineError> {
     let stores_inactivity = !schedule.is_active() && view.format() >= Format::FIVE;
+    // `keep` stores the extension for `Some`, and removes it for `None`.
     schedule.extensions.keep(stores_inactivity.then_some(&RestsSince(since)))
 }
 
@@ -58,7 +60,8 @@ pub(super) fn carry(
     from: TimestampMs,
     now: TimestampMs,
 ) -> Result<(), EngineError> {
-    // A cursor or a hole that is only a little ahead stays, so that its time does not come again.
+    // Start no earlier than the cursor or the last hole, so that no time fires twice. The exception is a backward clock
+    // jump, which `ahead` detects: the schedule last acted well after `now`, so it restarts from `now`.
     let counted_until =
         stored.extensions.get()?.and_then(|Holes(holes)| Some(holes.last()?.1)).unwrap_or(stored.cursor);
     let from = if stored.ahead(now).is_some() { now } else { from.max(counted_until) };
@@ -78,11 +81,14 @@ pub(super) fn carry(
     let mut last_missed = None;
     next.cursor = from;
     for time in newest_first.take_while(|time| *time > stored.cursor).take(kept_max) {
+        // `latest(t)` is the last time at or before `t`. A hole is needed unless the new timing leads straight back to
+        // `time`. If no hole is left, or the new timing does not have `time` at all, it is missed.
         let needs_hole = new.latest(next.cursor) != Some(time);
         if needs_hole && (holes.len() == holes_max || new.latest(time) != Some(time)) {
             last_missed.get_or_insert(time);
             continue;
         }
+        // A hole excludes its start and includes its end.
         holes.extend(needs_hole.then_some((time, next.cursor)));
         next.cursor = time.minus(1);
         kept += 1;
@@ -93,6 +99,7 @@ pub(super) fn carry(
     let missed = old.count(stored.cursor, owed_until).saturating_sub(kept);
     next.counts.missed += missed;
     next.counts.skipped += skipped;
+    // Each entry is (reason, count, upper bound). The log shows the last old time at or before that bound.
     let dropped = [
         ("missed", missed, last_missed.unwrap_or(next.cursor.min(owed_until))),
         (if stored.is_paused { "paused" } else { "retired" }, skipped, from),

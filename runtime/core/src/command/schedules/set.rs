@@ -32,13 +32,13 @@ const ROLLBACK_MS: u64 = 180_000;
 pub struct DeclareSet {
     /// The namespace.
     pub namespace: Namespace,
-    /// The owner.
+    /// The name under which an application declares its schedules. Each one's full name is `OWNER:NAME`.
     pub owner: String,
-    /// All schedules of the owner, by their names without it.
+    /// All schedules of the owner, by their names without the `OWNER:` prefix.
     pub members: BTreeMap<String, Definition>,
     /// The store's number of flow partitions.
     pub partitions: u16,
-    /// A random value, from which the salts of new schedules derive.
+    /// A random value that seeds each new schedule's salt, the secret from which the ids of its runs derive.
     pub salt: Uuid,
 }
 
@@ -99,6 +99,7 @@ impl DeclareSet {
         let old = digest_of(&set.members);
         let new = digest_of(&members);
         let is_earlier = set.earlier.iter().any(|earlier| earlier.digest == new);
+        // Never `Some(false)`: `None` is left out of the encoding, as formats before 5 require.
         let is_rollback = (is_earlier && view.format() >= Format::FIVE).then_some(true);
 
         if set.number > 0 {
@@ -146,6 +147,7 @@ impl Step for DeclareSet {
         check_set(&self.owner, &self.members)?;
         let view = &mut view.view;
         let stored: Option<Arc<ScheduleSet>> = view.named(&ScheduleSet::key_of(&self.namespace, &self.owner));
+        // Halt if the record is not in memory yet, so that `None` below means that it does not exist.
         loaded(view)?;
 
         let mut members = BTreeMap::new();
