@@ -336,7 +336,7 @@ impl State {
         match self.decide(&command) {
             Tried::Decided(Ok(_), _) => {
                 if let Command::HoldBack(held) = &command {
-                    // Claims have skipped this execution since its limit refused it. Now the limit decides when it
+                    // If this command had to wait for records, claims have skipped the refused execution meanwhile.
                     // wakes.
                     self.end_cooldown(held.execution_id.uuid());
                 }
