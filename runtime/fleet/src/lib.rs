@@ -100,7 +100,7 @@ pub use trace::{TraceBridge, set_trace_bridge};
 #[doc(hidden)]
 pub use trace::{current_trace, step_span};
 #[doc(hidden)]
-pub use {registry::Fleets, run::panic_message};
+pub use {registry::Fleets, run::panic_message, timing::POLL_WAIT_MS};
 
 use async_trait::async_trait;
 use leasehold_backend::background::Background;

@@ -14,8 +14,10 @@ const OVERDUE_RENEWAL_MS: u64 = 500;
 /// The time that a renewal may need to reach the engine.
 const TRANSIT_MS: u64 = 1000;
 
-/// The time for which a poll waits for work. A response that is this slow looks the same as a late claim.
-const POLL_WAIT_MS: u64 = 2000;
+/// The time for which a remote worker's poll waits for work. It is short, so that freed slots are offered soon.
+///
+/// A response that is this slow looks the same as a late claim.
+pub const POLL_WAIT_MS: u64 = 2000;
 
 /// The time limits of a task. They count from its claim, so the worker's wall clock plays no part.
 #[derive(Clone, Copy, Debug)]

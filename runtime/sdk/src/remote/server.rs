@@ -31,8 +31,8 @@ use std::time::Duration;
 use tokio::sync::{SetOnce, mpsc};
 use tokio_util::sync::CancellationToken;
 
-/// The time that one poll waits for work. It is short, so that slots freed meanwhile are offered soon.
-const POLL_WAIT: Duration = Duration::from_secs(2);
+/// The time that one poll waits for work.
+const POLL_WAIT: Duration = Duration::from_millis(leasehold_fleet::POLL_WAIT_MS);
 
 /// The time that a closed intake waits for the answer to its last poll.
 const LAST_POLL_WAIT: Duration = Duration::from_secs(3);
