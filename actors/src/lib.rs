@@ -10,7 +10,7 @@
 //!  │    ├── reconcilers          delivery, upkeep of limits, stored timers
 //!  │    ├╌╌ scanners             recovery, scans of queues and timers
 //!  │    └╌╌ workers              attempts under leases, keyed actors under the ownership term
-//!  ├── duties × 10               cluster, census, retention and others; they outlast an incarnation
+//!  ├── duties × 10               cluster, census, retention and others; they survive a new incarnation
 //!  ├── DispatcherActor           matches ready work with workers' credits
 //!  ├── InboxActor                takes in what outside writers left
 //!  ├╌╌ tasks                     committers, heartbeat, joint reads, feeds

@@ -4,7 +4,7 @@ use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use std::sync::Arc;
 
-/// Receives each [`Observation`] of a node before the node goes on.
+/// Receives each [`Observation`] of a node before the node continues.
 pub type Observer = Arc<dyn Fn(Observation) + Send + Sync>;
 
 /// A step of a move. The giver reports the first three, the receiver the others.

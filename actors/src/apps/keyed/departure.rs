@@ -103,7 +103,7 @@ async fn run_rounds(engine: EngineHandle, term: OwnershipTerm, pause: Pause) {
             let began = clock.monotonic();
             pause.round_ended().await;
 
-            // Under steady traffic, only a delay that outlasts the stop hooks leaves no actor behind.
+            // Under steady traffic, only a delay longer than the stop hooks leaves no actor behind.
             let now = clock.monotonic();
             delay = (delay.max(now.saturating_sub(began)) * 3 / 2).min(DELAY_MAX);
             if !pause.begin_round(now, delay) {

@@ -23,7 +23,7 @@ struct List {
     ended: bool,
     before: Option<SearchCursor>,
     read: VecDeque<(SearchCursor, Option<Arc<Execution>>)>,
-    /// The length of the next read; `None` after the last. With 0 the list goes on in the next page.
+    /// The length of the next read; `None` after the last. With 0 the list continues on the next page.
     chunk: Option<usize>,
 }
 
