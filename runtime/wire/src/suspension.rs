@@ -16,7 +16,7 @@ use leasehold_core::record::{
     Requester, ResumePolicy, SuspendDetails, SuspensionReason, SuspensionTimeout, TimeoutBehavior,
 };
 use leasehold_core::suspension::WaitpointBinding;
-use leasehold_core::suspension::note::Note;
+use leasehold_core::suspension::note::{Note, Notification};
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::WaitpointToken;
 use leasehold_core::wait_lists::{PendingWaitpointInfo, SuspendedCursor, SuspendedInfo};
@@ -106,6 +106,10 @@ pub struct SuspendRequest {
     /// True ends a quorum once so many have voted `rejected` that it cannot be reached.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub until_rejected: bool,
+    /// Splits the suspension into two calls with the same `suspension_id`. Send `started`, pass the returned waitpoints
+    /// to the senders of signals, and then send `sent` or `failed`. `AlreadySatisfied` means that you keep the lease.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub notification: Option<Notification>,
     /// Makes a repeat safe.
     pub idempotency_key: Option<String>,
     /// The `kind` that came with the handle. One of a suspension cannot suspend again.
@@ -128,6 +132,7 @@ impl From<SuspendArgs> for SuspendRequest {
             continuation_metadata_pointer: note.pointer.map(str::to_owned),
             subject: note.subject.map(str::to_owned),
             until_rejected: note.until_rejected,
+            notification: note.notification,
             idempotency_key: args.idempotency_key,
             execution_id: None,
             handle: None,

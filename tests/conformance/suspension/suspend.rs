@@ -2,11 +2,13 @@
 
 mod doors;
 mod keys;
+mod notification;
 mod pending;
 mod refusals;
 
 pub use doors::*;
 pub use keys::*;
+pub use notification::*;
 pub use pending::*;
 pub use refusals::*;
 
@@ -273,6 +275,11 @@ crate::suite::cases! {
     a_pending_waitpoint_beside_the_suspension_stays_pending
     only_a_pending_waitpoint_of_this_attempt_is_taken_over
     what_the_attempt_before_made_is_not_taken_over
+    a_reclaimed_notification_keeps_its_waitpoints_and_signals
+    a_wait_that_ends_during_the_notification_keeps_the_lease
+    a_failed_notification_closes_the_waitpoints
+    a_wait_starts_again_if_the_store_has_lost_its_first_call
+    another_suspension_or_a_completion_closes_an_unfinished_notification
     #[pure] bindings_and_condition_must_fit
     #[pure] a_waitpoint_is_named_once
     #[pure] a_deadline_is_needed_and_not_long_past

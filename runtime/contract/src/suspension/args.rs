@@ -4,7 +4,7 @@ use leasehold_core::command::{FenceTriple, Suspend};
 use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, SuspensionId, WaitpointId};
 use leasehold_core::record::{Requester, ResumePolicy, SuspensionReason, TimeoutBehavior};
-use leasehold_core::suspension::note::Note;
+use leasehold_core::suspension::note::{Note, Notification};
 use leasehold_core::suspension::{ResumeCondition, WaitpointBinding};
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::SecretHex;
@@ -106,6 +106,16 @@ impl SuspendArgs {
     pub fn until_rejected(mut self) -> Self {
         let mut note = Note::read(self.continuation_metadata_pointer.as_deref());
         note.until_rejected = true;
+        self.continuation_metadata_pointer = note.field();
+        self
+    }
+
+    /// Makes this one of the two calls between which the worker notifies the senders of signals.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_notification(mut self, notification: Notification) -> Self {
+        let mut note = Note::read(self.continuation_metadata_pointer.as_deref());
+        note.notification = Some(notification);
         self.continuation_metadata_pointer = note.field();
         self
     }

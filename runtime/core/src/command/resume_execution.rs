@@ -6,7 +6,7 @@ use crate::decision::{Context, Rejection};
 use crate::error::StateKind;
 use crate::ids::ExecutionId;
 use crate::record::{CloseReason, Closed, ResumeTrigger, WaitKey};
-use crate::state::{LifecyclePhase, PublicState};
+use crate::state::PublicState;
 use crate::view::View;
 
 /// Arguments of `resume_execution`.
@@ -41,7 +41,7 @@ impl Decide for ResumeExecution {
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Resumed, Rejection> {
         let execution = view.execution(self.execution_id)?;
         let mut waits = view.waits(self.execution_id);
-        if execution.vector().lifecycle_phase() != LifecyclePhase::Suspended || waits.open().is_none() {
+        if waits.open().is_none() {
             return Err(StateKind::ExecutionNotSuspended.into());
         }
 

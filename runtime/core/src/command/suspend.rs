@@ -4,8 +4,10 @@
 //! If signals that a pending waitpoint has buffered already satisfy the condition, the suspension closes immediately
 //! and the worker keeps its lease.
 
+mod notification;
+
 use super::fencing::{self, FenceTriple, Held, OnExpiry, Override, Source};
-use super::waiting::{OPEN_WAITPOINTS_MAX, close_suspension};
+use super::waiting::{OPEN_WAITPOINTS_MAX, abandon_suspension, close_suspension};
 use super::{Decide, leasing, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, ContentionKind, EngineError, StateKind, ValidationKind};
@@ -17,7 +19,7 @@ use crate::record::{
     ResumePolicy, SignalKey, SuspendDedup, SuspendDedupKey, SuspendDetails, SuspendOutcome, Suspension,
     SuspensionReason, SuspensionTimeout, TimeoutBehavior, WaitKey, WaitRecord, Waitpoint, WaitpointState, Waits,
 };
-use crate::suspension::note::Note;
+use crate::suspension::note::{Note, Notification};
 use crate::suspension::{Progress, ResumeCondition, WaitpointBinding, validate};
 use crate::time::TimestampMs;
 use crate::token::Bound;
@@ -90,23 +92,41 @@ impl Suspend {
     ///
     /// # Errors
     ///
-    /// `unavailable`.
+    /// `unavailable`. For `notification` it is `invalid_input`, as from an older server, so workers need one fallback.
     #[doc(hidden)]
     pub fn check_format(&self, format: Format) -> Result<(), EngineError> {
         let note = Note::read(self.continuation_metadata_pointer.as_deref());
+        if note.notification.is_some() && format < Format::SEVEN {
+            return Err(EngineError::invalid_input(
+                "notification: this field needs store format 7; upgrade all nodes, then run `leasehold migrate`",
+            ));
+        }
         if note.until_rejected { format.require(Format::SIX, "until_rejected") } else { Ok(()) }
     }
 
+    fn notification(&self) -> Option<Notification> {
+        Note::read(self.continuation_metadata_pointer.as_deref()).notification
+    }
+
+    fn timeout(&self) -> Option<SuspensionTimeout> {
+        self.timeout_at.map(|at| SuspensionTimeout { at, behavior: self.timeout_behavior })
+    }
+
     fn dedup_key(&self) -> Option<SuspendDedupKey> {
+        // The suspension id already makes the first of two calls idempotent. The key belongs to the second.
+        if self.notification() == Some(Notification::Started) {
+            return None;
+        }
         let key = self.idempotency_key.as_deref().filter(|key| !key.is_empty())?;
         Some(SuspendDedupKey { execution: self.execution_id.uuid(), key: key.into() })
     }
 
     /// Returns the ids of the waitpoints that this call makes.
     fn fresh(&self) -> impl Iterator<Item = WaitpointId> {
+        let is_first_call = matches!(self.notification(), None | Some(Notification::Started));
         self.waitpoints
             .iter()
-            .filter(|binding| matches!(binding, WaitpointBinding::Fresh { .. }))
+            .filter(move |binding| is_first_call && matches!(binding, WaitpointBinding::Fresh { .. }))
             .map(WaitpointBinding::waitpoint_id)
     }
 
@@ -216,7 +236,7 @@ impl Suspend {
             reason: self.reason_code.clone(),
             requested_by: self.requested_by,
             created_at: now,
-            timeout: self.timeout_at.map(|at| SuspensionTimeout { at, behavior: self.timeout_behavior }),
+            timeout: self.timeout(),
             condition: Arc::new(self.resume_condition.clone()),
             progress: Progress::new(&self.resume_condition),
             policy: Arc::new(self.resume_policy.clone()),
@@ -228,15 +248,17 @@ impl Suspend {
         }
     }
 
-    /// Stores the suspension and its waitpoints, and releases the lease unless the condition is already satisfied.
-    fn stage(
+    /// Stores the waitpoints and opens the suspension. Closes it again if buffered signals already satisfy it.
+    fn open(
         &self,
         view: &mut View<'_>,
-        held: &Held,
-        mut waits: Waits,
+        execution: &Execution,
+        waits: &mut Waits,
         now: TimestampMs,
-    ) -> Result<SuspendOutcome, EngineError> {
-        let execution = &held.execution;
+    ) -> Result<SuspendDetails, EngineError> {
+        // An earlier run may have been interrupted while it notified the senders of another wait.
+        abandon_suspension(view, waits, now);
+
         let mut waitpoints = Vec::with_capacity(self.waitpoints.len());
         for binding in &self.waitpoints {
             waitpoints.push(match binding {
@@ -273,20 +295,30 @@ impl Suspend {
         let satisfied = suspension.satisfied_at.is_some();
         let closer_signal_id = suspension.progress.satisfiers().last().map(|satisfier| satisfier.signal_id);
         waits.current = Some(suspension);
-        let outcome = if satisfied {
+        if satisfied {
             let reason = CloseReason::Resumed;
             let closed = Closed { at: now, reason, closer_signal_id, timeout_signal_id: None, resume_trigger: None };
-            close_suspension(view, &mut waits, closed);
-            SuspendOutcome::AlreadySatisfied { details }
+            close_suspension(view, waits, closed);
+        }
+        Ok(details)
+    }
+
+    /// Stores the suspension, and releases the lease unless the worker still needs it.
+    fn stage(
+        &self,
+        view: &mut View<'_>,
+        held: &Held,
+        mut waits: Waits,
+        now: TimestampMs,
+    ) -> Result<SuspendOutcome, EngineError> {
+        let outcome = if let Some(notification) = self.notification() {
+            self.stage_notification(notification, view, held, &mut waits, now)?
         } else {
-            let mut next = (**execution).clone();
-            // A proxy may have held up this call, so some of the run's time may be exempt from the timeout.
-            next.apply_allowance(now)?;
-            leasing::suspend(view, &mut next, self.suspension_id, self.reason_code.suspended_for(), now);
-            next.blocking_detail =
-                Some(format!("suspended: waitpoint {} awaiting {}", details.primary.waitpoint_id, self.reason_code));
-            view.put_execution(Arc::new(next));
-            SuspendOutcome::Suspended { details, held: handle_payload(execution, &held.lease) }
+            let details = self.open(view, &held.execution, &mut waits, now)?;
+            match waits.open() {
+                Some(suspension) => release_lease(view, held, suspension, details, now)?,
+                None => SuspendOutcome::AlreadySatisfied { details },
+            }
         };
         view.put_waits(waits);
 
@@ -349,11 +381,29 @@ impl Decide for Suspend {
         }
 
         let waits = view.waits(self.execution_id);
-        if waits.open().is_some() {
+        if waits.open().is_some_and(|open| !open.is_notifying()) {
             return Err(StateKind::AlreadySuspended.into());
         }
         Ok(Box::new(self.stage(view, &held, waits, now)?))
     }
+}
+
+/// Ends the worker's lease and marks the execution as suspended.
+fn release_lease(
+    view: &mut View<'_>,
+    held: &Held,
+    suspension: &Suspension,
+    details: SuspendDetails,
+    now: TimestampMs,
+) -> Result<SuspendOutcome, EngineError> {
+    let mut next = (*held.execution).clone();
+    // A proxy may have held up this call, so some of the run's time may be exempt from the timeout.
+    next.apply_allowance(now)?;
+    leasing::suspend(view, &mut next, suspension.suspension_id, suspension.reason.suspended_for(), now);
+    next.blocking_detail =
+        Some(format!("suspended: waitpoint {} awaiting {}", details.primary.waitpoint_id, suspension.reason));
+    view.put_execution(Arc::new(next));
+    Ok(SuspendOutcome::Suspended { details, held: handle_payload(&held.execution, &held.lease) })
 }
 
 /// Applies a pending waitpoint's buffered signals in arrival order, and stops once the condition is satisfied.

@@ -1,8 +1,8 @@
 //! Closes suspensions and waitpoints, and resumes executions. Every way out of a suspension goes through here.
 
 use crate::ids::WaitpointId;
-use crate::record::{CloseReason, Closed, Execution, Record, Waits};
-use crate::state::{DelayReason, Park, PublicState, TerminalOutcome};
+use crate::record::{CloseReason, Closed, Execution, Record, ResumeTrigger, Waits};
+use crate::state::{DelayReason, LifecyclePhase, Park, PublicState, TerminalOutcome};
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
@@ -21,6 +21,18 @@ pub(super) fn close_suspension(view: &mut View<'_>, waits: &mut Waits, closed: C
     suspension.closed = Some(closed);
     let bound: Vec<WaitpointId> = suspension.waitpoints.iter().map(|bound| bound.waitpoint_id).collect();
     close_waitpoints(view, waits, &bound, reason, now);
+}
+
+/// Closes an open suspension without an outcome, so that the handler starts its wait again.
+pub(super) fn abandon_suspension(view: &mut View<'_>, waits: &mut Waits, now: TimestampMs) {
+    let closed = Closed {
+        at: now,
+        reason: CloseReason::Resumed,
+        closer_signal_id: None,
+        timeout_signal_id: None,
+        resume_trigger: Some(ResumeTrigger::AutoResume),
+    };
+    close_suspension(view, waits, closed);
 }
 
 /// Closes the given waitpoints, and removes them from the execution's list of open ones.
@@ -50,6 +62,11 @@ pub(super) fn resume(
     after: &str,
     now: TimestampMs,
 ) -> PublicState {
+    // The wait can end while its worker is still notifying the senders. The worker finds out with its next call.
+    if execution.vector().lifecycle_phase() != LifecyclePhase::Suspended {
+        return execution.vector().public_state();
+    }
+
     let mut next = execution.clone();
     let park = if delay_ms == 0 {
         next.blocking_detail = None;
@@ -92,6 +109,10 @@ pub(super) fn close_waits_of_finished(view: &mut View<'_>, now: TimestampMs) {
 
         let mut waits = (*waits).clone();
         let reason = close_reason(&execution);
+        if reason == CloseReason::ProactiveClose {
+            // A handler can finish after it has opened a suspension, if it never reports the notification.
+            abandon_suspension(view, &mut waits, now);
+        }
         let closed = Closed { at: now, reason, closer_signal_id: None, timeout_signal_id: None, resume_trigger: None };
         close_suspension(view, &mut waits, closed);
         let pending = std::mem::take(&mut waits.open_waitpoints);

@@ -134,7 +134,7 @@ pub fn check_waits_of(execution: &Execution, waits: Option<&Waits>) -> Result<()
     let vector = execution.vector();
     let mark = waits.map(|waits| WaitsMark { due_at: waits.due_at() });
     rule(execution.waits == mark, "an execution carries the next deadline of its waits")?;
-    let open = waits.and_then(Waits::open);
+    let open = waits.and_then(Waits::open).filter(|open| !open.is_notifying());
     let suspended = vector.lifecycle_phase() == LifecyclePhase::Suspended;
     rule(open.is_some() == suspended, "a suspension is open exactly while suspended")?;
     rule(
@@ -215,14 +215,14 @@ fn waits_step(old: &Waits, new: &Waits) -> Result<(), Violation> {
         return rule(old.current.is_none(), "a suspension is replaced, never dropped");
     };
     if before.suspension_id != after.suspension_id {
-        return rule(!before.is_open(), "only a closed suspension is replaced");
+        return rule(!before.is_open() || before.is_notifying(), "only a closed suspension is replaced");
     }
     rule(before.is_open() || before == after, "a closed suspension never changes")?;
     rule(
         before.waitpoints == after.waitpoints
             && before.condition == after.condition
             && before.created_at == after.created_at
-            && before.attempt_index == after.attempt_index,
+            && (before.attempt_index == after.attempt_index || before.is_notifying()),
         "what a suspension was made with never changes",
     )?;
     rule(after.progress.satisfiers().starts_with(before.progress.satisfiers()), "progress is only added to")

@@ -289,6 +289,11 @@ impl Suspension {
         Note::read(self.continuation_metadata_pointer.as_deref())
     }
 
+    /// Returns true until the worker has notified the senders. The execution is not suspended before that.
+    pub(crate) fn is_notifying(&self) -> bool {
+        self.note().notification.is_some()
+    }
+
     /// The first of its waitpoints.
     pub fn primary(&self) -> Option<&BoundWaitpoint> {
         self.waitpoints.first()

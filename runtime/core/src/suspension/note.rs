@@ -12,6 +12,36 @@ const SEPARATOR: &str = "\0subject:";
 /// Precedes the pointer, from format 6 on.
 const UNTIL_REJECTED: &str = "\0until_rejected:";
 
+/// How far a worker has got with notifying the senders of signals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Notification {
+    /// Opens the suspension and returns its waitpoints. The worker keeps its lease.
+    Started,
+    /// Suspends the execution, unless the wait has already ended.
+    Sent,
+    /// Closes the waitpoints. The worker keeps its lease, unless the resume policy has a delay.
+    Failed,
+}
+
+impl Notification {
+    /// Returns the prefix that precedes all other parts, from format 7 on.
+    const fn prefix(self) -> &'static str {
+        match self {
+            Self::Started => "\0notification_started:",
+            Self::Sent => "\0notification_sent:",
+            Self::Failed => "\0notification_failed:",
+        }
+    }
+
+    /// Splits the prefix from the rest of the field.
+    fn strip(field: &str) -> Option<(Self, &str)> {
+        let all = [Self::Started, Self::Sent, Self::Failed];
+        all.into_iter().find_map(|stage| Some((stage, field.strip_prefix(stage.prefix())?)))
+    }
+}
+
 /// All that a worker leaves with a suspension.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -22,18 +52,24 @@ pub struct Note<'a> {
     pub subject: Option<&'a str>,
     /// True if a quorum ends once rejections have made it unreachable.
     pub until_rejected: bool,
+    /// Set if the worker suspends in two calls, and notifies the senders in between.
+    pub notification: Option<Notification>,
 }
 
 impl<'a> Note<'a> {
     /// Splits the field `continuation_metadata_pointer` of arguments or of a record.
     pub fn read(field: Option<&'a str>) -> Self {
+        let (notification, field) = match field.and_then(Notification::strip) {
+            Some((stage, rest)) => (Some(stage), Some(rest).filter(|it| !it.is_empty())),
+            None => (None, field),
+        };
         let marked = field.and_then(|text| text.strip_prefix(UNTIL_REJECTED));
         let rest = marked.map_or(field, |rest| Some(rest).filter(|it| !it.is_empty()));
         let (pointer, subject) = match rest.and_then(|text| text.split_once(SEPARATOR)) {
             Some((pointer, subject)) => (Some(pointer).filter(|it| !it.is_empty()), Some(subject)),
             None => (rest, None),
         };
-        Self { pointer, subject, until_rejected: marked.is_some() }
+        Self { pointer, subject, until_rejected: marked.is_some(), notification }
     }
 
     /// Returns the value of that field without options.
@@ -47,6 +83,7 @@ impl<'a> Note<'a> {
     /// Returns the value of that field.
     pub fn field(self) -> Option<String> {
         let rest = Self::join(self.pointer, self.subject);
-        if self.until_rejected { Some(format!("{UNTIL_REJECTED}{}", rest.unwrap_or_default())) } else { rest }
+        let prefixes = [self.until_rejected.then_some(UNTIL_REJECTED), self.notification.map(Notification::prefix)];
+        prefixes.into_iter().flatten().fold(rest, |rest, prefix| Some(format!("{prefix}{}", rest.unwrap_or_default())))
     }
 }

@@ -16,7 +16,8 @@ use leasehold_contract::{Handle, SuspendArgs};
 use leasehold_core::handle::HandleKind;
 use leasehold_core::record::{Requester, SuspensionReason, TimeoutBehavior};
 use leasehold_core::suspension::WaitpointBinding;
-use leasehold_core::suspension::note::Note;
+use leasehold_core::suspension::note::{Note, Notification};
+use leasehold_core::time::TimestampMs;
 use leasehold_wire::{Binding, SuspendAnswer, SuspendRequest};
 use std::fmt::Display;
 
@@ -60,6 +61,15 @@ async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal
     note.pointer = request.continuation_metadata_pointer.as_deref();
     note.subject = request.subject.as_deref();
     note.until_rejected = request.until_rejected;
+    note.notification = request.notification;
+
+    let now = api.engine.server_time_ms().await?;
+    let mut timeout_at: Option<TimestampMs> = request.timeout_at.map(Into::into);
+    if matches!(request.notification, Some(Notification::Sent | Notification::Failed)) {
+        // The first call has validated the deadline, which may have passed during a slow notification.
+        timeout_at = timeout_at.map(|at| at.max(now));
+    }
+
     Ok(SuspendArgs {
         suspension_id: suspension_id.unwrap_or_else(|| api.entropy.uuid().into()),
         waitpoints: waitpoints.collect::<Result<_, _>>()?,
@@ -73,7 +83,7 @@ async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal
             Requester::ALL,
             Requester::Worker,
         )?,
-        timeout_at: request.timeout_at.map(Into::into),
+        timeout_at,
         timeout_behavior: word(
             "timeout_behavior",
             request.timeout_behavior.as_deref(),
@@ -82,7 +92,7 @@ async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal
             TimeoutBehavior::Fail,
         )?,
         continuation_metadata_pointer: note.field(),
-        now: api.engine.server_time_ms().await?,
+        now,
         idempotency_key: request.idempotency_key,
     })
 }

@@ -11,10 +11,15 @@ use super::state::{Need, Stop};
 use crate::waits::{Halt, Resumed, Tell, Wait, WaitCalls};
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::SuspensionView;
+use leasehold_core::ids::SuspensionId;
 use leasehold_core::steps::{EntryKind, NewEntry};
 
-/// Suspends with a pointer. Returns only if signals came first.
-type Begin<'a> = Box<dyn FnOnce(WaitCalls, String) -> BoxFuture<'a, Result<Option<SuspensionView>, Halt>> + Send + 'a>;
+/// Suspends with a pointer, and continues the given suspension of an interrupted run. Returns only if signals came first.
+type Begin<'a> = Box<
+    dyn FnOnce(WaitCalls, String, Option<SuspensionId>) -> BoxFuture<'a, Result<Option<SuspensionView>, Halt>>
+        + Send
+        + 'a,
+>;
 
 impl Steps {
     /// Suspends the execution until a [`Wait`] ends, and stores the outcome. A retry therefore does not ask again.
@@ -30,8 +35,8 @@ impl Steps {
         let site = self.site(name.into());
         site.check_holds_key();
         let name = site.name.clone();
-        let begin: Begin<'a> = Box::new(move |calls, pointer| {
-            async move { crate::waits::suspend(&calls, &name, pointer, wait).await }.boxed()
+        let begin: Begin<'a> = Box::new(move |calls, pointer, interrupted| {
+            async move { crate::waits::suspend(&calls, &name, pointer, interrupted, wait).await }.boxed()
         });
         async move { site.awaiting().await?.end(suspend(&site, begin).await) }.boxed()
     }
@@ -53,6 +58,10 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
             Some(last) => Ok(Some(last.clone())),
             None => site.as_body(false, calls().read_suspension()).await,
         };
+        let is_interrupted =
+            |last: &&SuspensionView| last.closed.is_none() && last.continuation_metadata_pointer == Some(step.key());
+        let interrupted = last.iter().flatten().find(is_interrupted).map(|last| last.suspension_id);
+
         let saved = site.run.state().journal.stored(&saved_name(&key)).cloned();
         let known = match (saved, last) {
             (Some(Stored::Result { value, .. }), _) => Some(Ok(site.decode(value, RENAME).await?)),
@@ -69,7 +78,7 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
         let tried = async {
             let outcome = match known {
                 Some(known) => known,
-                None => begin(calls(), step.key()).await.and_then(|last| {
+                None => begin(calls(), step.key(), interrupted).await.and_then(|last| {
                     let message = "the signals that ended the wait are gone".to_owned();
                     resumed(last, &step).ok_or(Halt::Refused { message, retryable: true })
                 }),

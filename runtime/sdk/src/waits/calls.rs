@@ -8,6 +8,7 @@ use leasehold_contract::{
 };
 use leasehold_core::ids::WaitpointId;
 use leasehold_core::record::ResumeTrigger;
+use leasehold_core::suspension::note::Notification;
 use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, SuspendError};
 use std::time::Duration;
@@ -18,7 +19,7 @@ const UNDECODED_PAUSE: Duration = Duration::from_secs(5);
 /// The engine operations that a wait calls. Each is repeated during an outage, while the lease lasts.
 pub(crate) struct WaitCalls(pub Coded);
 
-fn ms(time: Duration) -> u64 {
+pub(super) fn ms(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -83,16 +84,36 @@ impl WaitCalls {
             None => self.0.suspend_anew(args).await,
             Some(subject) => match self.0.suspend_anew(args.clone().with_subject(subject)).await {
                 Err(SuspendError::Refused(error)) if self.0.engine().fault(&error) == Fault::Content => {
-                    let warn = || tracing::warn!(%error, "a wait has lost its subject; upgrade the server");
+                    let warn = || tracing::warn!(%error, "the server is too old to store a wait's subject; upgrade the server");
                     self.0.suspend(args).await.inspect(|_| warn())
                 }
                 answer => answer,
             },
         };
-        answer.map_err(|error| match error {
+        answer.map_err(|error| self.suspend_failed(error))
+    }
+
+    /// Opens a suspension and keeps the lease. Returns `None` if the server or its store format is too old for that.
+    pub async fn start_notification(
+        &self,
+        mut args: SuspendArgs,
+        subject: Option<&str>,
+    ) -> Result<Option<SuspendOutcome>, Halt> {
+        if let Some(subject) = subject {
+            args = args.with_subject(subject);
+        }
+        match self.0.suspend_anew(args.with_notification(Notification::Started)).await {
+            // If the arguments are invalid for another reason, the fallback reports that.
+            Err(SuspendError::Refused(error)) if self.0.engine().fault(&error) == Fault::Content => Ok(None),
+            answer => answer.map(Some).map_err(|error| self.suspend_failed(error)),
+        }
+    }
+
+    fn suspend_failed(&self, error: SuspendError) -> Halt {
+        match error {
             SuspendError::Refused(error) => self.halt(&error),
             misused => Halt::Misused(misused.to_string()),
-        })
+        }
     }
 
     /// Resumes the execution after a pause, so that its wait begins anew. Ignores one that was resumed meanwhile.

@@ -7,6 +7,7 @@
 use super::{Halt, Resumed};
 use leasehold_contract::SuspensionView;
 use leasehold_core::command::DOCUMENT_BYTES_MAX;
+use leasehold_core::ids::SuspensionId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -27,6 +28,8 @@ struct Pointer {
 pub(super) struct StepCursor {
     /// The name and the result of the step that was just resumed.
     last: Option<(String, Resumed)>,
+    /// The name and the open suspension of a step that was interrupted while it notified the senders.
+    interrupted: Option<(String, SuspensionId)>,
     /// The values that earlier steps saved.
     kept: BTreeMap<String, Value>,
 }
@@ -39,14 +42,20 @@ impl StepCursor {
     pub(super) fn after(view: SuspensionView) -> Self {
         let pointer = view.continuation_metadata_pointer.as_deref();
         let Some(Ok(pointer)) = pointer.map(serde_json::from_str::<Pointer>) else { return Self::default() };
-        Self { last: Resumed::of(view).map(|resumed| (pointer.step, resumed)), kept: pointer.kept }
+        let interrupted = view.closed.is_none().then(|| (pointer.step.clone(), view.suspension_id));
+        Self { last: Resumed::of(view).map(|resumed| (pointer.step, resumed)), interrupted, kept: pointer.kept }
+    }
+
+    /// Returns the suspension that an interrupted run has opened for this step.
+    pub(super) fn interrupted(&self, step: &str) -> Option<SuspensionId> {
+        self.interrupted.as_ref().filter(|(name, _)| name == step).map(|(_, id)| *id)
     }
 
     /// Returns the value that an earlier step saved.
     pub(super) fn kept<V: DeserializeOwned>(&self, step: &str) -> Option<Result<V, Halt>> {
         self.kept.get(step).map(|kept| {
             V::deserialize(kept)
-                .map_err(|error| Halt::Misused(format!("what step {step:?} kept cannot be read: {error}")))
+                .map_err(|error| Halt::Misused(format!("cannot decode the saved value of step {step:?}: {error}")))
         })
     }
 
@@ -59,7 +68,7 @@ impl StepCursor {
     pub(super) fn keep(&mut self, step: &str, value: &impl Serialize) -> Result<(), Halt> {
         let value = crate::json::check(&value)
             .and_then(|()| serde_json::to_value(value))
-            .map_err(|error| Halt::Misused(format!("what step {step:?} keeps is no JSON: {error}")))?;
+            .map_err(|error| Halt::Misused(format!("cannot encode the value of step {step:?} as JSON: {error}")))?;
         self.kept.insert(step.to_owned(), value);
         Ok(())
     }
@@ -67,8 +76,9 @@ impl StepCursor {
     /// Builds the continuation pointer for suspending at `step`. Fails if the saved values exceed the size limit.
     pub(super) fn pointer(&self, step: &str) -> Result<String, Halt> {
         let pointer = Pointer { step: step.to_owned(), kept: self.kept.clone() };
-        let pointer = serde_json::to_string(&pointer)
-            .map_err(|error| Halt::Misused(format!("the place at step {step:?} is no JSON: {error}")))?;
+        let pointer = serde_json::to_string(&pointer).map_err(|error| {
+            Halt::Misused(format!("cannot encode the values before step {step:?} as JSON: {error}"))
+        })?;
         if pointer.len() > DOCUMENT_BYTES_MAX {
             return Err(Halt::Misused(format!(
                 "the steps before {step:?} keep {} bytes, at most {DOCUMENT_BYTES_MAX}: keep less of them with Waits::step",

@@ -76,30 +76,24 @@ mod calls;
 mod cursor;
 mod halt;
 mod resumed;
+mod suspend;
 mod wait;
 
 pub(crate) use calls::WaitCalls;
 pub use halt::Halt;
 pub use resumed::{Answer, How, Resumed};
+pub(crate) use suspend::suspend;
 pub use wait::{Issued, Silent, Tell, Telling, Wait};
 
 use crate::worker::{Call, FromCall, Rejection, category};
 use cursor::StepCursor;
-use leasehold_contract::{SuspendArgs, SuspendOutcome, SuspensionView, Task};
+use leasehold_contract::Task;
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::handle::HandleKind;
-use leasehold_core::suspension::WaitpointBinding;
 use leasehold_core::time::TimestampMs;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
-use std::time::Duration;
-
-/// The lifetime of a waitpoint created before its suspension. It bounds the time for notifying the senders.
-const PENDING: Duration = Duration::from_hours(1);
-
-/// The delay before a handler runs again after notifying the senders failed.
-const UNTOLD_PAUSE: Duration = Duration::from_secs(5);
 
 /// The waits of one run of a handler; see the [module](self).
 pub struct Waits {
@@ -118,7 +112,8 @@ impl FromCall for Waits {
         }
         if call.steps.is_some() || !call.take_waits() {
             return Err(Rejection {
-                reason: "a handler takes Waits once, and not beside Steps".to_owned(),
+                reason: "a handler takes Waits once at most, and not together with Steps; remove one argument"
+                    .to_owned(),
                 category: category::WAIT_MISUSED,
                 class: FailureClass::Permanent,
             });
@@ -186,7 +181,7 @@ impl Waits {
         keep: impl FnOnce(Resumed) -> V,
     ) -> Result<V, Halt> {
         if !self.named.insert(step.to_owned()) {
-            return Err(Halt::Misused(format!("step {step:?} is named twice in one run")));
+            return Err(Halt::Misused(format!("step {step:?} is named twice in one run; give each wait its own name")));
         }
         if self.cursor.is_none() {
             self.cursor = Some(self.read_cursor().await?);
@@ -224,88 +219,12 @@ impl Waits {
     /// Suspends the execution at a step. Returns only when the step is passed
     /// already.
     async fn begin<T: Tell>(&mut self, step: &str, wait: Wait<T>) -> Result<Resumed, Halt> {
-        let pointer = self.calls.encode(self.cursor.get_or_insert_default().pointer(step)?)?;
-        let last = suspend(&self.calls, step, pointer, wait).await?;
+        let cursor = self.cursor.get_or_insert_default();
+        let pointer = self.calls.encode(cursor.pointer(step)?)?;
+        let last = suspend(&self.calls, step, pointer, cursor.interrupted(step), wait).await?;
         let resumed = last.map(StepCursor::after).and_then(|mut cursor| cursor.resumed(step));
-        resumed.ok_or_else(|| Halt::Misused(format!("step {step:?} was passed by signals that are gone")))
+        resumed.ok_or_else(|| Halt::Misused(format!("the wait {step:?} has ended, but its signals cannot be found")))
     }
-}
-
-/// Suspends the execution and ends the run. If earlier signals satisfy the wait, returns its suspension instead.
-pub(crate) async fn suspend<T: Tell>(
-    calls: &WaitCalls,
-    step: &str,
-    pointer: String,
-    wait: Wait<T>,
-) -> Result<Option<SuspensionView>, Halt> {
-    let execution_id = calls.0.execution_id();
-    let now = calls.now().await?;
-    let shape = wait.shape(step);
-    if let Some((wait::Timeout::At(at), _)) = shape.timeout {
-        leasehold_input::instant_ms(at.0).map_err(|error| Halt::Misused(format!("the time of {step}: {error}")))?;
-    }
-    let mut fresh: Vec<_> = shape
-        .keys
-        .iter()
-        .map(|key| WaitpointBinding::Fresh { waitpoint_id: calls.uuid().into(), waitpoint_key: key.clone() })
-        .collect();
-    let mut told = None;
-    let mut tell = Some(wait.tell);
-    // A lone waitpoint can exist, and be told of, before the suspension:
-    // nobody waits for an answer that nobody was asked for.
-    if T::TELLS
-        && let [key] = shape.keys.as_slice()
-    {
-        let pending = calls.create_waitpoint(key.clone(), PENDING).await?;
-        let issued = Issued {
-            execution_id,
-            waitpoint_id: pending.waitpoint_id,
-            waitpoint_key: key.clone(),
-            token: pending.hmac_token,
-        };
-        if let Some(tell) = tell.take()
-            && let Err(error) = tell.tell(vec![issued]).await
-        {
-            calls.close_waitpoint(pending.waitpoint_id).await?;
-            return Err(Halt::Untold(error));
-        }
-        fresh = vec![WaitpointBinding::UsePending { waitpoint_id: pending.waitpoint_id }];
-        told = Some(pending.waitpoint_id);
-    }
-    let suspension_id = calls.uuid();
-    let args = SuspendArgs {
-        suspension_id: suspension_id.into(),
-        waitpoints: fresh,
-        resume_condition: shape.condition,
-        resume_policy: shape.policy,
-        reason_code: shape.reason,
-        requested_by: leasehold_core::record::Requester::Worker,
-        timeout_at: shape.timeout.map(|(timeout, _)| timeout.at(now)),
-        timeout_behavior: shape.timeout.map_or(leasehold_core::record::TimeoutBehavior::Fail, |(_, does)| does),
-        continuation_metadata_pointer: Some(pointer),
-        now,
-        // Only where the answer is needed does a repeat have to be told
-        // it: without, a repeat learns that the lease is gone.
-        idempotency_key: T::TELLS.then(|| suspension_id.to_string()),
-    };
-    let args = if wait.until_rejected { args.until_rejected() } else { args };
-    let SuspendOutcome::Suspended { details, .. } = calls.suspend(args, wait.subject.as_deref()).await? else {
-        // Signals came first, which only a waitpoint that was there first
-        // can have.
-        return calls.read_suspension().await;
-    };
-    if T::TELLS
-        && told.is_none()
-        && let Some(tell) = tell
-    {
-        let issued = Issued::all(execution_id, details);
-        if let Err(error) = tell.tell(issued).await {
-            tracing::warn!(execution = %execution_id, step, ?error,
-                    "nobody could be told of a wait; it begins anew");
-            calls.begin_anew(UNTOLD_PAUSE).await?;
-        }
-    }
-    match calls.0.leave().await {}
 }
 
 impl std::fmt::Debug for Waits {

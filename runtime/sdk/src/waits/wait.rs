@@ -220,19 +220,13 @@ impl Wait {
         Self::new(Condition::Operator, SuspensionReason::WaitingForOperatorReview)
     }
 
-    /// Has a function tell senders of the waitpoints: mail the links, call
-    /// the service. It is called once for each wait that begins.
+    /// Sets a function that passes the waitpoints to the senders of signals, for example by mailing links.
     ///
-    /// A wait with one waitpoint calls it before the execution is suspended.
-    /// If it fails, nothing is suspended and the wait is [`super::Halt::Untold`];
-    /// if the worker dies behind it, whoever reclaims the execution tells
-    /// again, of another waitpoint.
+    /// It is called once, while the worker still holds the lease. If the worker crashes before the execution is
+    /// suspended, the next worker calls it again with the same waitpoints, and signals that have arrived still count.
     ///
-    /// The tokens of several waitpoints exist only with the suspension: the
-    /// function is called right after it, while an early answer may have
-    /// resumed the execution already. If it fails, the wait begins anew with
-    /// other waitpoints after a few seconds; if the worker dies before it has
-    /// ended, nobody tells, which is one more reason for a timeout.
+    /// If the function fails, the waitpoints are closed. A wait with one waitpoint then returns
+    /// [`super::Halt::Untold`]. A wait with several starts again after five seconds, with new waitpoints.
     pub fn telling<F, Fut, E>(self, tell: F) -> Wait<Telling<F>>
     where
         F: FnOnce(Vec<Issued>) -> Fut + Send,

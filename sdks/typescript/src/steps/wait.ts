@@ -1,36 +1,18 @@
 // Suspends an execution for votes or signals, and stores the outcome as a step.
 import type { Wire } from "../api/types.js";
 import { fitted, fromBase64, utf8 } from "../core/codec.js";
-import {
-  hasFault,
-  isOutage,
-  isRefused,
-  messageOf,
-  Permanent,
-  Refused,
-  refuseUnknown,
-  Transient,
-} from "../core/errors.js";
+import { isRefused, refuseUnknown, Transient } from "../core/errors.js";
 import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";
-import { isLockout, type Lease } from "../worker/lease.js";
+import type { Lease } from "../worker/lease.js";
 import { Attempt } from "./attempt.js";
 import { SAVED_WAIT } from "./journal.js";
 import { stepKey } from "./keys.js";
 import { encodeValue, repeat, resultEntry, type Try } from "./run.js";
 import type { Site } from "./site.js";
 import type { Body } from "./state.js";
+import { notifyAndRelease, release, type SuspendRequest, type Waitpoint } from "./suspend.js";
 
-/**
- * An address for signals. Whoever has its `executionId`, `id` and `token` may send one, with `client.signal` or `POST
- * /v1/executions/{id}/signal`.
- */
-export interface Waitpoint {
-  executionId: string;
-  id: string;
-  /** The name of the step, or of one approver in a quorum. */
-  key: string;
-  token: string;
-}
+export type { Waitpoint };
 
 /** The options of each function of `Wait`. */
 export interface WaitRules {
@@ -42,7 +24,10 @@ export interface WaitRules {
   named?: string;
   /** What people decide on. The dashboard shows this text, or another value as JSON, cut to 4,096 bytes. */
   subject?: unknown;
-  /** Tells the senders, once for each wait that begins. If it throws, the wait begins anew. */
+  /**
+   * Passes the waitpoints to the senders of signals. After a worker crash it may be called again, with the same
+   * waitpoints. If it throws, the wait starts again with new ones.
+   */
   notify?: (waitpoints: Waitpoint[]) => unknown;
 }
 
@@ -151,7 +136,8 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
       });
     }
     return new Attempt(site, { ...first, body }, {}).make(async () => {
-      const kept = keep(await (isKnown ? last : suspend(site, wait, pointer)), pointer);
+      const ended = isKnown ? last : suspend(site, wait, pointer, interruptedId(await last, pointer));
+      const kept = keep(await ended, pointer);
       if (!kept) throw new Transient("the signals that ended the wait are gone", { category: "wait_refused" });
       return resultEntry(site, encodeValue(site, kept), {});
     });
@@ -228,6 +214,11 @@ function endOf({ closed, satisfied_at }: Wire["SuspensionAnswer"]): Resumed["how
   return closed.resume_trigger === "auto_resume" ? undefined : "overridden";
 }
 
+/** Returns the id of a suspension that an interrupted run has opened for this step. */
+function interruptedId(last: Wire["SuspensionAnswer"] | undefined, pointer: string): string | undefined {
+  return last?.continuation_metadata_pointer === pointer && !last.closed ? last.suspension_id : undefined;
+}
+
 function conditionOf({ reason, count, rules }: Wait, step: string): Wire["Condition"] {
   const matcher = rules.named === undefined ? undefined : { by_name: rules.named };
   if (reason === OPERATOR) return "operator_only";
@@ -243,83 +234,36 @@ function timeoutAt(timeout: Duration | Date, now: number): number {
   return isInSeconds(time) ? time : Math.max(time, now);
 }
 
-/** Suspends the execution and ends the run. If earlier signals satisfy the wait, it returns the suspension instead. */
+/** Suspends the execution and ends the run. If signals end the wait first, it returns the suspension instead. */
 async function suspend(
   { state, name }: Site,
   wait: Wait,
   pointer: string,
+  interrupted: string | undefined,
 ): Promise<Wire["SuspensionAnswer"] | undefined> {
   const { lease } = state;
-  const { handle, id: executionId } = state.lease.task;
-  const { timeout, onTimeout = "resume", notify, subject: given } = wait.rules;
-  const subject =
-    fitted(typeof given === "string" ? given : (JSON.stringify(given ?? undefined) ?? ""), 4096) || undefined;
+  const { timeout, onTimeout = "resume", notify, subject } = wait.rules;
+  const subjectText = typeof subject === "string" ? subject : (JSON.stringify(subject ?? undefined) ?? "");
   const keys = wait.count?.keys ?? [name];
-  const timeout_at = timeout && timeoutAt(timeout, await lease.repeat(lease.host.connection.now));
-  // A lone waitpoint can be announced before the suspension, so nobody waits for an answer that nobody was asked for.
-  const pending = notify && keys.length === 1 ? await announce(lease, keys[0]!, notify) : undefined;
-  const fresh = keys.map((waitpoint_key) => ({ fresh: { waitpoint_key, waitpoint_id: crypto.randomUUID() } }));
-  const suspension_id = crypto.randomUUID();
-  await lease.frames.settle();
-  lease.isParking = state.isFrozen = true;
-  const send = (subject?: string) =>
-    lease.call("suspend", {
-      subject,
-      ...{ handle, suspension_id, idempotency_key: suspension_id, continuation_metadata_pointer: pointer },
-      waitpoints: pending ? [{ use_pending: { waitpoint_id: pending } }] : fresh,
-      resume_condition: conditionOf(wait, name),
-      until_rejected: wait.count?.untilRejected || undefined,
-      reason_code: wait.reason,
-      timeout_at,
-      timeout_behavior: timeout && (onTimeout === "resume" ? "auto_resume_with_timeout_signal" : onTimeout),
-    });
-  const answer = await send(subject)
-    .catch((error: unknown) => {
-      if (!subject || !hasFault(error, "unknown_field", "subject")) throw error;
-      lease.host.warnOnce("A wait goes without its subject, which this server lacks; upgrade it.");
-      return send();
-    })
-    .then((answer) => {
-      if ("Suspended" in answer) state.park();
-      return answer;
-    }, refused)
-    .finally(() => state.thaw());
-  if (!("Suspended" in answer)) return lastSuspension(lease);
-  if (notify && !pending) {
-    const waitpoints = [answer.Suspended, ...answer.Suspended.additional_waitpoints].map((issued) => {
-      return { executionId, id: issued.waitpoint_id, key: issued.waitpoint_key, token: issued.waitpoint_token };
-    });
-    try {
-      await notify(waitpoints);
-    } catch (error) {
-      lease.log.warn(
-        `Nobody could be told of the wait ${JSON.stringify(name)}, so it begins anew: ${messageOf(error)}`,
-      );
-      await lease.call("resume_execution", { trigger_type: "auto_resume", resume_delay_ms: 5000 }).catch((error) => {
-        if (!isRefused(error, "execution_not_suspended")) lease.log.error(`It stays suspended: ${messageOf(error)}`);
-      });
-    }
-  }
+  const request: SuspendRequest = {
+    handle: lease.task.handle,
+    suspension_id: interrupted ?? crypto.randomUUID(),
+    idempotency_key: crypto.randomUUID(),
+    continuation_metadata_pointer: pointer,
+    subject: fitted(subjectText, 4096) || undefined,
+    waitpoints: keys.map((waitpoint_key) => ({ fresh: { waitpoint_key, waitpoint_id: crypto.randomUUID() } })),
+    resume_condition: conditionOf(wait, name),
+    until_rejected: wait.count?.untilRejected || undefined,
+    reason_code: wait.reason,
+    timeout_at: timeout && timeoutAt(timeout, await lease.repeat(lease.host.connection.now)),
+    timeout_behavior: timeout && (onTimeout === "resume" ? "auto_resume_with_timeout_signal" : onTimeout),
+  };
+
+  const suspended =
+    notify || interrupted
+      ? await notifyAndRelease({ state, name, keys, notify }, request)
+      : await release(state, request);
+  if (!suspended) return lastSuspension(lease);
   lease.lose("parked");
   throw lease.signal.reason;
-}
-
-/** Creates a waitpoint, tells its senders and returns its id. */
-async function announce(lease: Lease, key: string, notify: NonNullable<WaitRules["notify"]>): Promise<string> {
-  const args = { handle: lease.task.handle, waitpoint_key: key, expires_in_ms: 3_600_000 };
-  const { waitpoint_id: id, waitpoint_token: token } = (await lease.call("create_waitpoint", args).catch(refused))
-    .Created;
-  try {
-    await notify([{ executionId: lease.task.id, id, key, token }]);
-  } catch (error) {
-    await lease.call("close_waitpoint", { waitpoint_id: id, because: "abandonment" });
-    throw error;
-  }
-  return id;
-}
-
-function refused(error: unknown): never {
-  if (isLockout(error)) throw error;
-  const Class = error instanceof Refused && !isOutage(error) ? Permanent : Transient;
-  throw new Class(messageOf(error), { category: "wait_refused" });
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
-async fn revoke(rig: &Rig, id: ExecutionId) {
+pub async fn revoke(rig: &Rig, id: ExecutionId) {
     let lease = rig.client.inspect(id).await.unwrap().unwrap().current_lease.unwrap();
     let revoke = RevokeLease {
         execution_id: id,

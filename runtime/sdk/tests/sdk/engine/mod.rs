@@ -21,6 +21,7 @@ mod limits;
 pub mod log;
 mod middleware;
 mod mistakes;
+mod notifications;
 mod ordered;
 mod outages;
 mod overload;

@@ -39,7 +39,6 @@ impl Rig {
     }
 
     /// Returns a node on this store.
-    #[cfg(feature = "codecs")]
     pub async fn of(store: MemoryStore) -> Self {
         Self::on(store, 7, Duration::ZERO, EngineOptions::default()).await
     }

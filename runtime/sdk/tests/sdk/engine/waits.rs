@@ -324,7 +324,8 @@ async fn a_wait_nobody_could_be_told_of_suspends_nothing() {
     let id = rig.submit("untold", &plain()).await;
     assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
     assert_eq!(rig.failures(id).await, [Some("mail".to_owned())]);
-    assert_eq!(rig.engine.read_suspension(id).await.unwrap(), None);
+    let closed = rig.engine.read_suspension(id).await.unwrap().unwrap().closed.unwrap();
+    assert_eq!(closed.resume_trigger, Some(ResumeTrigger::AutoResume));
     let list = ListPendingWaitpoints { execution_id: id, after: None, limit: None };
     assert!(rig.engine.list_pending_waitpoints(list).await.unwrap().entries.is_empty());
 }

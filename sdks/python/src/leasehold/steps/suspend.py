@@ -19,7 +19,8 @@ from .tries import Halt, Step, Tries, step_of, storable
 PENDING_MS = 3_600_000
 """The life of a waitpoint that is made before its suspension."""
 
-UNTOLD_PAUSE_MS = 5000
+RESTART_DELAY_MS = 5000
+"""The delay before a wait with several waitpoints starts again, after notifying the senders has failed."""
 
 
 class Suspension:
@@ -90,20 +91,87 @@ class Suspension:
         return storable(outcome, Any, self._lease.codec)
 
     async def _suspend(self, pointer: str) -> Json | None:
-        """Ends the run. If earlier signals satisfy the wait, returns its suspension instead."""
-        lease, tell, id = self._lease, self._wait.options.get("tell"), str(uuid4())
+        """Ends the run. If signals end the wait first, returns its suspension instead."""
+        lease = self._lease
         now = (await lease.repeat("server_time_ms", {}))["server_time_ms"] if "timeout" in self._wait.options else 0
         request = self._wait._suspension(self._name, now)
         request["continuation_metadata_pointer"] = pointer
-        if tell:
-            request |= {"suspension_id": id, "idempotency_key": id}
-        if tell and len(request["waitpoints"]) == 1:
-            # A lone waitpoint is told first, so nobody waits for an answer that nobody was asked for.
-            request["waitpoints"], tell = [await self._tell_first(request["waitpoints"][0]["fresh"])], None
+
+        interrupted = self._interrupted(pointer)
+        if interrupted or self._wait.options.get("tell"):
+            request |= {"suspension_id": interrupted or str(uuid4()), "idempotency_key": str(uuid4())}
+            suspended = await self._notify_and_release(request)
+        else:
+            suspended = await self._release(request)
+
+        if suspended:
+            raise Halt(Parked())
+        return await self._read()
+
+    def _interrupted(self, pointer: str) -> str | None:
+        """Returns the id of a suspension that an interrupted run has opened for this step."""
+        last = self._lease.task.get("suspension") or {}
+        is_open = last.get("continuation_metadata_pointer") == pointer and not last.get("closed")
+        return last["suspension_id"] if is_open else None
+
+    async def _notify_and_release(self, request: Json) -> Json | None:
+        """Notifies the senders before it releases the lease, so that another worker takes over after a crash."""
+        lease = self._lease
+        # The suspension that came with the task is about to change. Another try must read it again.
+        lease.task.pop("suspension", None)
+        try:
+            opened = (await self._send(request | {"notification": "started"}))["AlreadySatisfied"]
+        except Refused as refusal:
+            if not is_for_content(refusal):
+                raise
+            # If the request is invalid for another reason, the fallback reports that.
+            return await self._notify_before_format_7(request)
+
+        try:
+            await self._notify(opened)
+        except Exception:
+            # A shutdown may have caused the failure. The next worker then continues with the same waitpoints.
+            if lease.reason:
+                raise
+            request["notification"] = "failed"
+            if not opened["additional_waitpoints"]:
+                await self._send(request)
+                raise
+            self._log_restart()
+            return await self._release(request | {"resume_policy": {"resume_delay_ms": RESTART_DELAY_MS}})
+        return await self._release(request | {"notification": "sent"})
+
+    async def _notify_before_format_7(self, request: Json) -> Json | None:
+        """Suspends in one call. Only a single waitpoint can be created and sent out before that call."""
+        if len(request["waitpoints"]) == 1:
+            pending = await self._tell_first(request["waitpoints"][0]["fresh"])
+            return await self._release(request | {"waitpoints": [pending]})
+
+        suspended = await self._release(request)
+        try:
+            if suspended:
+                await self._notify(suspended)
+        except Exception:
+            self._log_restart()
+            resume = {"trigger_type": "auto_resume", "resume_delay_ms": RESTART_DELAY_MS}
+            await self._lease.repeat("resume_execution", {"execution_id": self._lease.id, **resume})
+        return suspended
+
+    async def _notify(self, primary: Json) -> None:
+        if tell := self._wait.options.get("tell"):
+            await invoke(tell, [self._waitpoint(one) for one in (primary, *primary.get("additional_waitpoints", ()))])
+
+    def _log_restart(self) -> None:
+        lease = self._lease
+        lease.log.exception("the notification of wait %r in %s failed; the wait starts again", self._name, lease.id)
+
+    async def _release(self, request: Json) -> Json | None:
+        """Suspends the execution and returns its waitpoints. If the wait has already ended, keeps the lease instead."""
+        lease = self._lease
         await lease.frames.flush()
         lease.is_ending = True
         try:
-            suspended = (await self._send(request)).get("Suspended")
+            suspended: Json | None = (await self._send(request)).get("Suspended")
         except BaseException:
             lease.go_on()
             if lease.is_lost:
@@ -111,15 +179,7 @@ class Suspension:
             raise
         if not suspended:
             lease.go_on()
-            return await self._read()
-        try:
-            if tell:
-                await invoke(tell, [self._waitpoint(one) for one in (suspended, *suspended["additional_waitpoints"])])
-        except Exception:
-            lease.log.exception("nobody could be told of the wait %r of %s; it begins anew", self._name, lease.id)
-            resume = {"execution_id": lease.id, "trigger_type": "auto_resume", "resume_delay_ms": UNTOLD_PAUSE_MS}
-            await lease.repeat("resume_execution", resume)
-        raise Halt(Parked())
+        return suspended
 
     async def _send(self, request: Json) -> Json:
         """Makes a timeout that has passed due at once. The server refuses one in the past."""
@@ -129,7 +189,7 @@ class Suspension:
                 return dict(await self._lease.call("suspend", request))
             except Refused as refusal:
                 if refusal.cause == "unknown_field" and refusal.field == "subject" and request.pop("subject", None):
-                    self._lease.warn_once("", "%s waits without its subject, which this server lacks; upgrade it")
+                    self._lease.warn_once("", "%s waits without its subject, as the server is too old; upgrade it")
                     continue
                 if refusal.cause != "timeout_in_past":
                     raise
@@ -140,7 +200,7 @@ class Suspension:
         lease = self._lease
         created = (await lease.call("create_waitpoint", {**fresh, "expires_in_ms": PENDING_MS}))["Created"]
         try:
-            await invoke(self._wait.options["tell"], [self._waitpoint(fresh | created)])
+            await self._notify(fresh | created)
         except Exception:
             abandoned = {"execution_id": lease.id, "waitpoint_id": created["waitpoint_id"], "because": "abandonment"}
             await lease.repeat("close_waitpoint", abandoned)

@@ -1,0 +1,94 @@
+//! Suspends in two calls, so that a worker can notify the senders of signals in between.
+//!
+//! The first call opens the suspension, and signals count from then on. The worker keeps its lease until the second
+//! call. If it crashes before that, the execution is reclaimed as usual, and the next worker repeats both calls with
+//! the same suspension id. It gets the same waitpoints, so links that were sent and votes that were cast stay valid.
+
+use super::{Suspend, details, release_lease};
+use crate::command::fencing::Held;
+use crate::command::waiting::{abandon_suspension, resume};
+use crate::error::{ContentionKind, EngineError};
+use crate::record::{Execution, ResumeTrigger, SuspendOutcome, Suspension, Waitpoint, Waits};
+use crate::suspension::note::Notification;
+use crate::time::TimestampMs;
+use crate::view::View;
+use std::sync::Arc;
+
+impl Suspend {
+    /// Applies one of the two calls. `AlreadySatisfied` only means here that the worker keeps its lease.
+    pub(super) fn stage_notification(
+        &self,
+        notification: Notification,
+        view: &mut View<'_>,
+        held: &Held,
+        waits: &mut Waits,
+        now: TimestampMs,
+    ) -> Result<SuspendOutcome, EngineError> {
+        let is_new = waits.current.as_ref().is_none_or(|current| current.suspension_id != self.suspension_id);
+        if is_new {
+            self.open(view, &held.execution, waits, now)?;
+        }
+        // If the second call finds no suspension, the store has lost the first, and the senders hold invalid tokens.
+        if notification == Notification::Failed || (notification == Notification::Sent && is_new) {
+            abandon_suspension(view, waits, now);
+        }
+
+        let suspension = waits.current.as_mut().ok_or(ContentionKind::WaitpointNotFound)?;
+        let waitpoints = self.waitpoints_of(view, suspension)?;
+        let details = details(self.suspension_id, &waitpoints)?;
+        if notification == Notification::Started {
+            // The timeout starts with the second call, because it can only act on a suspended execution.
+            if is_new {
+                suspension.timeout = None;
+            }
+            return Ok(SuspendOutcome::AlreadySatisfied { details });
+        }
+
+        let Some(closed) = &suspension.closed else {
+            self.confirm(view, &held.execution, suspension, waitpoints);
+            return release_lease(view, held, suspension, details, now);
+        };
+
+        // The wait is already over. The worker continues, unless it must pause first or start the wait again.
+        let delay_ms = self.resume_policy.resume_delay_ms.unwrap_or(0);
+        let must_restart =
+            notification == Notification::Sent && closed.resume_trigger == Some(ResumeTrigger::AutoResume);
+        if delay_ms == 0 && !must_restart {
+            return Ok(SuspendOutcome::AlreadySatisfied { details });
+        }
+        let outcome = release_lease(view, held, suspension, details, now)?;
+        let suspended = view.execution(self.execution_id)?;
+        resume(view, &suspended, delay_ms, "", now);
+        Ok(outcome)
+    }
+
+    fn waitpoints_of(&self, view: &mut View<'_>, suspension: &Suspension) -> Result<Vec<Waitpoint>, EngineError> {
+        // Look up all of them before failing, so that a single load fetches those that are not cached.
+        let found =
+            suspension.waitpoints.iter().filter_map(|bound| view.waitpoint(self.execution_id, bound.waitpoint_id));
+        let found: Vec<_> = found.map(Arc::unwrap_or_clone).collect();
+        if found.len() < suspension.waitpoints.len() {
+            return Err(ContentionKind::WaitpointNotFound.into());
+        }
+        Ok(found)
+    }
+
+    /// Marks the senders as notified and starts the timeout. The condition stays as the first call has set it.
+    fn confirm(
+        &self,
+        view: &mut View<'_>,
+        execution: &Execution,
+        suspension: &mut Suspension,
+        waitpoints: Vec<Waitpoint>,
+    ) {
+        let mut note = suspension.note();
+        note.notification = None;
+        suspension.continuation_metadata_pointer = note.field().map(Arc::from);
+        suspension.attempt_index = execution.current_attempt_index();
+        suspension.timeout = self.timeout();
+
+        for waitpoint in waitpoints.into_iter().filter(|waitpoint| waitpoint.expires_at != self.timeout_at) {
+            view.put_waitpoint(Waitpoint { expires_at: self.timeout_at, ..waitpoint });
+        }
+    }
+}

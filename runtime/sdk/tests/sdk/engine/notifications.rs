@@ -1,0 +1,119 @@
+//! Tests waits whose worker is interrupted while it notifies the senders of signals.
+
+use crate::engine::mistakes::revoke;
+use crate::engine::rig::{Rig, plain};
+use crate::engine::waits::Desk;
+use leasehold_contract::Reads;
+use leasehold_core::state::PublicState;
+use leasehold_memory::MemoryStore;
+use leasehold_sdk::{Context, Data, HandlerError, Issued, Json, Payload, Resumed, Steps, Wait, Waits, WorkerBuilder};
+use std::time::Duration;
+
+/// Sends the waitpoints. The first call then hangs until its run is cancelled.
+async fn hang_once(desk: &Desk, context: &Context, issued: Vec<Issued>) -> Result<(), HandlerError> {
+    desk.mail(issued).await?;
+    if desk.begin() > 0 {
+        return Ok(());
+    }
+    context.token().cancelled().await;
+    Err(HandlerError::transient("interrupted"))
+}
+
+fn keys_of(resumed: Resumed) -> Json<Vec<String>> {
+    Json(resumed.signals.into_iter().map(|signal| signal.key).collect())
+}
+
+/// Returns a worker with the same wait for both extractors. The payload lists the waitpoints.
+fn worker(rig: &Rig, desk: Desk) -> WorkerBuilder {
+    let steps = |Payload(keys): Payload<Vec<String>>, desk: Data<Desk>, context: Context, steps: Steps| async move {
+        let wait = Wait::all_of(keys).telling(|issued| hang_once(&desk, &context, issued));
+        Ok::<_, HandlerError>(keys_of(steps.wait("vote", wait).await?))
+    };
+    let waits = |Payload(keys): Payload<Vec<String>>, desk: Data<Desk>, context: Context, mut waits: Waits| async move {
+        let wait = Wait::all_of(keys).telling(|issued| hang_once(&desk, &context, issued));
+        Ok::<_, HandlerError>(keys_of(waits.wait("vote", wait).await?))
+    };
+    rig.worker().data(desk).on("steps", steps).on("waits", waits)
+}
+
+const CASES: [(&str, &[&str]); 4] =
+    [("steps", &["ann"]), ("steps", &["ann", "ben"]), ("waits", &["ann"]), ("waits", &["ann", "ben"])];
+
+#[tokio::test]
+async fn the_next_worker_sends_the_same_waitpoints_and_keeps_earlier_signals() {
+    for (kind, keys) in CASES {
+        for is_graceful in [false, true] {
+            let rig = Rig::start().await;
+            let (desk, mut letters) = Desk::new();
+            let first_worker = worker(&rig, desk).start().await.unwrap();
+            let id = rig.client.submit_json(kind, &keys).await.unwrap().execution_id;
+            let issued = rig.until(letters.recv()).await.unwrap();
+            let (last, earlier) = issued.split_last().unwrap();
+            for waitpoint in earlier {
+                rig.until(rig.client.signal(waitpoint, "done").send()).await.unwrap();
+            }
+
+            if is_graceful {
+                rig.until(first_worker.drain(Duration::from_secs(1))).await;
+                let (desk, next_letters) = Desk::new();
+                desk.begin();
+                letters = next_letters;
+                worker(&rig, desk).start().await.unwrap();
+            } else {
+                revoke(&rig, id).await;
+            }
+
+            assert_eq!(rig.until(letters.recv()).await.unwrap(), issued, "{kind} {keys:?}");
+            rig.settle().await;
+            assert_eq!(rig.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Suspended));
+            rig.until(rig.client.signal(last, "done").send()).await.unwrap();
+            assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), keys);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_wait_that_ends_before_the_reclaim_notifies_nobody_again() {
+    for (kind, keys) in CASES {
+        let rig = Rig::start().await;
+        let (desk, mut letters) = Desk::new();
+        worker(&rig, desk).start().await.unwrap();
+        let id = rig.client.submit_json(kind, &keys).await.unwrap().execution_id;
+        for waitpoint in rig.until(letters.recv()).await.unwrap() {
+            rig.until(rig.client.signal(&waitpoint, "done").send()).await.unwrap();
+        }
+
+        revoke(&rig, id).await;
+        assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), keys);
+        assert!(letters.try_recv().is_err());
+    }
+}
+
+#[tokio::test]
+async fn a_wait_notifies_its_senders_before_the_format_upgrade() {
+    for (kind, keys) in CASES {
+        let rig = Rig::of(MemoryStore::new().of_format(6)).await;
+        let (desk, mut letters) = Desk::new();
+        desk.begin();
+        worker(&rig, desk).start().await.unwrap();
+        let id = rig.client.submit_json(kind, &keys).await.unwrap().execution_id;
+        for waitpoint in rig.until(letters.recv()).await.unwrap() {
+            rig.until(rig.client.signal(&waitpoint, "done").send()).await.unwrap();
+        }
+        assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), keys);
+    }
+}
+
+#[tokio::test]
+async fn the_resume_delay_applies_to_a_wait_that_ends_during_the_notification() {
+    let rig = Rig::start().await;
+    let race = |client: Data<leasehold_sdk::Client>, mut waits: Waits| async move {
+        let tell = |issued: Vec<Issued>| async move { client.signal(&issued[1], "done").send().await.map(drop) };
+        let wait = Wait::any_of(["a", "b"]).resume_delay(Duration::from_secs(90)).telling(tell);
+        Ok::<_, HandlerError>(keys_of(waits.wait("race", wait).await?))
+    };
+    rig.worker().data(rig.client.clone()).on("race", race).start().await.unwrap();
+    let id = rig.submit("race", &plain()).await;
+    assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), ["b"]);
+    assert!(rig.clock_ms() >= 90_000);
+}

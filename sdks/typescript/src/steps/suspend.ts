@@ -1,0 +1,136 @@
+// Sends the requests that suspend an execution, and notifies the senders of signals.
+import type { Wire } from "../api/types.js";
+import { hasFault, isOutage, isRefused, messageOf, Permanent, Refused, Transient } from "../core/errors.js";
+import { isLockout } from "../worker/lease.js";
+import type { Site } from "./site.js";
+
+/**
+ * An address for signals. Whoever has its `executionId`, `id` and `token` may send one, with `client.signal` or `POST
+ * /v1/executions/{id}/signal`.
+ */
+export interface Waitpoint {
+  executionId: string;
+  id: string;
+  /** The name of the step, or of one approver in a quorum. */
+  key: string;
+  token: string;
+}
+
+export type SuspendRequest = Omit<Wire["SuspendRequest"], "execution_id">;
+
+type Issued = Record<"waitpoint_id" | "waitpoint_key" | "waitpoint_token", string>;
+
+/** The waitpoints in a response: the first, and then the others. */
+type Opened = Issued & { additional_waitpoints: Issued[] };
+
+/** A wait that has senders to notify. */
+interface NotifyingWait extends Pick<Site, "state" | "name"> {
+  keys: readonly string[];
+  notify: ((waitpoints: Waitpoint[]) => unknown) | undefined;
+}
+
+/** The delay before a wait with several waitpoints starts again, after notifying the senders has failed. */
+const RESTART = { resume_delay_ms: 5000 };
+
+/** Suspends the execution and returns its waitpoints. If the wait has already ended, keeps the lease instead. */
+export async function release(state: Site["state"], request: SuspendRequest): Promise<Opened | undefined> {
+  const { lease } = state;
+  await lease.frames.settle();
+  lease.isParking = state.isFrozen = true;
+  return lease
+    .call("suspend", request)
+    .catch((error: unknown) => {
+      if (!request.subject || !hasFault(error, "unknown_field", "subject")) throw error;
+      lease.host.warnOnce("A wait is stored without its subject, because the server is too old. Upgrade the server.");
+      return lease.call("suspend", { ...request, subject: undefined });
+    })
+    .then((answer) => {
+      if (!("Suspended" in answer)) return undefined;
+      state.park();
+      return answer.Suspended;
+    }, refused)
+    .finally(() => state.thaw());
+}
+
+/** Notifies the senders before it releases the lease, so that another worker takes over after a crash. */
+export async function notifyAndRelease(wait: NotifyingWait, request: SuspendRequest): Promise<Opened | undefined> {
+  const { state } = wait;
+  const { lease } = state;
+  // The suspension that came with the task is about to change. Another try must read it again.
+  lease.task.suspension = undefined;
+  const answer = await lease
+    .call("suspend", { ...request, notification: "started" })
+    // If the request is invalid for another reason, the fallback reports that.
+    .catch((error: unknown) => (error instanceof Refused && error.status === 400 ? undefined : refused(error)));
+  if (!answer) return notifyBeforeFormat7(wait, request);
+
+  const opened = "Suspended" in answer ? answer.Suspended : answer.AlreadySatisfied;
+  try {
+    await notifySenders(wait, opened);
+  } catch (error) {
+    // A shutdown may have caused the failure. The next worker then continues with the same waitpoints.
+    if (lease.signal.aborted) throw error;
+    if (opened.additional_waitpoints.length === 0) {
+      await lease.call("suspend", { ...request, notification: "failed" });
+      throw error;
+    }
+    logRestart(wait, error);
+    return release(state, { ...request, notification: "failed", resume_policy: RESTART });
+  }
+  return release(state, { ...request, notification: "sent" });
+}
+
+/** Suspends in one call. Only a single waitpoint can be created and sent out before that call. */
+async function notifyBeforeFormat7(wait: NotifyingWait, request: SuspendRequest): Promise<Opened | undefined> {
+  const { state, keys } = wait;
+  const { lease } = state;
+  if (keys.length === 1) {
+    const waitpoint_id = await announce(wait, keys[0]!);
+    return release(state, { ...request, waitpoints: [{ use_pending: { waitpoint_id } }] });
+  }
+
+  const suspended = await release(state, request);
+  try {
+    if (suspended) await notifySenders(wait, suspended);
+  } catch (error) {
+    logRestart(wait, error);
+    await lease.call("resume_execution", { trigger_type: "auto_resume", ...RESTART }).catch((error) => {
+      if (isRefused(error, "execution_not_suspended")) return;
+      lease.log.error(`The wait could not be restarted, so the execution stays suspended: ${messageOf(error)}`);
+    });
+  }
+  return suspended;
+}
+
+/** Creates a waitpoint, notifies its senders and returns its id. */
+async function announce(wait: NotifyingWait, waitpoint_key: string): Promise<string> {
+  const { lease } = wait.state;
+  const args = { handle: lease.task.handle, waitpoint_key, expires_in_ms: 3_600_000 };
+  const { waitpoint_id, waitpoint_token } = (await lease.call("create_waitpoint", args).catch(refused)).Created;
+  try {
+    await notifySenders(wait, { waitpoint_id, waitpoint_key, waitpoint_token, additional_waitpoints: [] });
+  } catch (error) {
+    await lease.call("close_waitpoint", { waitpoint_id, because: "abandonment" });
+    throw error;
+  }
+  return waitpoint_id;
+}
+
+async function notifySenders({ state, notify }: NotifyingWait, opened: Opened): Promise<void> {
+  const executionId = state.lease.task.id;
+  const waitpoints = [opened, ...opened.additional_waitpoints].map((issued) => {
+    return { executionId, id: issued.waitpoint_id, key: issued.waitpoint_key, token: issued.waitpoint_token };
+  });
+  await notify?.(waitpoints);
+}
+
+function logRestart({ state, name }: NotifyingWait, error: unknown): void {
+  const wait = JSON.stringify(name);
+  state.lease.log.warn(`The notification of wait ${wait} failed, so the wait starts again: ${messageOf(error)}`);
+}
+
+function refused(error: unknown): never {
+  if (isLockout(error)) throw error;
+  const Class = error instanceof Refused && !isOutage(error) ? Permanent : Transient;
+  throw new Class(messageOf(error), { category: "wait_refused" });
+}

@@ -1,0 +1,47 @@
+// Waits whose worker is interrupted while it notifies the senders of signals.
+import { Wait, type Waitpoint } from "leasehold";
+import { expect, test } from "vitest";
+import { engine, proxy, until, worker } from "./rig.js";
+
+const cases = [{ keys: ["ann"] }, { keys: ["ann", "ben"] }];
+
+test.for(cases)("the next worker sends the same waitpoints for $keys, and keeps earlier votes", async ({ keys }) => {
+  const e = await engine();
+  const sent: Waitpoint[][] = [];
+  const w = worker().on("t", async (_, steps, ctx) => {
+    const hang = () => new Promise((resolve) => ctx.signal.addEventListener("abort", resolve));
+    const notify = (waitpoints: Waitpoint[]) => sent.push(waitpoints) > 1 || hang();
+    const { signals } = await steps.wait("vote", Wait.quorum(keys.length, keys, { notify }));
+    return signals.map((signal) => signal.key);
+  });
+  await e.start(w);
+  const run = await e.client.submit("t");
+  await until(() => expect(sent).toHaveLength(1));
+  for (const key of keys.slice(0, -1)) await run.approve(key, { by: key });
+
+  await e.client.call("revoke_lease", { execution_id: run.id });
+  await until(() => expect(sent).toHaveLength(2));
+  expect(sent[1]).toEqual(sent[0]);
+  await e.client.signal(sent[0]!.at(-1)!, "approved");
+  expect(await run.result()).toEqual(keys);
+});
+
+test.for(cases)("a wait notifies $keys through an older server", async ({ keys }) => {
+  const e = await engine();
+  const refusal = '{"code":"invalid_input","error":"unknown field `notification`"}';
+  let refusals = 0;
+  const url = await proxy(
+    e.url,
+    (_, response, body) => body.includes('"notification"') && ++refusals && response.writeHead(400).end(refusal),
+  );
+  const notify = async (waitpoints: Waitpoint[]) => {
+    for (const waitpoint of waitpoints) await e.client.signal(waitpoint, "approved");
+  };
+  const w = worker({ url }).on("t", async (_, steps) => {
+    return (await steps.wait("vote", Wait.quorum(keys.length, keys, { notify }))).isApproved;
+  });
+  await w.start();
+  const run = await e.client.submit("t");
+  await until(async () => expect((await run.status()).public_state).toBe("completed"));
+  expect([await run.result(), refusals]).toEqual([true, 1]);
+});
