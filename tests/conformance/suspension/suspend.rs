@@ -280,6 +280,7 @@ crate::suite::cases! {
     a_failed_notification_closes_the_waitpoints
     a_wait_starts_again_if_the_store_has_lost_its_first_call
     another_suspension_or_a_completion_closes_an_unfinished_notification
+    a_timeout_during_the_notification_refuses_signals_and_acts_afterwards
     #[pure] bindings_and_condition_must_fit
     #[pure] a_waitpoint_is_named_once
     #[pure] a_deadline_is_needed_and_not_long_past

@@ -242,6 +242,9 @@ impl DeliverSignal {
         else {
             return Err(ContentionKind::WaitpointNotFound.into());
         };
+        if suspension.has_timed_out_while_notifying(now) {
+            return Err(StateKind::WaitpointClosed.into());
+        }
         within_limit?;
         if suspension.progress.counted_ids() >= COUNTED_IDS_MAX {
             return Err(limit("the suspension", COUNTED_IDS_MAX as u64));
@@ -268,6 +271,9 @@ impl DeliverSignal {
         } else {
             suspension.policy.resume_delay_ms.unwrap_or(0)
         };
+        if resumes {
+            suspension.save_resume_delay(delay_ms);
+        }
         if satisfied {
             waitpoint.satisfied_at = Some(now);
             suspension.satisfied_at = Some(now);

@@ -41,9 +41,8 @@ impl Decide for ResumeExecution {
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Resumed, Rejection> {
         let execution = view.execution(self.execution_id)?;
         let mut waits = view.waits(self.execution_id);
-        if waits.open().is_none() {
-            return Err(StateKind::ExecutionNotSuspended.into());
-        }
+        let open = waits.current.as_mut().filter(|suspension| suspension.is_open());
+        open.ok_or(StateKind::ExecutionNotSuspended)?.save_resume_delay(self.resume_delay_ms);
 
         let closed = Closed {
             at: context.now,

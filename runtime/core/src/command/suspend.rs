@@ -108,10 +108,6 @@ impl Suspend {
         Note::read(self.continuation_metadata_pointer.as_deref()).notification
     }
 
-    fn timeout(&self) -> Option<SuspensionTimeout> {
-        self.timeout_at.map(|at| SuspensionTimeout { at, behavior: self.timeout_behavior })
-    }
-
     fn dedup_key(&self) -> Option<SuspendDedupKey> {
         // The suspension id already makes the first of two calls idempotent. The key belongs to the second.
         if self.notification() == Some(Notification::Started) {
@@ -236,7 +232,7 @@ impl Suspend {
             reason: self.reason_code.clone(),
             requested_by: self.requested_by,
             created_at: now,
-            timeout: self.timeout(),
+            timeout: self.timeout_at.map(|at| SuspensionTimeout { at, behavior: self.timeout_behavior }),
             condition: Arc::new(self.resume_condition.clone()),
             progress: Progress::new(&self.resume_condition),
             policy: Arc::new(self.resume_policy.clone()),

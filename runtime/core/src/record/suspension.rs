@@ -371,7 +371,8 @@ impl Waits {
     /// When the next of its deadlines acts: that of the open suspension, or
     /// the expiry of a pending waitpoint.
     pub fn due_at(&self) -> Option<TimestampMs> {
-        let suspension = self.open().and_then(|suspension| suspension.timeout).map(|timeout| timeout.at);
+        let suspension =
+            self.open().filter(|open| !open.is_notifying()).and_then(|open| open.timeout).map(|timeout| timeout.at);
         self.expiries.iter().map(|(_, at)| *at).chain(suspension).min()
     }
 }

@@ -32,7 +32,7 @@ async fn call(
 pub async fn a_reclaimed_notification_keeps_its_waitpoints_and_signals(case: &mut Case) {
     let held = case.leased().await;
     let id = held.execution.execution_id;
-    let first = SuspendArgs { timeout_at: Some(case.now().plus(1)), ..both(case) };
+    let first = SuspendArgs { timeout_at: Some(case.now().plus(3_600_000)), ..both(case) };
     let opened = call(case, &held, &first, Started, PublicState::Active).await;
     case.lapse(held).await;
     assert_eq!(case.deliver(case.signal_to(id, &opened.primary)).await, "appended_to_waitpoint");
@@ -42,7 +42,7 @@ pub async fn a_reclaimed_notification_keeps_its_waitpoints_and_signals(case: &mu
     let again = SuspendArgs { suspension_id, timeout_at: Some(case.now().plus(60_000)), ..both(case) };
     assert_eq!(call(case, &held, &again, Started, PublicState::Active).await, opened);
     assert_eq!(call(case, &held, &again, Sent, PublicState::Suspended).await, opened);
-    assert_eq!(case.last_suspension(id).await.timeout.map(|timeout| timeout.at), again.timeout_at);
+    assert_eq!(case.last_suspension(id).await.timeout.map(|timeout| timeout.at), first.timeout_at);
     assert_eq!(case.deliver(case.signal_to(id, &opened.additional_waitpoints[0])).await, "resume_condition_satisfied");
 }
 
@@ -87,4 +87,18 @@ pub async fn another_suspension_or_a_completion_closes_an_unfinished_notificatio
         }
         assert!(!case.waitpoint(id, opened.primary.waitpoint_id).await.is_open());
     }
+}
+
+pub async fn a_timeout_during_the_notification_refuses_signals_and_acts_afterwards(case: &mut Case) {
+    let held = case.leased().await;
+    let id = held.execution.execution_id;
+    let args = SuspendArgs { timeout_at: Some(case.now().plus(10)), ..both(case) };
+    let opened = call(case, &held, &args, Started, PublicState::Active).await;
+    case.pass(10).await;
+    let late = case.engine.deliver_signal(case.signal_to(id, &opened.primary)).await;
+    assert_eq!(late.unwrap_err().code(), "waitpoint_closed");
+
+    case.engine.suspend(&held.handle, args.with_notification(Sent)).await.unwrap();
+    case.engine.expire_suspension(id).await.unwrap();
+    assert_eq!(case.engine.read_execution_state(id).await, Ok(Some(PublicState::Failed)));
 }

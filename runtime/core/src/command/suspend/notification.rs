@@ -8,7 +8,7 @@ use super::{Suspend, details, release_lease};
 use crate::command::fencing::Held;
 use crate::command::waiting::{abandon_suspension, resume};
 use crate::error::{ContentionKind, EngineError};
-use crate::record::{Execution, ResumeTrigger, SuspendOutcome, Suspension, Waitpoint, Waits};
+use crate::record::{Execution, ResumeTrigger, SuspendOutcome, Suspension, TimeoutBehavior, Waitpoint, Waits};
 use crate::suspension::note::Notification;
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -37,25 +37,27 @@ impl Suspend {
         let waitpoints = self.waitpoints_of(view, suspension)?;
         let details = details(self.suspension_id, &waitpoints)?;
         if notification == Notification::Started {
-            // The timeout starts with the second call, because it can only act on a suspended execution.
-            if is_new {
-                suspension.timeout = None;
-            }
+            mark_as_continued(view, &held.execution, now);
             return Ok(SuspendOutcome::AlreadySatisfied { details });
         }
 
         let Some(closed) = &suspension.closed else {
-            self.confirm(view, &held.execution, suspension, waitpoints);
+            confirm(suspension, &held.execution);
             return release_lease(view, held, suspension, details, now);
         };
 
         // The wait is already over. The worker continues, unless it must pause first or start the wait again.
-        let delay_ms = self.resume_policy.resume_delay_ms.unwrap_or(0);
-        let must_restart =
-            notification == Notification::Sent && closed.resume_trigger == Some(ResumeTrigger::AutoResume);
-        if delay_ms == 0 && !must_restart {
+        let requested_ms = self.resume_policy.resume_delay_ms.unwrap_or(0);
+        let has_outcome = closed.resume_trigger != Some(ResumeTrigger::AutoResume);
+        let delay_ms = if has_outcome { suspension.policy.resume_delay_ms.unwrap_or(0) } else { requested_ms };
+        let keeps_lease = match notification {
+            Notification::Failed if requested_ms == 0 => true,
+            _ => has_outcome && delay_ms == 0,
+        };
+        if keeps_lease {
             return Ok(SuspendOutcome::AlreadySatisfied { details });
         }
+
         let outcome = release_lease(view, held, suspension, details, now)?;
         let suspended = view.execution(self.execution_id)?;
         resume(view, &suspended, delay_ms, "", now);
@@ -72,23 +74,39 @@ impl Suspend {
         }
         Ok(found)
     }
+}
 
-    /// Marks the senders as notified and starts the timeout. The condition stays as the first call has set it.
-    fn confirm(
-        &self,
-        view: &mut View<'_>,
-        execution: &Execution,
-        suspension: &mut Suspension,
-        waitpoints: Vec<Waitpoint>,
-    ) {
-        let mut note = suspension.note();
-        note.notification = None;
-        suspension.continuation_metadata_pointer = note.field().map(Arc::from);
-        suspension.attempt_index = execution.current_attempt_index();
-        suspension.timeout = self.timeout();
+/// Makes the next task of this attempt a resumed one, also after a give-back. Only such a task carries the suspension.
+fn mark_as_continued(view: &mut View<'_>, execution: &Execution, now: TimestampMs) {
+    let mut next = execution.clone();
+    if let Some(attempt) = next.attempt.as_mut().filter(|attempt| attempt.resumed_at.is_none()) {
+        attempt.resumed_at = Some(now);
+        view.put_execution(Arc::new(next));
+    }
+}
 
-        for waitpoint in waitpoints.into_iter().filter(|waitpoint| waitpoint.expires_at != self.timeout_at) {
-            view.put_waitpoint(Waitpoint { expires_at: self.timeout_at, ..waitpoint });
+/// Marks the senders as notified. The condition and the timeout stay as the first call has set them.
+fn confirm(suspension: &mut Suspension, execution: &Execution) {
+    let mut note = suspension.note();
+    note.notification = None;
+    suspension.continuation_metadata_pointer = note.field().map(Arc::from);
+    suspension.attempt_index = execution.current_attempt_index();
+}
+
+impl Suspension {
+    /// Returns true if signals are too late, although the timeout cannot act before the worker's second call.
+    ///
+    /// A single waitpoint accepts them all the same, as a pending waitpoint does.
+    pub(crate) fn has_timed_out_while_notifying(&self, now: TimestampMs) -> bool {
+        self.timeout.is_some_and(|timeout| timeout.at <= now && timeout.behavior != TimeoutBehavior::Escalate)
+            && self.waitpoints.len() > 1
+            && self.is_notifying()
+    }
+
+    /// Saves the resume delay of a wait that ends during the notification. The worker's second call applies it.
+    pub(crate) fn save_resume_delay(&mut self, delay_ms: u64) {
+        if self.is_notifying() {
+            Arc::make_mut(&mut self.policy).resume_delay_ms = Some(delay_ms);
         }
     }
 }

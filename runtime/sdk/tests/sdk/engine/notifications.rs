@@ -1,7 +1,7 @@
 //! Tests waits whose worker is interrupted while it notifies the senders of signals.
 
 use crate::engine::mistakes::revoke;
-use crate::engine::rig::{Rig, plain};
+use crate::engine::rig::{Rig, plain, retries};
 use crate::engine::waits::Desk;
 use leasehold_contract::Reads;
 use leasehold_core::state::PublicState;
@@ -116,4 +116,29 @@ async fn the_resume_delay_applies_to_a_wait_that_ends_during_the_notification() 
     let id = rig.submit("race", &plain()).await;
     assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), ["b"]);
     assert!(rig.clock_ms() >= 90_000);
+}
+
+#[tokio::test]
+async fn a_failed_attempt_closes_its_waitpoints_before_the_retry() {
+    let rig = Rig::start().await;
+    let (desk, mut letters) = Desk::new();
+    let vote = |desk: Data<Desk>, mut waits: Waits| async move {
+        let tell = |issued| async move {
+            desk.mail(issued).await?;
+            assert_ne!(desk.begin(), 0, "the first notification panics");
+            Ok::<_, HandlerError>(())
+        };
+        Ok::<_, HandlerError>(keys_of(waits.wait("vote", Wait::any_of(["a", "b"]).telling(tell)).await?))
+    };
+    rig.worker().data(desk).on("vote", vote).start().await.unwrap();
+    let id = rig.submit("vote", &retries(1)).await;
+    let stale = rig.until(letters.recv()).await.unwrap();
+    rig.settle().await;
+    assert_eq!(rig.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Delayed));
+    let refused = rig.until(rig.client.signal(&stale[0], "done").send()).await.unwrap_err();
+    assert_eq!(refused.code(), "target_not_signalable");
+
+    let issued = rig.until(letters.recv()).await.unwrap();
+    rig.until(rig.client.signal(&issued[1], "done").send()).await.unwrap();
+    assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), ["b"]);
 }
