@@ -25,7 +25,7 @@ const EXAMPLES: &str = "Examples:
   leasehold api-key create ann --role approver --personal --group finance
   leasehold api-key create checkout --role producer --namespace shop --lane mail --expires 90d";
 
-/// Create, list, change, rotate and revoke the keys of callers.
+/// Create, list, update, rotate and revoke API keys.
 #[derive(Args, Debug)]
 pub struct ApiKeyArgs {
     #[command(subcommand)]
@@ -34,47 +34,47 @@ pub struct ApiKeyArgs {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Create a key, and print its secret once.
+    /// Create an API key and print its secret. The secret is shown only once.
     #[command(after_help = EXAMPLES)]
     Create(Create),
-    /// List the keys by name.
+    /// List API keys, sorted by name.
     List {
-        /// Only those that are confined to this namespace.
+        /// Only API keys that are scoped to this namespace.
         #[arg(long, value_parser = |text: &str| Namespace::try_new(text.trim()))]
         namespace: Option<Namespace>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Show a key, without its secret.
+    /// Show an API key, without its secret.
     Show(Named),
-    /// Replace the lanes, limits, ceilings, groups or expiry of a key. Its secret stays.
+    /// Change an API key's lanes, limits, groups or expiry. The secret stays the same.
     Update {
         #[command(flatten)]
         terms: Terms,
-        /// Remove what this flag has set. May be repeated.
+        /// Clear the setting with this flag name. May be repeated.
         #[arg(long, value_delimiter = ',', value_name = "FLAG")]
         unset: Vec<Term>,
         #[command(flatten)]
         named: Named,
     },
-    /// Give a key a new secret, and print it once.
+    /// Replace an API key's secret and print the new one. The secret is shown only once.
     Rotate {
         #[command(flatten)]
         named: Named,
-        /// The time for which the old secret still works, up to 30d. Give 0s after a leak [default: 1d].
+        /// How long the old secret keeps working, up to 30d. Use 0s if it has leaked [default: 1d].
         #[arg(long, value_name = "DURATION", value_parser = leasehold_input::duration)]
         grace: Option<Duration>,
-        /// A new life from now. Without it the expiry stays.
+        /// Make the API key expire this long from now. By default the expiry does not change.
         #[arg(long, alias = "expires-in", value_name = "DURATION", value_parser = leasehold_input::duration)]
         expires: Option<Duration>,
     },
-    /// Delete a key. Every node refuses it within five seconds.
+    /// Delete an API key. It stops working on every node within five seconds.
     Revoke(Named),
 }
 
 #[derive(Args, Debug)]
 struct Named {
-    /// The name or the id of the key.
+    /// The name or id of the API key.
     key: String,
     #[command(flatten)]
     connection: Connection,
@@ -82,15 +82,15 @@ struct Named {
 
 #[derive(Args, Debug)]
 struct Create {
-    /// Its name: up to 64 letters, digits and `._@-`. The audit and votes show it.
+    /// The API key's name: up to 64 letters, digits and `._@-`. It appears in the audit log and in approval votes.
     name: String,
-    /// A fixed set of scopes.
+    /// The role, which grants a predefined set of scopes.
     #[arg(long, ignore_case = true, value_parser = roles(), required_unless_present = "scope")]
     role: Option<Role>,
-    /// Scopes in place of a role, or besides it. May be repeated.
+    /// A scope to grant, instead of a role or in addition to it. May be repeated.
     #[arg(long, alias = "scopes", ignore_case = true, value_delimiter = ',', value_parser = scopes())]
     scope: Vec<Scope>,
-    /// Confine it to this namespace, and to the lanes whose names begin with it and a colon.
+    /// Restrict the API key to this namespace, and to lanes whose names start with `NAMESPACE:`.
     #[arg(long, value_parser = |text: &str| Namespace::try_new(text.trim()))]
     namespace: Option<Namespace>,
     #[command(flatten)]
@@ -102,25 +102,25 @@ struct Create {
 /// The terms that `create` gives and `update` replaces.
 #[derive(Args, Debug)]
 struct Terms {
-    /// A shared lane to which a confined key may submit too. May be repeated.
+    /// Also let a namespace-scoped API key submit to this shared lane. May be repeated.
     #[arg(long, value_delimiter = ',', value_parser = |text: &str| LaneId::try_new(text.trim()))]
     lane: Vec<LaneId>,
-    /// A budget or a quota policy that all work of a confined key gets. May be repeated.
+    /// A budget or quota policy to attach to everything that a namespace-scoped API key submits. May be repeated.
     #[arg(long, value_delimiter = ',', value_name = "NAME|ID", aliases = ["budget", "quota"])]
     limit: Vec<String>,
-    /// The highest priority that a confined key may give.
+    /// The highest priority that a namespace-scoped API key may set.
     #[arg(long, value_name = "PRIORITY")]
     max_priority: Option<i32>,
-    /// The longest retention that a confined key may give, such as 30d.
+    /// The longest retention that a namespace-scoped API key may set, such as 30d.
     #[arg(long, value_name = "DURATION", value_parser = leasehold_input::duration)]
     max_retention: Option<Duration>,
-    /// It stands for one person: it votes only under its name, and counts once.
+    /// Make this a personal API key, which can vote on approvals only under its own name and counts as one voter.
     #[arg(long)]
     personal: bool,
-    /// A group for which that person may vote. Implies --personal. May be repeated.
+    /// An approver group that the key's owner may vote for. Implies --personal. May be repeated.
     #[arg(long, value_delimiter = ',')]
     group: Vec<String>,
-    /// Its life from now, such as 90d. A new key without one does not expire.
+    /// Make the API key expire this long from now, such as 90d. By default a new key never expires.
     #[arg(long, alias = "expires-in", value_name = "DURATION", value_parser = leasehold_input::duration)]
     expires: Option<Duration>,
 }
@@ -138,11 +138,11 @@ enum Term {
 fn roles() -> impl TypedValueParser<Value = Role> {
     let named = |name: String| Role::ALL.iter().copied().find(|role| role.name().eq_ignore_ascii_case(&name));
     PossibleValuesParser::new(Role::ALL.iter().map(|role| role.name()))
-        .try_map(move |name| named(name).ok_or("no role"))
+        .try_map(move |name| named(name).ok_or("unknown role"))
 }
 
 fn scopes() -> impl TypedValueParser<Value = Scope> {
-    PossibleValuesParser::new(Scope::ALL.map(Scope::name)).try_map(|name| Scope::named(&name).ok_or("no scope"))
+    PossibleValuesParser::new(Scope::ALL.map(Scope::name)).try_map(|name| Scope::named(&name).ok_or("unknown scope"))
 }
 
 impl ApiKeyArgs {
@@ -220,14 +220,14 @@ impl Terms {
             let quota = server.engine.read_quota_policy_limits(ReadQuotaPolicyLimits { quota_policy_id });
             let is_quota = server.ask(quota).await?.policy.is_some();
             if is_quota && args.quota_policy_id.replace(quota_policy_id).is_some_and(|other| other != quota_policy_id) {
-                return Err(invalid("limit", "a key takes one quota policy"));
+                return Err(invalid("limit", "an API key can have only one quota policy"));
             }
             match server.ask(server.engine.get_budget_status(GetBudgetStatus { budget_id })).await {
                 Ok(_) => args.budget_ids.push(budget_id),
                 Err(error) if error.refusal().is_none_or(|refusal| refusal.status != 404) => return Err(error),
                 Err(_) if is_quota => {}
                 Err(_) => {
-                    return Err(invalid("limit", format!("{id} is no budget and no quota policy; create it first")));
+                    return Err(invalid("limit", format!("there is no budget or quota policy {id}; create it first")));
                 }
             }
         }
@@ -244,20 +244,23 @@ fn show_issued(issued: &ApiKeyIssued, as_json: bool) {
     output::data(secret.reveal());
     let note = |line: String| output::note(&output::printable(&line));
     if output::is_closed() {
-        return note(format!("the secret was lost; `leasehold api-key rotate {}` makes another", quoted(&key.name)));
+        return note(format!(
+            "the secret could not be printed; get a new one with `leasehold api-key rotate {}`",
+            quoted(&key.name)
+        ));
     }
     let place = key.namespace.as_ref().map_or_else(|| "all namespaces".to_owned(), |name| format!("namespace {name}"));
     let end = key.expires_at.map(|at| format!(", until {at}")).unwrap_or_default();
     note(format!("{} has {} in {place}{end}", key.name, key.scopes));
-    note("keep the secret now; it is not shown again".to_owned());
+    note("save the secret now; it is not shown again".to_owned());
     if key.scopes.contains(Scope::Approve) && !key.personal {
-        note("it may vote under any name; give a person's key --personal".to_owned());
+        note("this API key may vote under any name; use --personal for a key that belongs to one person".to_owned());
     }
     if let Some(at) = key.old_secret_expires_at {
         note(format!("the old secret works until {at}"));
     }
     if !private_lanes.is_empty() {
-        note(format!("it reaches all work in these lanes: {}", private_lanes.join(", ")));
+        note(format!("this API key can access all work in these lanes: {}", private_lanes.join(", ")));
     }
     for warning in warnings {
         note(format!("warning: {warning}"));
@@ -283,7 +286,7 @@ fn list(keys: &[ApiKeyView], as_json: bool) {
         return output::json(&json!({"items": keys, "next": null}));
     }
     if keys.is_empty() {
-        return output::note("no keys; `leasehold api-key create NAME --role ROLE` makes one");
+        return output::note("no API keys; create one with `leasehold api-key create NAME --role ROLE`");
     }
     let minute = |at: Option<Rfc3339>| at.map_or_else(|| "never".to_owned(), |at| time::minute(at.0));
     let mut table = Table::new(["NAME", "ID", "ROLE OR SCOPES", "NAMESPACE", "EXPIRES", "HOUR OF LAST USE"]);
@@ -323,7 +326,7 @@ pub(crate) async fn audit(server: Server, fields: Value, as_json: bool) -> Resul
         ]);
     }
     if page.items.is_empty() {
-        let names = "; --operation takes the names of docs/operations.md, such as cancel_execution";
+        let names = "; --operation expects a name from docs/operations.md, such as cancel_execution";
         output::note(&format!("no entry matches{}", if names_operation { names } else { "" }));
     } else {
         output::data(&table.to_string());

@@ -12,15 +12,15 @@ use leasehold_core::ids::WaitpointId;
 use leasehold_core::suspension::SignalEffect;
 use std::io::IsTerminal;
 
-/// Answer an execution that waits for an approval.
+/// Approve or reject an execution that is waiting for approval.
 #[derive(Args, Debug)]
 pub struct ApproveArgs {
-    /// The execution.
+    /// The execution id.
     pub id: String,
-    /// Which of its waitpoints, by id or by key; the only one unless named.
+    /// The waitpoint's id or key. You can omit it if the execution has only one open waitpoint.
     pub waitpoint: Option<String>,
-    /// The person who answers. A repeat of their answer counts once, and conditions that count sources count them as
-    /// one. A personal key answers under its own name.
+    /// The name of the person who is voting. Repeated votes under one name count once. A personal API key always votes
+    /// under its own name.
     #[arg(long, default_value = "cli")]
     pub by: String,
     /// The server.
@@ -40,7 +40,10 @@ impl ApproveArgs {
                 let keys: Vec<_> = open.iter().map(|waitpoint| waitpoint.waitpoint_key.as_str()).collect();
                 if open.is_empty() && !self.connection.json {
                     let state = server.ask(server.routes().read_execution_status(&id)).await?.status.info.public_state;
-                    output::note(&format!("its state is {state}; `leasehold explain {}` says why", id.plain()));
+                    output::note(&format!(
+                        "the execution's state is {state}; for details, run `leasehold explain {}`",
+                        id.plain()
+                    ));
                 }
                 open[pick(&keys, named.as_deref())?].waitpoint_id.to_string()
             }
@@ -74,14 +77,14 @@ impl ApproveArgs {
 
 const fn effect(answer: &SignalOutcome) -> &'static str {
     match answer {
-        SignalOutcome::Accepted { effect: SignalEffect::ResumeConditionSatisfied, .. } => "the execution goes on",
+        SignalOutcome::Accepted { effect: SignalEffect::ResumeConditionSatisfied, .. } => "the execution continues",
         SignalOutcome::Accepted { effect: SignalEffect::AppendedToWaitpoint, .. } => "the execution needs more votes",
         SignalOutcome::Accepted { effect: SignalEffect::BufferedForPendingWaitpoint, .. } => {
-            "the wait has yet to begin"
+            "the vote is stored until the execution starts waiting"
         }
         SignalOutcome::Accepted { effect: SignalEffect::AppendedToWaitpointDuplicate, .. }
-        | SignalOutcome::Duplicate { .. } => "an earlier vote counts in its place",
-        SignalOutcome::Accepted { .. } => "the wait does not count this vote",
+        | SignalOutcome::Duplicate { .. } => "this vote is a duplicate, so only the earlier vote counts",
+        SignalOutcome::Accepted { .. } => "this vote does not count toward the approval",
     }
 }
 
@@ -92,10 +95,12 @@ fn pick(keys: &[&str], key: Option<&str>) -> Result<usize, CliError> {
         return Ok(only);
     }
     let detail = match (key, found.len()) {
-        _ if keys.is_empty() => "waitpoint: the execution takes no signals now".to_owned(),
-        (Some(key), 2..) => format!("waitpoint: several have the key {key}; name one by its id"),
-        (Some(key), _) => format!("waitpoint: none has the key {key}; there are {}", keys.join(", ")),
-        (None, _) => format!("waitpoint: name one of {}", keys.join(", ")),
+        _ if keys.is_empty() => "waitpoint: the execution is not waiting for an approval or a signal".to_owned(),
+        (Some(key), 2..) => {
+            format!("waitpoint: several waitpoints have the key {key}; pass an id from `leasehold waitpoints`")
+        }
+        (Some(key), _) => format!("waitpoint: no open waitpoint has the key {key}; choose one of {}", keys.join(", ")),
+        (None, _) => format!("waitpoint: several are open; choose one of {}", keys.join(", ")),
     };
     Err(EngineError::invalid_input(detail).into())
 }
@@ -109,10 +114,14 @@ mod tests {
         assert_eq!(pick(&["ann"], None).unwrap(), 0);
         assert_eq!(pick(&["ann", "ben"], Some("ben")).unwrap(), 1);
         for (keys, key, detail) in [
-            (&[][..], None, "the execution takes no signals now"),
-            (&["ann", "ben"], None, "name one of ann, ben"),
-            (&["ann", "ben"], Some("cy"), "none has the key cy; there are ann, ben"),
-            (&["ann", "ann"], Some("ann"), "several have the key ann; name one by its id"),
+            (&[][..], None, "the execution is not waiting for an approval or a signal"),
+            (&["ann", "ben"], None, "several are open; choose one of ann, ben"),
+            (&["ann", "ben"], Some("cy"), "no open waitpoint has the key cy; choose one of ann, ben"),
+            (
+                &["ann", "ann"],
+                Some("ann"),
+                "several waitpoints have the key ann; pass an id from `leasehold waitpoints`",
+            ),
         ] {
             let refused = pick(keys, key).unwrap_err().to_string();
             assert!(refused.ends_with(detail), "{refused}");

@@ -14,7 +14,7 @@ const OPEN: &str = "open";
 
 /// Returns all commands and options of the binary.
 pub(crate) fn program() -> clap::Command {
-    let help = "Keep serving a lively store, and open its dashboard in a browser";
+    let help = "Keep the server running with sample traffic, and open the dashboard in a browser";
     let open = Arg::new(OPEN).long(OPEN).action(ArgAction::SetTrue).help(help);
     let with_open = |inner: clap::Command| if inner.get_name() == "demo" { inner.arg(&open) } else { inner };
     with_shared_options(Program::command().mut_subcommands(with_open))

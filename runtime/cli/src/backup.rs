@@ -22,7 +22,7 @@ const HEADER_BYTES: usize = 32;
 /// Save a copy of a running server's SQLite store.
 #[derive(Args, Debug)]
 pub struct BackupArgs {
-    /// The new file on this machine; `-` is the standard output.
+    /// The backup file to create on this machine, or `-` for stdout.
     file: PathBuf,
     #[command(flatten)]
     pub(crate) connection: Connection,
@@ -50,7 +50,8 @@ impl BackupArgs {
     }
 
     fn check_free(&self) -> Result<(), CliError> {
-        let refuse = |path: &Path, cause| Err(CliError::Failed(format!("{} {cause}; name a new file", path.display())));
+        let refuse =
+            |path: &Path, cause| Err(CliError::Failed(format!("{} {cause}; choose another file name", path.display())));
         if self.file.symlink_metadata().is_ok() {
             return refuse(&self.file, "already exists");
         }
@@ -80,7 +81,7 @@ impl BackupArgs {
 
     async fn download(&self, mut out: impl Write) -> Result<u64, CliError> {
         let server = self.connection.server()?;
-        progress::show("the server makes its copy");
+        progress::show("waiting for the server to copy the database");
         let mut download = server.download(Request::post("/v1/admin/backup").deadline(COPY_DEADLINE)).await?;
         let incomplete = |cause: String| CliError::Failed(format!("no backup was saved: {cause}"));
         let (mut header, mut bytes) = (Vec::new(), 0);
@@ -95,7 +96,7 @@ impl BackupArgs {
         out.flush().map_err(|error| self.unwritable(&error))?;
         // A proxy may drop the announced length, or answer with a page of its own.
         if declared_size(&header) != Some(bytes) {
-            return Err(incomplete(format!("the {bytes} bytes from {} are not a whole SQLite file", server.url())));
+            return Err(incomplete(format!("the {bytes} bytes from {} are not a complete SQLite file", server.url())));
         }
         Ok(bytes)
     }

@@ -23,30 +23,30 @@ pub struct BulkArgs {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Cancel the matches that have not ended.
+    /// Cancel all matching executions that have not finished.
     Cancel(Change),
-    /// Run the ended matches once more. Needs --state.
+    /// Run all matching finished executions again. Requires --state.
     Replay(Change),
-    /// Set the priority of the waiting and delayed matches.
+    /// Set the priority of all matching executions that are waiting or delayed.
     Priority {
         /// The new priority, from 0 to 9000; higher runs first.
         priority: i32,
         #[command(flatten)]
         change: Change,
     },
-    /// Show the progress or the report of a job.
+    /// Show the progress or the final report of a bulk job.
     Show(Job),
-    /// Follow a job to its end.
+    /// Wait for a bulk job to finish, and show its progress.
     Wait(Job),
-    /// Stop a job. Its changes so far stay.
+    /// Stop a bulk job. Changes that it has already made are kept.
     Stop(Job),
-    /// List the last 100 jobs.
+    /// List the last 100 bulk jobs.
     List(Connection),
 }
 
 #[derive(Args, Debug)]
 struct Job {
-    /// The job.
+    /// The bulk job id.
     id: BulkId,
     #[command(flatten)]
     connection: Connection,
@@ -56,16 +56,16 @@ struct Job {
 struct Change {
     #[command(flatten)]
     filter: Filter,
-    /// The reason that each execution gets.
+    /// The reason to record on each execution.
     #[arg(long)]
     reason: Option<String>,
-    /// Only count the matches.
+    /// Count the matching executions, without changing them.
     #[arg(long)]
     dry_run: bool,
-    /// Start without asking.
+    /// Do not ask for confirmation.
     #[arg(long, short)]
     yes: bool,
-    /// Return once the job is stored.
+    /// Start the bulk job, but do not wait for it to finish.
     #[arg(long)]
     no_wait: bool,
     #[command(flatten)]
@@ -158,11 +158,11 @@ impl Change {
             return Ok(());
         }
         if !self.yes && (as_json || !output::is_confirmed("Change them all?")) {
-            return Err(CliError::Failed(format!("nothing was changed; --yes changes all {}", preview.matched)));
+            return Err(CliError::Failed(format!("nothing was changed; pass --yes to change all {}", preview.matched)));
         }
         let id = preview.bulk_id;
         if !as_json {
-            output::note(&format!("the job outlives this command; `leasehold bulk stop {id}` stops it"));
+            output::note(&format!("the job keeps running if you exit; to stop it, run `leasehold bulk stop {id}`"));
         }
         let started = server.ask(server.engine.start_bulk(order)).await?;
         judge(&if self.no_wait { started } else { follow(server, id, Some(preview.matched), as_json).await? }, as_json)
@@ -214,8 +214,8 @@ fn judge(report: &BulkReport, as_json: bool) -> Result<(), CliError> {
     render::show(report, as_json);
     if report.incomplete_flows > 0 && !as_json {
         output::note(&format!(
-            "warning: {} flows have failed or skipped members that did not match, and cannot complete; \
-             repeat with `--state skipped`, or run `leasehold flow replay ID`",
+            "warning: {} flows cannot complete, because the filter missed some of their failed or skipped members; \
+             run this command again with `--state skipped`, or run `leasehold flow replay ID`",
             report.incomplete_flows
         ));
     }

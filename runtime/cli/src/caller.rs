@@ -7,7 +7,7 @@ use crate::{output, render};
 use clap::Args;
 use std::time::Duration;
 
-/// Show the name, the scopes and the namespace of your key.
+/// Show the name, scopes and namespace of your API key.
 #[derive(Args, Debug)]
 pub struct WhoamiArgs {
     #[command(flatten)]
@@ -23,9 +23,9 @@ impl WhoamiArgs {
             return Ok(());
         }
         let name = match caller.kind.as_str() {
-            "root" => "root, by the server's token".to_owned(),
-            "anonymous" => "anonymous; the server asks for no token".to_owned(),
-            _ if caller.groups.is_some() => format!("{}, in person", caller.name),
+            "root" => "root (using the server's token)".to_owned(),
+            "anonymous" => "anonymous (the server does not require a token)".to_owned(),
+            _ if caller.groups.is_some() => format!("{} (personal)", caller.name),
             _ => caller.name,
         };
         let facts = [
@@ -40,7 +40,7 @@ impl WhoamiArgs {
             ("max priority", caller.max_priority.map(|most| most.to_string()).unwrap_or_default()),
             ("max retention", caller.max_retention_ms.map(|most| format!("{most} ms")).unwrap_or_default()),
             ("expires", caller.expires_at.map(|at| at.to_string()).unwrap_or_default()),
-            ("read-only", if caller.read_only { "the server refuses all changes" } else { "" }.to_owned()),
+            ("read-only", if caller.read_only { "the server rejects all changes" } else { "" }.to_owned()),
         ];
         let mut table = Table::of_pairs();
         for (name, value) in facts.iter().filter(|(_, value)| !value.is_empty()) {
@@ -51,12 +51,12 @@ impl WhoamiArgs {
     }
 }
 
-/// Print a token with which a browser follows one execution.
+/// Print a short-lived token that lets a browser follow one execution.
 #[derive(Args, Debug)]
 pub struct ReadTokenArgs {
-    /// The execution.
+    /// The execution id.
     id: String,
-    /// The life of the token, up to a day [default: 15m].
+    /// How long the token is valid, up to 1d [default: 15m].
     #[arg(long, value_name = "DURATION", value_parser = life)]
     ttl: Option<Duration>,
     #[command(flatten)]
@@ -66,7 +66,7 @@ pub struct ReadTokenArgs {
 fn life(text: &str) -> Result<Duration, String> {
     let life = leasehold_input::duration(text).map_err(|error| error.to_string())?;
     let is_allowed = (Duration::from_secs(1)..=Duration::from_hours(24)).contains(&life);
-    is_allowed.then_some(life).ok_or_else(|| "give at least a second, and at most a day".to_owned())
+    is_allowed.then_some(life).ok_or_else(|| "the duration must be between 1s and 1d".to_owned())
 }
 
 impl ReadTokenArgs {
@@ -75,7 +75,7 @@ impl ReadTokenArgs {
         let issued = server.ask(Box::pin(server.engine.read_token(id, self.ttl))).await?;
         output::outcome(&serde_json::json!(issued), &[&issued.token], self.connection.json);
         if !self.connection.json {
-            output::note(&format!("it works until {}", issued.expires_at));
+            output::note(&format!("the token is valid until {}", issued.expires_at));
         }
         Ok(())
     }

@@ -7,12 +7,12 @@ use clap::Args;
 use leasehold_contract::{CancelExecution, CommandSource, Executions, FenceTriple};
 use serde_json::json;
 
-/// Cancel an execution that has not ended.
+/// Cancel an execution that has not finished.
 #[derive(Args, Debug)]
 pub struct CancelArgs {
-    /// The execution.
+    /// The execution id.
     pub id: String,
-    /// Why, for people.
+    /// The reason to record for the cancellation.
     #[arg(long, default_value = "")]
     pub reason: String,
     /// The server.

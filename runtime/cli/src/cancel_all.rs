@@ -14,16 +14,16 @@ use std::time::Duration;
 /// The time after which a silent node's request goes to the next address.
 const REQUEST_DEADLINE: Duration = Duration::from_secs(35);
 
-/// Cancel all open work of a group, with all its descendants.
+/// Cancel all unfinished executions in a group, and their descendants.
 #[derive(Args, Debug)]
 pub struct CancelAllArgs {
-    /// The name that submits gave with --group.
+    /// The group name that the executions were submitted with.
     #[arg(long, value_name = "NAME")]
     group: String,
-    /// The namespace; without it that of a confined key, or `default`.
+    /// The group's namespace. Defaults to your API key's namespace, or `default`.
     #[arg(long)]
     namespace: Option<Namespace>,
-    /// The reason that the members get.
+    /// The reason to record on each execution.
     #[arg(long)]
     reason: Option<String>,
     /// The server.
@@ -55,7 +55,10 @@ impl CancelAllArgs {
         }
         output::data(&format!("cancelled: {cancelled}"));
         if cancelled == 0 {
-            output::note("no member is open; if you expected some, check the name's letter case and --namespace");
+            output::note(
+                "the group has no unfinished executions; \
+                 if you expected some, check --namespace and the group name, which is case-sensitive",
+            );
         }
         Ok(())
     }

@@ -6,20 +6,20 @@ use std::path::PathBuf;
 
 /// Show the nodes of a cluster, and move its partitions.
 ///
-/// It reads the configured store itself, so it works when no node answers.
+/// This command reads the configured store directly, so it works even if no node responds.
 #[derive(Args, Clone, Debug)]
 #[non_exhaustive]
 pub struct ClusterArgs {
-    /// The view or the change; `nodes` without one.
+    /// The subcommand to run. Defaults to `nodes`.
     #[command(subcommand)]
     pub command: Option<ClusterCommand>,
-    /// The configuration; `cluster.toml` if it is there, otherwise the defaults.
+    /// The configuration file. Defaults to `cluster.toml` if it exists, otherwise the built-in settings.
     #[arg(long, env = "LEASEHOLD_CONFIG", global = true)]
     pub config: Option<PathBuf>,
-    /// Print JSON for programs.
+    /// Print the output as JSON.
     #[arg(long, global = true)]
     pub json: bool,
-    /// Repeat `nodes`, `partitions` or `why` every two seconds.
+    /// Refresh the output of `nodes`, `partitions` or `why` every two seconds.
     #[arg(long, global = true)]
     pub watch: bool,
 }
@@ -32,25 +32,25 @@ pub enum ClusterCommand {
     Nodes,
     /// List the partitions with their owners.
     Partitions,
-    /// Name all that keeps the cluster from being balanced and connected.
+    /// Explain why the cluster is not balanced or not fully connected.
     Why,
-    /// Move all partitions off a node. It goes on forwarding, and the drain ends with its life.
+    /// Move all partitions off a node. The node keeps forwarding requests, and stays drained until it restarts.
     Drain {
         /// The node's label, its address, or the start of its id.
         node: String,
-        /// Give the node its share again.
+        /// Undo the drain, so that the node gets partitions again.
         #[arg(long, conflicts_with = "wait")]
         undo: bool,
-        /// Wait until the node owns nothing.
+        /// Wait until the node owns no partitions.
         #[arg(long)]
         wait: bool,
     },
-    /// Stop balancing. Leaving, drained and dead nodes still lose their partitions.
+    /// Pause rebalancing. Partitions still move off nodes that are shutting down, drained or dead.
     Hold {
-        /// The reason, for other operators.
+        /// The reason for the hold, shown to other operators.
         reason: String,
     },
-    /// End the hold.
+    /// Resume rebalancing after `hold`.
     Release,
     /// Move a partition to a node, and pin it to that node's label.
     Move {
@@ -60,7 +60,7 @@ pub enum ClusterCommand {
         /// The node's label, its address, or the start of its id.
         node: String,
     },
-    /// Remove the pin of a partition.
+    /// Unpin a partition, so that rebalancing can move it again.
     Unpin {
         /// The partition, as for `move`.
         #[arg(value_parser = partition, required_unless_present = "all")]
@@ -75,5 +75,7 @@ fn partition(text: &str) -> Result<Partition, &'static str> {
     let text = text.trim().trim_matches(['{', '}']).to_ascii_lowercase();
     let (family, index) = text.split_at(text.find(|c: char| c.is_ascii_digit()).unwrap_or(0));
     let family = if family.is_empty() { "fp" } else { family.trim_end_matches(':') };
-    PartitionKey::new(format!("{{{family}:{index}}}")).parse().map_err(|_| "write 7, fp:7, b:7, q:7 or s:0")
+    PartitionKey::new(format!("{{{family}:{index}}}"))
+        .parse()
+        .map_err(|_| "expected a partition such as 7, fp:7, b:7, q:7 or s:0")
 }

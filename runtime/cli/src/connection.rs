@@ -19,19 +19,21 @@ pub type Configured = Result<(String, Option<String>), String>;
 /// Which server is asked, and how its answers are shown.
 #[derive(Args, Clone)]
 pub struct Connection {
-    /// The server, with http or https; or several nodes with commas. Otherwise that of the profile or the configuration.
+    /// The server's http:// or https:// URL, or several node URLs separated by commas. Defaults to the URL from the
+    /// profile or the configuration file.
     #[arg(long, env = "LEASEHOLD_URL", default_value = "", hide_default_value = true, hide_env_values = true)]
     pub url: String,
-    /// The server's bearer token.
+    /// Your API key, or the server's root token.
     #[arg(long, env = "LEASEHOLD_TOKEN", hide_env_values = true)]
     pub token: Option<String>,
-    /// A PEM file with the authorities to trust instead of the system's.
+    /// A PEM file with CA certificates to trust instead of the system's.
     #[arg(long, env = "LEASEHOLD_CA_FILE")]
     pub ca_file: Option<PathBuf>,
-    /// The configuration that gives address and token without --url; `cluster.toml` if it is there.
+    /// The configuration file to read the address and token from if --url is not set. Defaults to `cluster.toml` if it
+    /// exists.
     #[arg(long, env = "LEASEHOLD_CONFIG")]
     pub config: Option<PathBuf>,
-    /// Print JSON for programs.
+    /// Print the output as JSON.
     #[arg(long)]
     pub json: bool,
 }
@@ -72,7 +74,8 @@ impl Connection {
     /// The configured token thus never goes to another server.
     pub(crate) fn complete(&mut self, configured: impl FnOnce(Option<&Path>) -> Configured) -> Result<(), CliError> {
         if self.url.is_empty() {
-            let unusable = |error| CliError::Failed(format!("{error} (with --url the configuration is not read)"));
+            let unusable =
+                |error| CliError::Failed(format!("{error} (fix the configuration, or pass --url to skip it)"));
             let (url, token) = configured(self.config.as_deref()).map_err(unusable)?;
             self.url = url;
             self.token = self.token.take().filter(|token| !token.is_empty()).or(token);

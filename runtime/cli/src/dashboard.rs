@@ -10,16 +10,16 @@ use std::path::Path;
 #[derive(Args, Clone, Debug)]
 #[non_exhaustive]
 pub struct DashboardArgs {
-    /// The port on 127.0.0.1; 0 takes a free one.
+    /// The port to listen on at 127.0.0.1. Use 0 to pick a free port.
     #[arg(long, default_value_t = 7430)]
     pub port: u16,
-    /// The path under which the pages lie.
+    /// The URL path to serve the dashboard under.
     #[arg(long, default_value = "/ui")]
     pub prefix: String,
     /// Open the dashboard in a browser.
     #[arg(long)]
     pub open: bool,
-    /// Change nothing, whatever the key may do.
+    /// Disable all changes, even if your API key allows them.
     #[arg(long)]
     pub read_only: bool,
     /// The server.

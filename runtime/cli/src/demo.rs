@@ -8,22 +8,22 @@ use std::path::PathBuf;
 /// recovered.
 #[derive(Args, Clone, Debug)]
 pub struct DemoArgs {
-    /// The number of executions; at least 100, so that every kind occurs.
+    /// The number of executions to run. The minimum is 100, so that every kind of task appears.
     #[arg(long, default_value_t = 3000, value_parser = clap::value_parser!(u32).range(100..=1_000_000))]
     pub executions: u32,
-    /// The database file, kept afterwards; otherwise a temporary one.
+    /// Create the database at this path and keep it afterwards. By default the demo uses a temporary file.
     #[arg(long)]
     pub path: Option<PathBuf>,
     /// The address on which the demo's server listens.
     #[arg(long, default_value = "127.0.0.1:0")]
     pub listen: std::net::SocketAddr,
-    /// Send all submissions and all work through this proxy, which forwards to --listen.
+    /// Send all client and worker requests through this proxy, which must forward to --listen.
     #[arg(long, value_name = "URL")]
     pub via: Option<String>,
-    /// A PEM file with the authorities to trust for --via instead of the system's.
+    /// A PEM file with CA certificates to trust for --via instead of the system's.
     #[arg(long, requires = "via")]
     pub ca_file: Option<PathBuf>,
-    /// Print the closing account as JSON.
+    /// Print the final report as JSON.
     #[arg(long)]
     pub json: bool,
 }
@@ -34,10 +34,10 @@ pub struct DemoWorkerArgs {
     /// The demo's server.
     #[arg(long)]
     pub url: String,
-    /// The server's bearer token.
+    /// Your API key, or the server's root token.
     #[arg(long, env = "LEASEHOLD_TOKEN", hide_env_values = true)]
     pub token: Option<String>,
-    /// A PEM file with the authorities to trust.
+    /// A PEM file with CA certificates to trust.
     #[arg(long)]
     pub ca_file: Option<PathBuf>,
     /// Further arguments that the demo passes to its worker and parses itself.

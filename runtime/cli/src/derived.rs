@@ -161,10 +161,10 @@ impl Row {
 const GROUPS: &[(&str, &str)] = &[
     ("budget", "Limit what executions spend, such as tokens or money"),
     ("quota", "Limit how many executions start in a window or run at once"),
-    ("quota key", "Show and set the limits of single keys, such as customers"),
-    ("retention", "Show and set how long ended executions and events are kept"),
+    ("quota key", "Show and set the limits of individual quota keys, such as customers"),
+    ("retention", "Show and set how long finished executions and events are kept"),
     ("stream", "Read the stored output of one attempt"),
-    ("worker", "Keep the list of workers up to date for a worker that does not do so itself"),
+    ("worker", "Manage the registration of a worker that does not register itself"),
 ];
 
 /// Returns the group of the rows that begin with `words`, of which `last` is the last.
@@ -204,7 +204,10 @@ impl DerivedCommand {
             let is_missing = error.refusal().is_some_and(|refusal| refusal.code() == "execution_not_found");
             let is_bare = fields["idempotency_key"].as_str().is_some_and(|key| !key.contains(':'));
             if is_missing && is_bare && !as_json && self.row.operation.name == "find_execution" {
-                output::note("the key of a singleton, a replacement or a debounce is written KIND:KEY");
+                output::note(
+                    "to find an execution submitted with --singleton, \
+                     --replacing or --debounce, write its key as KIND:KEY",
+                );
             }
             let has_started = error.refusal().is_some_and(|refusal| refusal.code() == "execution_not_eligible");
             if has_started && !as_json && self.row.operation.name == "hold_execution" {

@@ -4,49 +4,50 @@ use clap::Args;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-/// Serve a store for development on this machine, and run a worker against it.
+/// Run a local development server, and optionally a worker that connects to it.
 ///
-/// It reads no configuration.
+/// This command does not read a configuration file.
 #[derive(Args, Clone, Debug)]
 #[non_exhaustive]
 pub struct DevArgs {
-    /// Keep nothing after the end.
+    /// Keep all data in memory, and discard it on exit.
     #[arg(long)]
     pub memory: bool,
     /// The SQLite file [default: .leasehold/dev.db].
     #[arg(long, value_name = "FILE", conflicts_with = "memory")]
     pub db: Option<PathBuf>,
-    /// The port on 127.0.0.1; 0 takes a free one [default: 7420].
+    /// The port to listen on at 127.0.0.1. Use 0 to pick a free port [default: 7420].
     #[arg(long)]
     pub port: Option<u16>,
     /// Restart the command when a file in this folder changes. May be repeated.
     #[arg(long, value_name = "DIR", requires = "command")]
     pub watch: Vec<PathBuf>,
-    /// Do not watch files or folders whose path ends like this, such as out or '*.csv'. May be repeated.
+    /// Do not watch files or folders whose path ends with this pattern, such as out or '*.csv'. May be repeated.
     #[arg(long, value_name = "PATTERN", requires = "watch")]
     pub ignore: Vec<String>,
-    /// Serve one test: in memory, on a free port, with a clock that can skip. Ends when its input closes.
+    /// Run a server for one test: in memory, on a free port, with a clock that can skip ahead. The server exits when
+    /// stdin closes.
     #[arg(long, conflicts_with = "command")]
     pub test: bool,
     /// Start the test's clock at this Unix time in milliseconds.
     #[arg(long, value_name = "MS", requires = "test", value_parser = clap::value_parser!(i64).range(1..=99_999_999_999_999))]
     pub now_ms: Option<i64>,
-    /// Let the test's clock stand between its jumps.
+    /// Freeze the test clock, so that it moves only when it skips ahead.
     #[arg(long, requires = "test", hide = true)]
     pub still: bool,
     /// Open the dashboard in a browser.
     #[arg(long, conflicts_with = "test")]
     pub open: bool,
-    /// Let the test's server ask for this token, the root key.
+    /// Require this root token on the test server.
     #[arg(long, requires = "test")]
     pub token: Option<String>,
-    /// Let the test's server speak TLS with this chain of certificates.
+    /// Serve HTTPS on the test server, using this certificate chain.
     #[arg(long, value_name = "FILE", requires_all = ["test", "tls_key"])]
     pub tls_cert: Option<PathBuf>,
     /// The private key of --tls-cert.
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
-    /// The command to run, with the server's address in LEASEHOLD_URL.
+    /// The command to run, such as your worker. It gets the server's URL in the LEASEHOLD_URL environment variable.
     #[arg(last = true)]
     pub command: Vec<OsString>,
 }

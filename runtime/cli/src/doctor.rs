@@ -34,19 +34,19 @@ const CLOCK_OFF_MS: i64 = 2_000;
 /// The time limit for each answer. A server whose store hangs still answers the probes of [`Watch`].
 const DEADLINE: Duration = Duration::from_secs(8);
 
-/// Find out what is wrong and how to mend it.
+/// Check the configuration, the store and the server, and suggest fixes.
 #[derive(Args, Clone)]
 pub struct DoctorArgs {
-    /// The configuration; `cluster.toml` if it is there, otherwise the defaults.
+    /// The configuration file. Defaults to `cluster.toml` if it exists, otherwise the built-in settings.
     #[arg(long, env = "LEASEHOLD_CONFIG")]
     pub config: Option<PathBuf>,
-    /// The server; otherwise where the configuration lets it listen.
+    /// The server's URL. Defaults to the listen address in the configuration.
     #[arg(long, env = "LEASEHOLD_URL")]
     pub url: Option<String>,
-    /// The server's bearer token; otherwise the configuration's.
+    /// Your API key, or the server's root token. Defaults to the token in the configuration.
     #[arg(long, env = "LEASEHOLD_TOKEN", hide_env_values = true)]
     pub token: Option<String>,
-    /// A PEM file with the authorities to trust instead of the system's.
+    /// A PEM file with CA certificates to trust instead of the system's.
     #[arg(long, env = "LEASEHOLD_CA_FILE")]
     pub ca_file: Option<PathBuf>,
     /// Also count the keys of a Valkey or Redis store by kind.
@@ -55,10 +55,11 @@ pub struct DoctorArgs {
     /// Also have the server compare all indexes and counters with the records. This reads the whole store.
     #[arg(long)]
     pub deep: bool,
-    /// Mend the flaws that --deep finds. Payloads, results and attempts without an execution are deleted.
+    /// Repair the inconsistencies that --deep finds. This deletes payloads, results and attempts whose execution no
+    /// longer exists.
     #[arg(long, requires = "deep")]
     pub mend: bool,
-    /// Print JSON for programs.
+    /// Print the output as JSON.
     #[arg(long)]
     pub json: bool,
 }
@@ -154,7 +155,7 @@ async fn examine(args: &DoctorArgs) -> Vec<Finding> {
     let all = Server::new(args.url.as_deref().unwrap_or(DEFAULT_URL), args.token.as_deref());
     let all = match all.and_then(|all| all.trusting(args.ca_file.as_deref())) {
         Ok(all) => all,
-        Err(error) => return vec![Finding::failure("http", error.to_string(), "mend --url, --token or --ca-file")],
+        Err(error) => return vec![Finding::failure("http", error.to_string(), "check --url, --token and --ca-file")],
     };
     let mut findings = Vec::from_iter(access::plain_token(all.urls(), args.token.as_deref()));
     let mut first = None;
@@ -188,27 +189,27 @@ async fn answers(server: &Server, findings: &mut Vec<Finding>) -> bool {
     let url = server.url();
     match in_time(server, Box::pin(async { Ok(server.send(Request::get("/healthz")).await?) })).await {
         Ok(_) => {
-            findings.push(Finding::ok("http", format!("{url} answers")));
-            findings.push(Finding::ok("ownership", "every partition is served and the node's lease holds"));
+            findings.push(Finding::ok("http", format!("{url} is responding")));
+            findings.push(Finding::ok("ownership", "every partition is served and the node's lease is valid"));
         }
         Err(error) => match error.refusal() {
             Some(refusal) if refusal.status == StatusCode::SERVICE_UNAVAILABLE => {
-                findings.push(Finding::ok("http", format!("{url} answers")));
-                let remedy = "a node that starts or loses its store takes a lease's time to recover; if it stays so, \
-                              look at the server's log and run `leasehold doctor --deep`";
+                findings.push(Finding::ok("http", format!("{url} is responding")));
+                let remedy = "a node can take node.lease_ms to recover after a start or a store outage; \
+                    if the problem persists, check the server's log and run `leasehold doctor --deep`";
                 findings.push(Finding::failure("ownership", refusal.error(), remedy));
             }
             Some(refusal) => {
-                let remedy = "another program seems to listen there; mend --url or [http] listen";
+                let remedy = "another program seems to be listening at this address; check --url or http.listen";
                 findings.push(Finding::failure("http", refusal.to_string(), remedy));
                 return false;
             }
             None => {
                 let remedy = match error {
                     CliError::Client(ClientError::Late { .. }) => {
-                        "the server or its store hangs; look at its log and process, or restart it"
+                        "the server or its store hangs; check the server's log, or restart the server"
                     }
-                    _ => "start one with `leasehold serve`, or say how to reach it with --url and --ca-file",
+                    _ => "start a server with `leasehold serve`, or check --url and --ca-file",
                 };
                 findings.push(Finding::failure("http", error.to_string(), remedy));
                 return false;
@@ -248,8 +249,8 @@ async fn retention(server: &Server) -> Option<Finding> {
         Err(error) => return Some(of_failed_read(CHECK, &error)),
     };
     if let Some(cause) = &rules.trouble {
-        let detail = format!("removal has stopped: {}", output::printable(cause));
-        return Some(Finding::warning(CHECK, detail, "look at the server's log and run `leasehold doctor --deep`"));
+        let detail = format!("retention has stopped deleting old data: {}", output::printable(cause));
+        return Some(Finding::warning(CHECK, detail, "check the server's log and run `leasehold doctor --deep`"));
     }
     let commands: Vec<_> = [(rules.executions, "--max-age 30d"), (rules.events, "--events --max-age 7d")]
         .into_iter()
@@ -263,7 +264,7 @@ async fn retention(server: &Server) -> Option<Finding> {
         Finding::warning(
             CHECK,
             summary,
-            format!("the store only grows; to delete old entries, run {}", commands.join(" and ")),
+            format!("the store will grow without limit; to delete old entries, run {}", commands.join(" and ")),
         )
     })
 }
@@ -281,10 +282,10 @@ fn of_failed_read(check: &'static str, error: &CliError) -> Finding {
 fn remedy_of(error: &CliError) -> &'static str {
     match error.refusal() {
         Some(refusal) if refusal.status == StatusCode::UNAUTHORIZED => {
-            "give the server's token with --token or LEASEHOLD_TOKEN"
+            "pass an API key or the server's token with --token or LEASEHOLD_TOKEN"
         }
-        _ if error.is_forbidden() => "give a key that may do this with --token or LEASEHOLD_TOKEN",
-        _ => "look at the server's log",
+        _ if error.is_forbidden() => "pass an API key that has this permission with --token or LEASEHOLD_TOKEN",
+        _ => "check the server's log",
     }
 }
 
@@ -300,7 +301,7 @@ async fn clock(server: &Server) -> Finding {
     if off.abs() <= CLOCK_OFF_MS {
         return Finding::ok("clock", format!("the server's clock is within {CLOCK_OFF_MS} ms of this machine's"));
     }
-    let remedy = "delays and deadlines follow the server's clock; let both machines follow the same time";
+    let remedy = "delays and deadlines use the server's clock; synchronise both machines, for example with NTP";
     Finding::warning("clock", format!("the server's clock is off by {off} ms"), remedy)
 }
 

@@ -18,10 +18,10 @@ use std::collections::{BTreeSet, HashSet};
 /// The executions in one page of the search.
 const PAGE_MAX: u32 = 1000;
 
-/// Erase the arguments, results, steps and errors of ended executions.
+/// Erase the arguments, results, steps and errors of finished executions.
 #[derive(Args, Debug)]
 pub struct EraseArgs {
-    /// The executions. Without any, the options choose them as in `search`.
+    /// The execution ids. Omit them to select executions with the same filters as `search`.
     #[arg(value_name = "ID")]
     ids: Vec<ExecutionId>,
     #[command(flatten)]
@@ -79,7 +79,7 @@ impl EraseArgs {
             if self.consent.dry_run {
                 return Ok(());
             }
-            Consent::ask(&format!("erase these executions ({}) for good", preview.erased.len()), as_json)?;
+            Consent::ask(&format!("permanently erase these executions ({})", preview.erased.len()), as_json)?;
         }
         run(&server, &chosen, false, as_json).await?.finish(as_json)
     }
@@ -89,12 +89,12 @@ impl EraseArgs {
         if !self.ids.is_empty() {
             let namespace = search.namespace.take();
             if search != FindExecutions::default() {
-                return Err(invalid("ID", "give ids or a filter, not both"));
+                return Err(invalid("ID", "pass either ids or a filter, not both"));
             }
             return Ok(Chosen::Ids(self.ids.clone(), namespace));
         }
         if search.search().filter()? == leasehold_core::search::Filter::default() {
-            return Err(invalid("ID", "give executions, or a filter that is not empty, such as --tag app.customer=42"));
+            return Err(invalid("ID", "pass execution ids or at least one filter, such as --tag app.customer=42"));
         }
         // Work that ends while the operator reads the preview stays out.
         let now = server.now().await?.plus(1);
@@ -179,10 +179,13 @@ impl Report {
             output::data(&format!("{what}: {}", id.plain()));
         }
         if !copies.is_empty() {
-            output::note("a copy may hold the same values, and is not erased; `leasehold erase ID` erases it too");
+            output::note(
+                "the executions listed as copies may contain the same data and were not erased; \
+                 erase them with `leasehold erase ID`",
+            );
         }
         if *has_more_copies {
-            output::note("there are more copies; erase these, and repeat the command to list the next");
+            output::note("there are more copies; erase these, then run this command again to list the rest");
         }
     }
 
@@ -193,8 +196,8 @@ impl Report {
             (0, 0) => Ok(()),
             (0, unknown) => Err(CliError::Failed(format!("executions that were not found: {unknown}"))),
             (open, _) => Err(CliError::Failed(format!(
-                "executions that keep their values: {open}; each is open, unwinds or pauses its mailbox, \
-                 so repeat the command once it has settled"
+                "executions that were not erased: {open}; they are unfinished, are running undos or have paused \
+                 their mailbox, so check them with `leasehold explain ID` and try again later"
             ))),
         }
     }

@@ -34,7 +34,7 @@ pub enum CliError {
         public_state: String,
     },
     /// The wait for an end was given up. The work itself goes on.
-    #[error("the end is unknown: {cause}; wait again with `leasehold {command}`")]
+    #[error("stopped waiting, so the outcome is unknown: {cause}; wait again with `leasehold {command}`")]
     EndUnknown {
         /// The last error.
         cause: ClientError,
@@ -87,7 +87,8 @@ impl CliError {
         if !(is_unknown && token.is_some_and(|token| token.trim().starts_with("lh_"))) {
             return self;
         }
-        let text = "unauthorized: the key is wrong, revoked or expired; an admin sees it in `leasehold api-key list`";
+        let text =
+            "unauthorized: the API key is wrong, revoked or expired; ask an admin to check `leasehold api-key list`";
         Self::Failed(text.to_owned())
     }
 

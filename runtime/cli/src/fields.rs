@@ -61,15 +61,15 @@ impl Form {
             Self::Text | Self::Word(_) => text.into(),
             Self::Flag => text.parse::<bool>()?.into(),
             Self::Number | Self::Milliseconds => {
-                Value::Number(text.trim().replace('_', "").parse().map_err(|_| "it is not a number")?)
+                Value::Number(text.trim().replace('_', "").parse().map_err(|_| "expected a number")?)
             }
-            Self::Json => serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))?,
+            Self::Json => serde_json::from_str(text).map_err(|error| format!("not JSON: {error}"))?,
             Self::Duration => u64::try_from(leasehold_input::duration(text)?.as_millis())?.into(),
             Self::Time(_) => leasehold_input::rfc3339(leasehold_input::instant(text)?).into(),
             Self::List(item) => Value::Array(vec![item.value(text)?]),
             Self::Entry(_) if text.starts_with('{') => Self::Json.value(text)?,
             Self::Entry(item) => {
-                let (key, value) = text.split_once('=').ok_or("give KEY=VALUE")?;
+                let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
                 Value::Object(Map::from_iter([(key.to_owned(), item.value(value)?)]))
             }
         })
@@ -170,7 +170,7 @@ pub(crate) fn arguments<T: ToSchema>(positional: &[&str]) -> Vec<Arg> {
 
 /// Returns the option for the handle of a lease. The server reads it in place of the fields that name the lease.
 pub(crate) fn handle() -> Arg {
-    let help = "The handle that came with the task, instead of its execution and lease";
+    let help = "The handle returned when the task was claimed. Replaces the execution id and lease options";
     Form::Text.shape(Arg::new("handle").long("handle").value_name("HANDLE").help(help))
 }
 

@@ -14,8 +14,8 @@ use leasehold_core::state::PublicState;
 use std::collections::BTreeSet;
 use std::io::{ErrorKind, IsTerminal, Write};
 
-const SEVERAL: &str =
-    "the output goes on with another attempt; --text writes only the final text, and --last-attempt only that attempt";
+const SEVERAL: &str = "the output continues with another attempt; \
+    use --text for only the final text, or --last-attempt for only the last attempt";
 
 /// The part of the output that is written.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -70,7 +70,8 @@ pub(crate) async fn follow(connection: &Connection, id: ExecutionId, choice: Cho
     match view.written.missing {
         0 => Ok(()),
         count => Err(CliError::Failed(format!(
-            "the output lacks {count} durable frames that were trimmed; stream_policy.retention_maxlen keeps more"
+            "the output is missing {count} durable frames that were trimmed; \
+             raise stream_policy.retention_maxlen to keep more"
         ))),
     }
 }
@@ -119,7 +120,9 @@ impl View {
         }
         if frame.frame_type == STEP_RETRY {
             let step = frame.correlation_id.as_ref().and_then(|step| self.live_steps.take(step));
-            let note = step.map(|step| format!("the output of step {step:?} is withdrawn; --text leaves it out"));
+            let note = step.map(|step| {
+                format!("the earlier output of step {step:?} is no longer valid; use --text to leave it out")
+            });
             return Ok((self.rest(), note));
         }
         let bytes = frame.bytes()?;

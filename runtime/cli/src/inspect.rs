@@ -24,7 +24,7 @@ const RESULT_CHARS: usize = 200;
 /// Show an execution, its attempts and its result.
 #[derive(Args, Debug)]
 pub struct InspectArgs {
-    /// The execution.
+    /// The execution id.
     pub id: String,
     /// The server.
     #[command(flatten)]
@@ -65,7 +65,7 @@ impl InspectArgs {
         let shown = execution.status.reason.as_deref();
         if let Some((index, reason)) = last.filter(|(_, reason)| reason.contains('\n') && shown != Some(reason)) {
             let lines: Vec<_> = reason.lines().map(output::printable).collect();
-            output::data(&format!("\nthe whole reason of attempt {index}:\n  {}", lines.join("\n  ")));
+            output::data(&format!("\nfull failure reason of attempt {index}:\n  {}", lines.join("\n  ")));
         }
         Ok(())
     }

@@ -13,15 +13,15 @@ use leasehold_core::token::Seeded;
 use serde_json::json;
 use std::path::PathBuf;
 
-/// Make another key mint waitpoint tokens.
+/// Replace the key that signs waitpoint tokens.
 #[derive(Args, Debug)]
 pub struct RotateKeyArgs {
-    /// The name of the key.
+    /// The id of the new signing key.
     pub kid: String,
-    /// A file with its secret in hexadecimal digits; `-` is the standard input.
+    /// A file that contains the secret as hexadecimal digits, or `-` for stdin.
     #[arg(long)]
     pub secret_file: PathBuf,
-    /// The time for which tokens of the previous key stay valid; defaults to the server's setting.
+    /// How long tokens signed with the previous key stay valid, in milliseconds. Defaults to the server's setting.
     #[arg(long)]
     pub grace_ms: Option<u64>,
     /// The server.
@@ -29,13 +29,12 @@ pub struct RotateKeyArgs {
     pub connection: Connection,
 }
 
-/// Install the first key that mints waitpoint tokens.
+/// Install the first key that signs waitpoint tokens.
 #[derive(Args, Debug)]
 pub struct SeedKeyArgs {
-    /// The name of the key.
+    /// The id of the new signing key.
     pub kid: String,
-    /// A file with its secret in 64 hexadecimal digits; `-` is the standard
-    /// input.
+    /// A file that contains the secret as 64 hexadecimal digits, or `-` for stdin.
     #[arg(long)]
     pub secret_file: PathBuf,
     /// The server.
@@ -43,10 +42,10 @@ pub struct SeedKeyArgs {
     pub connection: Connection,
 }
 
-/// Show which keys mint and verify waitpoint tokens.
+/// Show which keys sign and verify waitpoint tokens.
 #[derive(Args, Debug)]
 pub struct KeysArgs {
-    /// The partition that is asked.
+    /// The partition whose keys to show.
     #[arg(long, default_value_t = 0)]
     pub partition: u16,
     /// The server.
@@ -57,7 +56,7 @@ pub struct KeysArgs {
 fn secret(file: &std::path::Path) -> Result<SecretHex, CliError> {
     let bytes = payload::read(None, Some(file))?;
     let text = leasehold_input::text(&bytes)
-        .map_err(|_| invalid("--secret-file", "not text; write the secret in hexadecimal digits"))?;
+        .map_err(|_| invalid("--secret-file", "the file is not text; write the secret in hexadecimal digits"))?;
     Ok(SecretHex::new(text.trim().to_owned()))
 }
 
@@ -74,7 +73,7 @@ impl RotateKeyArgs {
         output::outcome(&json!(answer), &[&answer.new_kid, &answer.rotated], self.connection.json);
         let failed = answer.failed.len();
         if failed > 0 && !self.connection.json {
-            output::note(&format!("{failed} partitions failed; repeat the command"));
+            output::note(&format!("the rotation failed on {failed} partitions; run the command again"));
         }
         Ok(())
     }
@@ -88,7 +87,7 @@ impl SeedKeyArgs {
         if self.connection.json {
             output::json(&json!(answer));
         } else if matches!(answer, Seeded::AlreadySeeded { same_secret: false, .. }) {
-            output::data(&format!("{} is installed with another secret, which stays", self.kid));
+            output::data(&format!("{} is already installed with another secret, which was not changed", self.kid));
         } else {
             output::data(&self.kid);
         }
@@ -104,7 +103,7 @@ impl KeysArgs {
             output::json(&json!(answer));
             return Ok(());
         }
-        let mut table = Table::new(["KEY", "MINTS", "VERIFIES UNTIL"]);
+        let mut table = Table::new(["KEY", "SIGNS", "VERIFIES UNTIL"]);
         if let Some(current) = answer.current_kid.as_deref() {
             table.row([current, "yes", ""]);
         }

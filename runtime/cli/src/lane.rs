@@ -18,35 +18,36 @@ pub struct LaneArgs {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Start nothing more, and go on accepting submissions.
+    /// Stop starting executions, but keep accepting submissions.
     Pause(Target),
-    /// Accept submissions and start them again.
+    /// Return to normal: accept submissions and start executions.
     Resume(Target),
-    /// Refuse submissions, and finish what is there.
+    /// Reject new submissions, but let existing executions finish.
     Drain {
         #[command(flatten)]
         target: Target,
-        /// Return only once every execution of the lane has ended.
+        /// Wait until every execution in the lane has finished.
         #[arg(long)]
         wait: bool,
     },
-    /// Refuse submissions, and start nothing more.
+    /// Reject new submissions and stop starting executions.
     Disable(Target),
-    /// Let the keys of a lane take turns, so that the flood of one holds up no other.
+    /// Turn on fair scheduling, so that one key's backlog does not delay the other keys.
     ///
-    /// The key of an execution is its `--fair-key`, or else its namespace.
+    /// Keys take turns. An execution's key is its `--fair-key`, or its namespace if it has none.
     Fair(Fair),
 }
 
 #[derive(Args, Debug)]
 struct Fair {
-    /// The lane.
+    /// The lane name.
     #[arg(value_parser = |text: &str| LaneId::try_new(text.trim()))]
     lane: LaneId,
-    /// The claims that a key gets in each round, from the default of 1 to 100. Other keys keep theirs.
+    /// How many executions this key may start in each round, from 1 (the default) to 100. The weights of other keys do
+    /// not change.
     #[arg(long = "weight", value_name = "KEY=N", value_parser = weight)]
     weights: Vec<(String, u32)>,
-    /// End the turns, also for work with a fair key.
+    /// Turn off fair scheduling, even for executions that have a fair key.
     #[arg(long, conflicts_with = "weights")]
     off: bool,
     #[command(flatten)]
@@ -55,7 +56,7 @@ struct Fair {
 
 fn weight(text: &str) -> Result<(String, u32), &'static str> {
     let pair = text.rsplit_once('=').and_then(|(key, weight)| Some((key.to_owned(), weight.parse().ok()?)));
-    pair.ok_or("give a key and a whole number, such as acme=5")
+    pair.ok_or("expected a key and a whole number, such as acme=5")
 }
 
 impl Fair {
@@ -69,7 +70,7 @@ impl Fair {
 
 #[derive(Args, Debug)]
 struct Target {
-    /// The lane.
+    /// The lane name.
     #[arg(value_parser = |text: &str| LaneId::try_new(text.trim()))]
     lane: LaneId,
     /// The reason that `describe-lane` and `explain` show.
@@ -104,7 +105,7 @@ impl LaneArgs {
                 output::note(&change.effect);
             }
             wait_until_drained(target).await?;
-            (change.open, change.effect) = (Some(0), "Submissions are refused. All work has ended.".to_owned());
+            (change.open, change.effect) = (Some(0), "Submissions are rejected. All work has finished.".to_owned());
         }
         render::show(&change, target.connection.json);
         Ok(())
@@ -119,7 +120,10 @@ async fn wait_until_drained(Target { lane, connection, .. }: &Target) -> Result<
             return Ok(());
         }
         if seen.state != LaneState::Draining {
-            return Err(CliError::Failed(format!("lane {lane} is {} now, and still has open work", seen.state)));
+            return Err(CliError::Failed(format!(
+                "stopped waiting: lane {lane} is {} now, and still has unfinished executions",
+                seen.state
+            )));
         }
         if let Some(open) = seen.open {
             let line = format!("{open} open; see `leasehold search --state open --lane={lane}`");

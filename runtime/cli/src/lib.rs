@@ -140,7 +140,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use std::path::Path;
 use std::process::ExitCode;
 
-/// Durable executions: submit work, run it somewhere, lose none of it.
+/// Run background jobs, workflows and stateful actors that survive crashes.
 #[derive(Debug, Parser)]
 #[command(name = "leasehold", version, arg_required_else_help = true)]
 pub struct Cli {
@@ -157,7 +157,7 @@ impl Cli {
     }
 }
 
-/// Durable executions: submit work, run it somewhere, lose none of it.
+/// Run background jobs, workflows and stateful actors that survive crashes.
 #[derive(Debug, Parser)]
 #[command(name = "leasehold", version, arg_required_else_help = true)]
 #[expect(clippy::large_enum_variant, reason = "a process holds one")]
@@ -169,7 +169,7 @@ pub enum Program {
     Common(Command),
     /// Show the nodes of a cluster, and move its partitions.
     Cluster(ClusterArgs),
-    /// Run a server for development or for a test, and your worker with it.
+    /// Run a development or test server, optionally with your worker.
     Dev(DevArgs),
     /// Serve the dashboard of a remote server on this machine.
     Dashboard(DashboardArgs),
@@ -200,9 +200,9 @@ pub enum Command {
     /// A worker process of the demo.
     #[command(hide = true)]
     DemoWorker(DemoWorkerArgs),
-    /// Check the configuration, the store and the server, and suggest remedies.
+    /// Check the configuration, the store and the server, and suggest fixes.
     Doctor(DoctorArgs),
-    /// Bring the configured store up to date, or move it to another store.
+    /// Upgrade the configured store, or move its data to another store.
     Migrate(MigrateArgs),
     /// A subcommand that calls a running server.
     #[command(flatten)]
@@ -216,37 +216,37 @@ pub enum Command {
 pub enum ClientCommand {
     /// Submit an execution.
     Submit(SubmitArgs),
-    /// Wait for the end of an execution and print its result.
+    /// Wait for an execution to finish, and print its result.
     Wait(WaitArgs),
     /// Show an execution, its attempts and its result.
     Inspect(InspectArgs),
-    /// Print events as they happen, or the frames of one execution.
+    /// Print events as they happen, or the streamed output of one execution.
     Tail(TailArgs),
-    /// List executions by partition and id; `search` filters them.
+    /// List executions by partition and id. Use `search` to filter them.
     List(ListArgs),
     /// Count executions by lane and state.
     Stats(StatsArgs),
-    /// Cancel an execution that has not ended.
+    /// Cancel an execution that has not finished.
     Cancel(CancelArgs),
-    /// Cancel all open work of a group, with all its descendants.
+    /// Cancel all unfinished executions in a group, and their descendants.
     CancelAll(CancelAllArgs),
-    /// Run an ended execution once more.
+    /// Run a finished execution again.
     Replay(ReplayArgs),
     /// List the steps, children and messages of an execution.
     Steps(StepsArgs),
-    /// Send a message to an execution that has steps.
+    /// Send a message to a workflow.
     Send(SendArgs),
-    /// Call durable actors, and tend their states and mailboxes.
+    /// Call durable actors, and manage their states and mailboxes.
     Actor(ActorArgs),
     /// Cancel, replay or reprioritise all executions that match a filter.
     Bulk(BulkArgs),
-    /// Erase the arguments, results, steps and errors of ended executions.
+    /// Erase the arguments, results, steps and errors of finished executions.
     Erase(EraseArgs),
-    /// Move a waiting or delayed execution within its queue.
+    /// Change the priority of a waiting or delayed execution.
     Priority(PriorityArgs),
-    /// Give a delayed or waiting execution another start time.
+    /// Change the start time of a delayed or waiting execution.
     Reschedule(RescheduleArgs),
-    /// Move a delayed execution into its queue.
+    /// Make a delayed execution ready to run.
     Promote(PromoteArgs),
     /// Restart a hung handler, keeping its finished steps.
     Restart(RestartArgs),
@@ -254,25 +254,25 @@ pub enum ClientCommand {
     Backup(BackupArgs),
     /// Submit, show, list, replay and cancel flows of dependent executions.
     Flow(FlowArgs),
-    /// Start an execution or a flow at set times.
+    /// Run a task or a flow on a cron schedule or at an interval.
     Schedule(ScheduleArgs),
     /// Send a signal to a waitpoint.
     Signal(SignalArgs),
-    /// Approve what an execution waits for.
+    /// Approve an execution that is waiting for approval.
     Approve(ApproveArgs),
-    /// Reject what an execution waits for.
+    /// Reject an execution that is waiting for approval.
     Reject(ApproveArgs),
-    /// Resume a suspended execution, whatever it waits for.
+    /// Resume a suspended execution without waiting for its signals.
     Resume(ResumeArgs),
-    /// Show where an execution takes signals.
+    /// List the open waitpoints at which an execution accepts signals.
     Waitpoints(WaitpointsArgs),
     /// Print the token of a waitpoint.
     WaitpointToken(WaitpointTokenArgs),
-    /// Give up a pending waitpoint.
+    /// Close a pending waitpoint.
     CloseWaitpoint(CloseWaitpointArgs),
     /// List suspended executions.
     Suspended(SuspendedArgs),
-    /// Apply the timeout of a suspension if it has passed.
+    /// Time out a suspended execution whose wait is overdue.
     ExpireSuspension(ExpireSuspensionArgs),
     /// Replace the key that signs waitpoint tokens.
     RotateKey(RotateKeyArgs),
@@ -280,19 +280,19 @@ pub enum ClientCommand {
     SeedKey(SeedKeyArgs),
     /// Show which keys sign and verify waitpoint tokens.
     Keys(KeysArgs),
-    /// Pause, resume, drain or disable a lane.
+    /// Pause, resume, drain or disable a lane, or turn on fair scheduling.
     Lane(LaneArgs),
-    /// List the live workers.
+    /// List the running workers.
     Workers(WorkersArgs),
-    /// Open the page of an execution or a flow in a browser.
+    /// Open the dashboard page of an execution or a flow in a browser.
     Open(OpenArgs),
-    /// Create, list, rotate and revoke the keys of callers.
+    /// Create, list, update, rotate and revoke API keys.
     ApiKey(ApiKeyArgs),
-    /// Show the name, the scopes and the namespace of your key.
+    /// Show the name, scopes and namespace of your API key.
     Whoami(WhoamiArgs),
-    /// Print a token with which a browser follows one execution.
+    /// Print a short-lived token that lets a browser follow one execution.
     ReadToken(ReadTokenArgs),
-    /// Let an AI assistant look at the server, over the Model Context Protocol.
+    /// Run a Model Context Protocol (MCP) server for AI assistants.
     Mcp(McpArgs),
     /// `replay --keep-steps`.
     #[command(skip)]

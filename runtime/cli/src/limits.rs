@@ -60,7 +60,9 @@ pub(crate) fn require_quota(outcome: TypeId, answer: &RawValue) -> Result<(), Cl
 pub(crate) fn require_room(outcome: TypeId, answer: &RawValue) -> Result<(), CliError> {
     let answer = if outcome == TypeId::of::<UsageAnswer>() { read(answer)? } else { Value::Null };
     match answer["dimension"].as_str().filter(|_| answer["outcome"] == "hard_breach") {
-        Some(dimension) => Err(CliError::Failed(format!("the budget has no room for this amount of {dimension}"))),
+        Some(dimension) => {
+            Err(CliError::Failed(format!("this amount would exceed the budget's hard limit for {dimension}")))
+        }
         None => Ok(()),
     }
 }
@@ -75,10 +77,10 @@ pub(crate) async fn warnings(server: &Server, id: ExecutionId, typed: &[String])
     let warn = |mut limit: AttachedLimit| {
         let ids = |name: &str| [BudgetId::named(name).to_string(), QuotaPolicyId::named(name).to_string()];
         limit.name = typed.iter().find(|name| ids(name).contains(&limit.id)).cloned();
-        format!("it names {limit}")
+        format!("the execution refers to {limit}")
     };
     match attached(server, id).await {
         Ok(limits) => limits.into_iter().filter(|limit| !limit.exists).map(warn).collect(),
-        Err(error) => vec![format!("its limits could not be checked: {error}")],
+        Err(error) => vec![format!("the execution's budgets and quota could not be checked: {error}")],
     }
 }

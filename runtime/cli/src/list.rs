@@ -30,13 +30,13 @@ pub(crate) const PAGE_MAX: usize = 1000;
 /// List executions.
 #[derive(Args, Debug)]
 pub struct ListArgs {
-    /// Only those of one partition, or `all`.
+    /// The number of the partition to list, or `all`.
     #[arg(long, default_value = "all", value_parser = parse_partition)]
     pub partition: Which,
     /// The maximum number of executions to list.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub limit: u32,
-    /// Go on after this execution, as the page before said.
+    /// Continue from the cursor that the previous page printed.
     #[arg(long)]
     pub cursor: Option<String>,
     /// The server.
@@ -57,7 +57,7 @@ pub(crate) fn parse_partition(text: &str) -> Result<Which, String> {
     if text == "all" {
         return Ok(Which::All);
     }
-    text.parse().map(Which::One).map_err(|_| "neither a partition's number nor all".to_owned())
+    text.parse().map(Which::One).map_err(|_| "expected a partition number or `all`".to_owned())
 }
 
 /// Executions and where to go on.
@@ -72,7 +72,7 @@ impl ListArgs {
         let cursor = match &self.cursor {
             Some(text) => Some(
                 execution_id(text)
-                    .map_err(|_| EngineError::invalid_input(format!("cursor: {text} is no execution")))?,
+                    .map_err(|_| EngineError::invalid_input(format!("cursor: {text} is not an execution id")))?,
             ),
             None => None,
         };
@@ -87,7 +87,7 @@ impl ListArgs {
         }
         output::data(&table(&server, &executions).await?.to_string());
         if let Some(next) = next {
-            output::note(&format!("go on with --cursor '{next}'"));
+            output::note(&format!("continue with --cursor '{next}'"));
         }
         Ok(())
     }

@@ -12,18 +12,18 @@ use std::process::ExitCode;
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum LocalCommand {
-    /// Keep the addresses and tokens of your servers under names.
+    /// Save server URLs and tokens as named profiles.
     Profile(ProfileArgs),
-    /// Print the script that completes commands and options in a shell.
+    /// Print a shell completion script.
     #[command(after_help = "For example, in ~/.bashrc:\n  source <(leasehold completions bash)")]
     Completions {
-        /// The shell.
+        /// The shell to generate the script for.
         #[arg(ignore_case = true)]
         shell: Shell,
     },
     /// Write a man page for each command.
     Man {
-        /// The folder, such as ~/.local/share/man/man1. Pages that are there are replaced.
+        /// The folder to write to, such as ~/.local/share/man/man1. Existing pages are overwritten.
         folder: PathBuf,
     },
 }

@@ -3,18 +3,17 @@
 use clap::Args;
 use std::path::PathBuf;
 
-/// Bring the configured store up to date, or move it to another store.
+/// Upgrade the configured store, or move its data to another store.
 ///
-/// An update covers the schema, the format of the records, and the function library
-/// of Valkey or Redis. A change of format waits until all older nodes have
-/// stopped. Nodes of this program go on serving. Outside a cluster, `serve`
-/// does the same when it starts.
+/// An upgrade covers the schema, the record format, and the function library on Valkey or Redis. A format upgrade waits
+/// until all nodes running an older version have stopped. Nodes running this version keep serving. Outside a cluster,
+/// `serve` upgrades the store automatically when it starts.
 #[derive(Args, Clone, Debug)]
 pub struct MigrateArgs {
-    /// The configuration; `cluster.toml` if it is there, otherwise the defaults.
+    /// The configuration file. Defaults to `cluster.toml` if it exists, otherwise the built-in settings.
     #[arg(long, env = "LEASEHOLD_CONFIG")]
     pub config: Option<PathBuf>,
-    /// Only tell what would be done.
+    /// Show what would change, without changing anything.
     #[arg(long)]
     pub dry_run: bool,
     /// Move everything to a new store, and retire the configured one: sqlite:PATH, postgres://... or redis://...
@@ -25,7 +24,7 @@ pub struct MigrateArgs {
     /// Abandon an interrupted move, so that the configured store can be served again.
     #[arg(long, conflicts_with_all = ["dry_run", "to"])]
     pub abandon: bool,
-    /// Print JSON for programs.
+    /// Print the output as JSON.
     #[arg(long)]
     pub json: bool,
 }

@@ -8,12 +8,12 @@ use leasehold_core::ids::{ExecutionId, FlowId};
 use serde_json::json;
 use std::process::{Command, Stdio};
 
-/// Open the page of an execution or a flow in a browser.
+/// Open the dashboard page of an execution or a flow in a browser.
 #[derive(Args, Debug)]
 pub struct OpenArgs {
-    /// The execution or the flow; without one, the overview.
+    /// The execution id or flow id. Omit it to open the overview page.
     id: Option<String>,
-    /// Only print the address.
+    /// Print the URL without opening a browser.
     #[arg(long)]
     print: bool,
     /// The path of the dashboard on the server.
@@ -41,7 +41,7 @@ fn page(id: &str) -> Result<String, CliError> {
     match (id.trim().parse::<ExecutionId>(), id.trim().parse::<FlowId>()) {
         (Ok(id), _) => Ok(format!("executions/{}", id.plain())),
         (_, Ok(id)) => Ok(format!("flows/{id}")),
-        _ => Err(invalid("id", "it names neither an execution, as fp7-UUID does, nor a flow, as a UUID does")),
+        _ => Err(invalid("id", "expected an execution id (such as fp7-UUID) or a flow id (a UUID)")),
     }
 }
 
@@ -55,7 +55,11 @@ pub fn open_browser(url: &str) {
         None if ["DISPLAY", "WAYLAND_DISPLAY", "WSL_DISTRO_NAME"].into_iter().any(|name| variable(name).is_some()) => {
             ("xdg-open".into(), None)
         }
-        None => return output::note("there is no desktop here; open the address in your browser, or set BROWSER"),
+        None => {
+            return output::note(
+                "no desktop was detected; open the URL in your browser, or set the BROWSER environment variable",
+            );
+        }
     };
     let mut command = Command::new(&program);
     command.args(first).arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
@@ -66,7 +70,7 @@ pub fn open_browser(url: &str) {
         // A browser may run for longer than this process.
         Ok(mut browser) => drop(std::thread::spawn(move || browser.wait())),
         Err(error) => output::note(&output::printable(&format!(
-            "{} cannot be started: {error}; open the address in your browser, or set BROWSER",
+            "{} cannot be started: {error}; open the URL in your browser, or set the BROWSER environment variable",
             program.display()
         ))),
     }

@@ -26,7 +26,11 @@ pub(crate) fn read(text: Option<&str>, file: Option<&Path>) -> Result<Bytes, Cli
         (None, None) => Vec::new(),
     };
     if bytes.len() > bytes_max() {
-        return Err(EngineError::invalid_input(format!("payload over {} bytes", bytes_max())).into());
+        return Err(EngineError::invalid_input(format!(
+            "the payload exceeds the limit of {} bytes; store the data elsewhere and send a reference",
+            bytes_max()
+        ))
+        .into());
     }
     Ok(bytes.into())
 }
@@ -57,7 +61,7 @@ fn json_warning(bytes: &[u8]) -> Option<String> {
     (bare.starts_with('{') || bare.starts_with('[') && bare.ends_with(']')).then(|| {
         format!(
             "the payload looks like JSON but is not ({error}), and is sent unchanged; \
-             JSON has double quotes around names and texts, and no comma before a closing bracket"
+             JSON needs double quotes around field names and strings, and does not allow trailing commas"
         )
     })
 }

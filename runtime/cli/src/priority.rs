@@ -7,12 +7,12 @@ use clap::Args;
 use leasehold_contract::{ChangePriority, Executions};
 use serde_json::json;
 
-/// Set the priority of an execution that neither runs nor has ended.
+/// Change the priority of a waiting or delayed execution.
 #[derive(Args, Debug)]
 pub struct PriorityArgs {
-    /// The execution.
+    /// The execution id.
     pub id: String,
-    /// The new priority, 0 to 9000.
+    /// The new priority, from 0 to 9000; higher runs first.
     #[arg(allow_hyphen_values = true)]
     pub priority: i32,
     /// The server.

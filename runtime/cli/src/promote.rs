@@ -9,12 +9,12 @@ use leasehold_contract::PromoteOutcome;
 use leasehold_core::error::{EngineError, Entity};
 use serde_json::json;
 
-/// Move a delayed execution into its queue.
+/// Make a delayed execution ready to run.
 #[derive(Args, Debug)]
 pub struct PromoteArgs {
-    /// The execution.
+    /// The execution id.
     id: String,
-    /// Do so although its time has not come.
+    /// Promote the execution even if it is not due yet.
     #[arg(long)]
     now: bool,
     #[command(flatten)]

@@ -17,7 +17,7 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(250);
 
 #[derive(Args, Debug)]
 pub(crate) struct Reconnect {
-    /// Give up waiting, with exit code 3, when the server is away for this long.
+    /// Stop waiting and exit with code 3 if the server is unavailable for this long.
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = leasehold_input::duration)]
     reconnect_for: Duration,
 }

@@ -50,21 +50,21 @@ impl Refusal {
         let in_full = |(code, detail)| message.starts_with(code) && message.ends_with(detail);
         let says_all = message.starts_with(error) || error.split_once(": ").is_some_and(in_full);
         let mut text = match (error.is_empty(), message.is_empty() || says_all) {
-            (true, _) => format!("the server answered {}", self.status),
+            (true, _) => format!("the server returned {}", self.status),
             (false, true) => if message.is_empty() { error } else { message }.to_owned(),
             (false, false) => format!("{error}: {message}"),
         };
         if let Some(limit) = limit_bytes.filter(|_| message.is_empty()) {
-            text = format!("{text}: the body may have {limit} bytes");
+            text = format!("{text}: the request body is limited to {limit} bytes");
         }
         if self.status == StatusCode::UNAUTHORIZED {
-            text.push_str(" (give the server's token with --token or LEASEHOLD_TOKEN)");
+            text.push_str(" (pass an API key or the server's token with --token or LEASEHOLD_TOKEN)");
         }
         if self.code() == "scope_missing" {
-            text.push_str(" (`leasehold whoami` shows what your key may do)");
+            text.push_str(" (`leasehold whoami` shows the scopes of your API key)");
         }
         if self.status.is_redirection() {
-            text.push_str(" (redirects are not followed; give the final address, often with https://)");
+            text.push_str(" (redirects are not followed; use the final URL, which often starts with https://)");
         }
         text
     }
@@ -74,7 +74,7 @@ impl Refusal {
 #[derive(Debug, Error)]
 pub enum ClientError {
     /// The address cannot be used.
-    #[error("{url} is no address of a server: {reason}")]
+    #[error("{url} is not a valid server URL: {reason}")]
     Url {
         /// The address.
         url: String,
@@ -82,7 +82,7 @@ pub enum ClientError {
         reason: &'static str,
     },
     /// The token cannot be sent.
-    #[error("the token holds a character that no header can carry")]
+    #[error("the token contains a character that is not allowed in an HTTP header; check how it was copied")]
     Token,
     /// Nobody answers.
     #[error("{url} cannot be reached: {reason}")]
@@ -94,7 +94,7 @@ pub enum ClientError {
     },
     /// The answer took too long.
     #[error(
-        "{url} did not answer in time; the server may be frozen or overloaded, and may still carry out the request"
+        "{url} did not respond in time; the server may be frozen or overloaded, and may still carry out the request"
     )]
     Late {
         /// The address.
@@ -104,7 +104,7 @@ pub enum ClientError {
     #[error(transparent)]
     Refused(Box<Refusal>),
     /// The answer makes no sense.
-    #[error("the answer is not one of a leasehold server: {0}")]
+    #[error("the response does not look like it came from a Leasehold server: {0}")]
     Garbled(String),
 }
 
@@ -135,10 +135,10 @@ impl ClientError {
             Error::Token => return Self::Token,
             Error::Late(_) => return Self::Late { url: url.to_owned() },
             Error::TooLarge(_) => return Self::Garbled(error.to_string()),
-            Error::Authority(_) | Error::Tls { .. } => "--ca-file or LEASEHOLD_CA_FILE names the CA file",
-            Error::Broken(_) => "the request may have been carried out; a port with TLS needs https://",
-            _ if is_on_this_machine(url) => "`leasehold dev` starts a server; --url or LEASEHOLD_URL names another one",
-            _ => "--url or LEASEHOLD_URL names another server",
+            Error::Authority(_) | Error::Tls { .. } => "to trust a private CA, set --ca-file or LEASEHOLD_CA_FILE",
+            Error::Broken(_) => "the request may have been carried out; if the server uses TLS, use https://",
+            _ if is_on_this_machine(url) => "start a server with `leasehold dev`, or set --url or LEASEHOLD_URL",
+            _ => "check the address in --url or LEASEHOLD_URL",
         };
         Self::Unreachable { url: url.to_owned(), reason: format!("{error} ({hint})") }
     }
@@ -182,12 +182,15 @@ mod tests {
             (json!({"error": "a: why", "code": "a", "message": "why"}), "a: why"),
             (json!({"error": "state_conflict", "code": "x", "message": "why"}), "x: why"),
             (json!({"error": "state_conflict", "message": "x: why"}), "state_conflict: x: why"),
-            (json!({"error": "payload_too_large", "limit_bytes": 7}), "payload_too_large: the body may have 7 bytes"),
+            (
+                json!({"error": "payload_too_large", "limit_bytes": 7}),
+                "payload_too_large: the request body is limited to 7 bytes",
+            ),
             (
                 json!({"error": "invalid_input: too many", "message": "invalid_input: an argument was refused: too many"}),
                 "invalid_input: an argument was refused: too many",
             ),
-            (json!(null), "the server answered 409 Conflict"),
+            (json!(null), "the server returned 409 Conflict"),
         ] {
             assert_eq!(Refusal { status: StatusCode::CONFLICT, envelope }.to_string(), text);
         }

@@ -184,7 +184,8 @@ pub(crate) fn more(option: &str, next: Option<&str>) {
 
 /// Returns the words that [`more`] notes. An empty cursor ends a list.
 pub(crate) fn continuation(option: &str, next: &str) -> Option<String> {
-    (!next.is_empty()).then(|| printable(&format!("go on with --{option}={}", leasehold_core::explain::quoted(next))))
+    (!next.is_empty())
+        .then(|| printable(&format!("continue with --{option}={}", leasehold_core::explain::quoted(next))))
 }
 
 #[cfg(test)]

@@ -9,15 +9,15 @@ use leasehold_contract::{
 };
 use serde_json::json;
 
-/// Run an ended execution once more.
+/// Run a finished execution again.
 #[derive(Args, Debug)]
 pub struct ReplayArgs {
-    /// The execution.
+    /// The execution id.
     pub id: String,
-    /// Why, for people.
+    /// The reason to record for the replay.
     #[arg(long)]
     pub reason: Option<String>,
-    /// Run again from the step or the scope of this name. Earlier steps keep their results.
+    /// Replay from the step or scope with this name. Earlier steps keep their results.
     #[arg(long, value_name = "NAME")]
     pub from: Option<String>,
     /// The server.
@@ -29,7 +29,7 @@ pub struct ReplayArgs {
 pub(crate) const KEEP_STEPS: &str = "keep-steps";
 
 pub(crate) fn with_options(command: Command, words: &str) -> Command {
-    let help = "Keep the finished steps of an actor's message, although the actor's state has changed since";
+    let help = "When replaying an actor's message, keep its finished steps even if the actor's state has changed";
     let option = Arg::new(KEEP_STEPS).long(KEEP_STEPS).action(ArgAction::SetTrue).conflicts_with("from").help(help);
     command.args((words == "replay").then_some(option))
 }

@@ -8,10 +8,10 @@ use clap::Args;
 use leasehold_client::wire::RescheduleExecutionRequest;
 use serde_json::json;
 
-/// Give a delayed or waiting execution another start time.
+/// Change the start time of a delayed or waiting execution.
 #[derive(Args, Debug)]
 pub struct RescheduleArgs {
-    /// The execution.
+    /// The execution id.
     #[arg(requires = "start")]
     id: String,
     #[command(flatten)]

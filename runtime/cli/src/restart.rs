@@ -8,12 +8,12 @@ use leasehold_contract::{Engine, ReadExecutionPolicy, RevokeLease};
 use leasehold_core::error::EngineError;
 use serde_json::json;
 
-/// Restart a hung handler. Finished steps are kept, no undo runs, and no retry is used.
+/// Restart a hung handler. Finished steps are kept, undos do not run, and the restart does not count as a retry.
 #[derive(Args, Debug)]
 pub struct RestartArgs {
-    /// The execution.
+    /// The execution id.
     id: String,
-    /// The reason, which its history shows.
+    /// The reason to record in the execution's history.
     #[arg(long, default_value = "restarted by an operator")]
     reason: String,
     #[command(flatten)]

@@ -17,7 +17,7 @@ pub(crate) const ASKS: &str = "set_retention_rule";
 pub(crate) const YES: &str = "yes";
 
 pub(crate) fn yes() -> Arg {
-    Arg::new(YES).long(YES).short('y').action(ArgAction::SetTrue).help("Set the rule without asking at a terminal")
+    Arg::new(YES).long(YES).short('y').action(ArgAction::SetTrue).help("Do not ask for confirmation")
 }
 
 /// Returns true if an older server has no dry run, or a record is damaged. Neither must bar a rule.
@@ -36,13 +36,15 @@ pub(crate) async fn confirm(server: &Server, fields: &Value) -> Result<(), CliEr
     }
     let loss = match server.ask(server.engine.set_retention_rule(rule.clone())).await {
         Ok(settings) => settings.would_remove.and_then(loss),
-        Err(error) if error.refusal().is_some_and(is_uncountable) => Some(format!("This cannot be counted: {error}.")),
+        Err(error) if error.refusal().is_some_and(is_uncountable) => {
+            Some(format!("The data that the rule would delete cannot be counted: {error}."))
+        }
         Err(error) => return Err(error),
     };
-    let age = rule.max_age_ms.map(|ms| format!("The rule keeps {}. ", in_words(ms))).unwrap_or_default();
+    let age = rule.max_age_ms.map(|ms| format!("The rule keeps data for {}. ", in_words(ms))).unwrap_or_default();
     match loss {
-        Some(loss) if !output::is_confirmed(&format!("{age}{loss} Set it?")) => {
-            Err(CliError::Failed("nothing was changed; --yes sets the rule without asking".to_owned()))
+        Some(loss) if !output::is_confirmed(&format!("{age}{loss} Set the rule?")) => {
+            Err(CliError::Failed("nothing was changed; pass --yes to set the rule without confirmation".to_owned()))
         }
         _ => Ok(()),
     }
@@ -54,9 +56,9 @@ fn loss(preview: RetentionPreview) -> Option<String> {
         if preview.events > 0 { (preview.events, "events") } else { (preview.executions, "executions") };
     match (count, preview.is_partial) {
         (0, false) => None,
-        (0, true) => Some("The store is too large to count what it removes.".to_owned()),
-        (_, false) => Some(format!("It removes {count} {what} now, for good.")),
-        (_, true) => Some(format!("It removes at least {count} {what} now, for good.")),
+        (0, true) => Some("The store is too large to count what the rule would delete.".to_owned()),
+        (_, false) => Some(format!("This will permanently delete {count} {what} now.")),
+        (_, true) => Some(format!("This will permanently delete at least {count} {what} now.")),
     }
 }
 
@@ -79,6 +81,6 @@ mod tests {
         preview.is_partial = true;
         assert!(loss(preview).is_some());
         preview.executions = 7;
-        assert_eq!(loss(preview).unwrap(), "It removes at least 7 executions now, for good.");
+        assert_eq!(loss(preview).unwrap(), "This will permanently delete at least 7 executions now.");
     }
 }

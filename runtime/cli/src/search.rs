@@ -62,7 +62,7 @@ pub(crate) async fn search(server: Server, fields: Value, as_json: bool) -> Resu
         output::data(&rows(&found.items).to_string());
     }
     if heeds_case {
-        output::note(&format!("case matters in --error; write '{IGNORE_CASE}' before the text to ignore it"));
+        output::note(&format!("--error is case-sensitive; put '{IGNORE_CASE}' before the text to ignore case"));
     }
     render::more("cursor", found.next.as_deref());
     Ok(())
@@ -112,7 +112,7 @@ pub(crate) async fn explain(server: Server, fields: Value, as_json: bool) -> Res
     let numbered = (1..).zip(&explanation.blockers).map(|(number, blocker)| (format!("{number}."), blocker));
     for (mark, blocker) in numbered.chain(explanation.warnings.iter().map(|warning| ("!!".to_owned(), warning))) {
         let (cause, detail, owner) = (&blocker.cause, &blocker.detail, &blocker.owner);
-        lines.extend([String::new(), format!("{mark} {cause}: {detail}"), format!("   up to  {owner}")]);
+        lines.extend([String::new(), format!("{mark} {cause}: {detail}"), format!("   who    {owner}")]);
         lines.extend(blocker.changes_at.map(|at| format!("   until  {}", moment(at, now))));
         lines.extend(blocker.command.as_ref().map(|command| format!("   try    {command}")));
     }
@@ -139,7 +139,7 @@ pub(crate) async fn naming_state<T>(
     let Ok(found) = server.engine.explain_execution(ExplainExecution::new(id)).await else { return Err(error) };
     let is_held = !is_end(found.state) && found.blockers.iter().any(|blocker| blocker.cause == "held");
     let state = if is_held { "held" } else { found.state.as_str() };
-    Err(CliError::Failed(format!("{error}: it is {state}; see `leasehold explain {}`", id.plain())))
+    Err(CliError::Failed(format!("{error}: the execution is {state}; see `leasehold explain {}`", id.plain())))
 }
 
 pub(crate) async fn approvals(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {
@@ -173,12 +173,15 @@ pub(crate) async fn approvals(server: Server, fields: Value, as_json: bool) -> R
         ]);
     }
     if page.items.is_empty() {
-        output::note("no approval is waiting");
+        output::note("no executions are waiting for approval");
     } else {
         output::data(&table.to_string());
     }
     if page.is_partial {
-        output::note("too many executions are suspended to cover all; see `leasehold search --state suspended`");
+        output::note(
+            "the list may be incomplete, because too many executions are suspended; \
+             see `leasehold search --state suspended`",
+        );
     }
     render::more("cursor", page.next.as_deref());
     Ok(())

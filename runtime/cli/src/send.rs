@@ -16,24 +16,24 @@ fn file_bytes_max() -> usize {
     4 * codec::room(MESSAGE_BYTES_MAX)
 }
 
-/// Send a message to an execution that has steps.
+/// Send a message to a workflow.
 #[derive(Args, Debug)]
 #[non_exhaustive]
 pub struct SendArgs {
-    /// The execution.
+    /// The execution id.
     pub id: String,
-    /// The topic at which its handler receives.
+    /// The topic on which the workflow receives the message.
     pub topic: String,
     /// The value, as JSON.
     #[arg(long, alias = "payload", group = "content", allow_hyphen_values = true)]
     pub value: Option<String>,
-    /// A file with the value, as JSON; `-` is the standard input.
+    /// Read the JSON value from this file, or from stdin with `-`.
     #[arg(long, alias = "payload-file", group = "content")]
     pub value_file: Option<PathBuf>,
-    /// A text, which is sent as a JSON string.
+    /// Plain text to send as a JSON string.
     #[arg(long, group = "content", allow_hyphen_values = true)]
     pub text: Option<String>,
-    /// Makes a repeat a duplicate.
+    /// Prevent duplicates: sending again with the same key has no effect.
     #[arg(long)]
     pub idempotency_key: Option<String>,
     /// The server.
@@ -62,7 +62,7 @@ impl SendArgs {
 fn value(bytes: &[u8]) -> Result<Option<JsonText>, CliError> {
     let most = codec::room(MESSAGE_BYTES_MAX);
     let too_large = || {
-        let detail = format!("value: over {most} bytes; store it elsewhere and send a reference");
+        let detail = format!("value: exceeds the limit of {most} bytes; store the data elsewhere and send a reference");
         Err(EngineError::validation(ValidationKind::PayloadTooLarge, detail).into())
     };
     if bytes.len() > file_bytes_max() {
@@ -70,7 +70,7 @@ fn value(bytes: &[u8]) -> Result<Option<JsonText>, CliError> {
     }
     let text = leasehold_input::text(bytes).map_err(|error| invalid("value", error))?;
     let json = serde_json::from_str::<&RawValue>(&text)
-        .map_err(|error| invalid("value", format!("not JSON ({error}); send a plain text with --text")))?;
+        .map_err(|error| invalid("value", format!("not JSON ({error}); use --text to send plain text")))?;
     if json.get().len() > most { too_large() } else { Ok(JsonText::new(json.get().to_owned())) }
 }
 

@@ -3,10 +3,10 @@
 use clap::Args;
 use std::path::PathBuf;
 
-/// Serve a store over HTTP until told to stop.
+/// Run a server on the configured store.
 #[derive(Args, Clone, Debug)]
 pub struct ServeArgs {
-    /// The configuration; `cluster.toml` if it is there, otherwise the defaults.
+    /// The configuration file. Defaults to `cluster.toml` if it exists, otherwise the built-in settings.
     #[arg(long, env = "LEASEHOLD_CONFIG")]
     pub config: Option<PathBuf>,
     /// Print the address as JSON.

@@ -13,19 +13,19 @@ use std::path::PathBuf;
 /// Send a signal to a waitpoint.
 #[derive(Args)]
 pub struct SignalArgs {
-    /// The execution.
+    /// The execution id.
     pub id: String,
-    /// Which of its waitpoints.
+    /// The waitpoint id, as shown by `leasehold waitpoints`.
     pub waitpoint: String,
     /// The name of the signal.
     pub name: String,
-    /// Proof that the sender was told of the waitpoint.
+    /// The token that authorises signals to this waitpoint, as printed by `leasehold waitpoint-token`.
     #[arg(long, env = "LEASEHOLD_WAITPOINT_TOKEN", hide_env_values = true)]
     pub waitpoint_token: String,
     /// The payload of the signal, as text.
     #[arg(long, conflicts_with = "payload_file", allow_hyphen_values = true)]
     pub payload: Option<String>,
-    /// A file with what it carries; `-` is the standard input.
+    /// Read the payload from this file, or from stdin with `-`.
     #[arg(long)]
     pub payload_file: Option<PathBuf>,
     /// The category of the signal.
@@ -34,10 +34,10 @@ pub struct SignalArgs {
     /// The sender of the signal.
     #[arg(long, default_value = "")]
     pub source: String,
-    /// Makes a repeat a duplicate.
+    /// Prevent duplicates: sending again with the same key has no effect.
     #[arg(long)]
     pub idempotency_key: Option<String>,
-    /// The delay before the execution resumes.
+    /// The delay before the execution resumes, in milliseconds.
     #[arg(long, default_value_t = 0)]
     pub resume_delay_ms: u64,
     /// The server.

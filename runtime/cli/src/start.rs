@@ -9,7 +9,7 @@ use std::time::Duration;
 #[derive(Args, Debug)]
 #[group(id = "start", multiple = false)]
 pub(crate) struct Start {
-    /// Start after this time, by the server's clock: 30s, 10m, 1h30m, 2d.
+    /// Start after this delay, such as 30s, 10m, 1h30m or 2d. Uses the server's clock.
     #[arg(long = "in", value_name = "DURATION")]
     after: Option<String>,
     /// Start at this time: 2027-01-05T09:00+01:00, or milliseconds since 1970.

@@ -12,13 +12,13 @@ use leasehold_core::state::PublicState::{self, Active, Completed, Failed, Waitin
 /// Count executions by lane and state.
 #[derive(Args, Debug)]
 pub struct StatsArgs {
-    /// The only lane to count.
+    /// Only this lane.
     #[arg(long, alias = "lane-id")]
     lane: Option<String>,
-    /// Go on after this lane.
+    /// Continue the list after this lane.
     #[arg(long)]
     cursor: Option<String>,
-    /// The most lanes to show, up to 1000.
+    /// The maximum number of lanes to show, up to 1000.
     #[arg(long, default_value_t = 200)]
     limit: u32,
     #[command(flatten)]
@@ -47,7 +47,7 @@ impl StatsArgs {
         }
         for node in &stats.missing_nodes {
             let remedy = "its counts are missing; run `leasehold cluster why`";
-            output::note(&format!("node {} does not answer, so {remedy}", printable(node)));
+            output::note(&format!("node {} is not responding, so {remedy}", printable(node)));
         }
         if !stats.exact && stats.missing_nodes.is_empty() {
             let (counted, all) = (stats.counted_partitions, stats.partitions);

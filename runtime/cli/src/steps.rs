@@ -17,12 +17,12 @@ const TEXT_MAX: usize = 80;
 #[derive(Args, Debug)]
 #[non_exhaustive]
 pub struct StepsArgs {
-    /// The execution.
+    /// The execution id.
     pub id: String,
     /// Begin after the entry with this number.
     #[arg(long)]
     pub after: Option<u64>,
-    /// The most entries, from 1 to 10,000. A page also ends at about 4 MiB.
+    /// The maximum number of entries to list, from 1 to 10,000. A page is also limited to about 4 MiB.
     #[arg(long, default_value_t = 1000)]
     pub limit: u32,
     /// The server.
@@ -40,20 +40,20 @@ impl StepsArgs {
             return Ok(());
         }
         if let Some(parent) = page.parent_id {
-            output::note(&format!("it is a child of {}", parent.plain()));
+            output::note(&format!("this execution is a child of {}", parent.plain()));
         }
         if page.floor > 1 {
             output::note(&format!("a restart has deleted the entries before {}", page.floor));
         }
         if page.items.is_empty() {
-            output::note(&format!("nothing to show; the length of its journal is {}", page.length));
+            output::note(&format!("nothing to show; entries in the journal: {}", page.length));
         } else {
             output::data(&table(&page.items).to_string());
         }
         // The end of a reason often holds its remedy.
         let last = page.items.iter().rev().find_map(|entry| Some((entry.seq, readable(entry.reason.as_deref()?))));
         if let Some((seq, reason)) = last.filter(|(_, reason)| reason.chars().count() > TEXT_MAX) {
-            output::data(&format!("\nthe whole reason of {seq}: {}", output::printable(reason)));
+            output::data(&format!("\nfull reason of entry {seq}: {}", output::printable(reason)));
         }
         render::more("after", page.next.map(|next| next.to_string()).as_deref());
         Ok(())
@@ -83,9 +83,9 @@ fn detail(entry: &StepEntry) -> String {
         match entry.kind {
             EntryKind::Kept => entry.undoes.map(|seq| format!("so {seq} is not undone")),
             EntryKind::Spawn if entry.undoes.is_none() => entry.of.map(|seq| format!("adopted from {seq}")),
-            EntryKind::Forget => entry.of.map(|seq| format!("lifts {seq}")),
+            EntryKind::Forget => entry.of.map(|seq| format!("reverses entry {seq}")),
             EntryKind::Close => entry.topic.as_ref().map(|topic| format!("topic {topic:?}")),
-            EntryKind::GaveUp => Some("the handler went on without it".to_owned()),
+            EntryKind::GaveUp => Some("the handler continued without it".to_owned()),
             _ => entry.undoes.map(|seq| format!("undoes {seq}")),
         },
         taken.map(|seq| format!("took {} {seq}", if is_message { "message" } else { "entry" })),
@@ -108,7 +108,7 @@ mod tests {
     fn an_entry_says_what_it_does_to_an_earlier_one() {
         for (members, shown) in [
             (r#""kind": "spawn", "of": 1"#, "adopted from 1"),
-            (r#""kind": "forget", "of": 1"#, "lifts 1"),
+            (r#""kind": "forget", "of": 1"#, "reverses entry 1"),
             (r#""kind": "kept", "undoes": 1, "outcome": "failed""#, "failed  so 1 is not undone"),
         ] {
             let entry = serde_json::from_str(&format!(r#"{{"seq": 2, "at": 0, {members}}}"#)).unwrap();

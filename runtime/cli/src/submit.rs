@@ -28,30 +28,30 @@ use std::time::Duration;
 /// Submit an execution.
 #[derive(Args, Debug)]
 pub struct SubmitArgs {
-    /// Which handler runs it.
+    /// The kind of task to run.
     pub kind: String,
     /// The payload for the handler, as text.
     #[arg(long, conflicts_with = "payload_file", allow_hyphen_values = true)]
     pub payload: Option<String>,
-    /// A file with what the handler is given; `-` is the standard input.
+    /// Read the payload from this file, or from stdin with `-`.
     #[arg(long)]
     pub payload_file: Option<PathBuf>,
-    /// The lane it waits in.
+    /// The lane (queue) to submit to.
     #[arg(long, default_value = "default")]
     pub lane: String,
-    /// The namespace of the execution; without it that of a confined key, or `default`.
+    /// The execution's namespace. Defaults to your API key's namespace, or `default`.
     #[arg(long, default_value = DEFAULT_NAMESPACE, hide_default_value = true)]
     pub namespace: String,
     /// True if `namespace` was typed.
     #[arg(skip)]
     names_namespace: bool,
-    /// The priority within the lane: 0 to 9000.
+    /// The priority within the lane, from 0 to 9000; higher runs first.
     #[arg(long, default_value_t = 0, allow_hyphen_values = true)]
     pub priority: i32,
     /// A tag, `namespace.name=value`; may be repeated.
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     pub tags: Vec<String>,
-    /// The delay before the execution may start.
+    /// The delay before the execution may start, in milliseconds.
     #[arg(long, conflicts_with = "start")]
     pub delay_ms: Option<u64>,
     #[command(flatten)]
@@ -68,10 +68,10 @@ pub struct SubmitArgs {
     /// The texts of `budget` and `quota` as they were typed.
     #[arg(skip)]
     limit_names: Vec<String>,
-    /// Makes repeats safe: a second submission with the same key finds the first.
+    /// Prevent duplicates: submitting again with the same key returns the existing execution.
     #[arg(long)]
     pub idempotency_key: Option<String>,
-    /// Fail if the key already stands for another kind, payload, lane or policy.
+    /// Fail if the idempotency key was already used with a different kind, payload, lane or policy.
     #[arg(long, requires = "idempotency_key")]
     refuse_different: bool,
     #[command(flatten)]
@@ -80,7 +80,7 @@ pub struct SubmitArgs {
     declared: AsDeclared,
     #[command(flatten)]
     rows: file::FileArgs,
-    /// Wait until it has ended; anything but completed ends with exit code 1.
+    /// Wait for the execution to finish. Exits with code 1 if it does not complete successfully.
     #[arg(long)]
     pub wait: bool,
     #[command(flatten)]
@@ -93,7 +93,7 @@ pub struct SubmitArgs {
 #[derive(Args, Debug)]
 #[group(skip)]
 struct AsDeclared {
-    /// Take the lane, the priority and the policy from the task that workers declare. Other options override them.
+    /// Use the lane, priority and policy that workers declare for this task. Options that you pass take precedence.
     #[arg(long = "as-declared")]
     is_wanted: bool,
     /// True if `lane` was typed.
@@ -125,7 +125,7 @@ impl SubmitArgs {
             payload::warn_if_malformed(&payload);
         }
         if self.keys.debounce.is_some() && self.delay_ms.is_none() && !self.start.is_given() {
-            return Err(invalid("--debounce", "it takes a key and needs a delay, as in --debounce doc-7 --in 30s"));
+            return Err(invalid("--debounce", "a delay is required too, as in --debounce doc-7 --in 30s"));
         }
         let mut policy = policy(self.policy.as_deref(), &self.budget, self.quota)?;
         let declared =
@@ -229,9 +229,11 @@ impl SubmitArgs {
                 match &self.keys {
                     _ if self.connection.json => {}
                     Keys { singleton: Some(_), .. } => {
-                        output::note("nothing was submitted: this execution has the key");
+                        output::note("nothing was submitted: this execution already has the singleton key");
                     }
-                    Keys { debounce: Some(_), .. } => output::note("debounced: this execution has the new payload"),
+                    Keys { debounce: Some(_), .. } => {
+                        output::note("debounced: the existing execution now has the new payload");
+                    }
                     _ if differs.is_empty() => {}
                     _ => warn_of(&differs),
                 }
@@ -250,7 +252,7 @@ impl SubmitArgs {
         shown["outcome"] = outcome.into();
         let line = |text: String| if self.connection.json { shown.to_string() } else { text };
         if self.wait {
-            output::note(&line(format!("{outcome} {id}, waiting for its end")));
+            output::note(&line(format!("{outcome} {id}, waiting for it to finish")));
             return wait::finish(&self.connection, &self.reconnect, id, shown).await;
         }
         output::data(&line(id.to_string()));
@@ -289,13 +291,13 @@ pub(crate) fn policy_text(policy: &Value) -> Result<Option<Box<RawValue>>, CliEr
 fn warn_of(differs: &[String]) {
     if differs == [leasehold_contract::DIFFERS_UNKNOWN] {
         return output::note(
-            "warning: nothing was submitted: the idempotency key stands for an execution that has ended and was \
-             removed, so the two cannot be compared",
+            "warning: nothing was submitted: the idempotency key belongs to an execution that has \
+             finished and was removed, so it cannot be compared with this submission",
         );
     }
     let parts = output::printable(&differs.join(", "));
     output::note(&format!(
-        "warning: nothing was submitted: the idempotency key stands for an execution that differs in {parts}; \
+        "warning: nothing was submitted: the idempotency key belongs to an execution that differs in {parts}; \
          use another key, or --refuse-different to make this an error"
     ));
 }
@@ -337,7 +339,7 @@ mod tests {
         let (_, policy) = request(&format!("submit sync --replacing 7 --quota {quota} --quota-key a,b")).unwrap();
         assert_eq!([&policy["on_duplicate"], &policy["quota_key"]], ["replace", "a,b"]);
         for (line, remedy) in [
-            ("submit sync --debounce 30s", "needs a delay"),
+            ("submit sync --debounce 30s", "a delay is required"),
             ("submit sync --quota-key a", "add --quota"),
             ("submit sync --singleton 7 --idempotency-key k", "cannot be used with"),
         ] {

@@ -14,7 +14,7 @@ use serde_json::json;
 /// List suspended executions, the longest suspended of each partition first.
 #[derive(Args, Debug)]
 pub struct SuspendedArgs {
-    /// Only those of one partition, or `all`.
+    /// The number of the partition to list, or `all`.
     #[arg(long, default_value = "all", value_parser = parse_partition)]
     pub partition: Which,
     /// The maximum number of executions to list.

@@ -17,22 +17,22 @@ use leasehold_core::time::Rfc3339;
 use serde_json::{Value, json};
 use std::io::{ErrorKind, Write};
 
-/// Print events as they happen, or the frames of one execution.
+/// Print events as they happen, or the streamed output of one execution.
 #[derive(Args, Debug)]
 pub struct TailArgs {
-    /// Print the frames and the result of this execution instead of events.
+    /// Print the streamed output and the result of this execution, instead of events.
     #[arg(conflicts_with_all = ["from", "no_follow", "family", "namespace", "lane", "kind", "tag", "execution"])]
     id: Option<String>,
-    /// Wait for the end of that execution, and print only the frames of its last attempt.
+    /// Wait for the execution to finish, and print only the output of its last attempt.
     #[arg(long, requires = "id")]
     last_attempt: bool,
-    /// Wait for the end of that execution, and print its text without failed tries and lost attempts.
+    /// Wait for the execution to finish, and print its text without the output of failed step tries or lost attempts.
     #[arg(long, requires = "id", conflicts_with = "last_attempt")]
     text: bool,
     /// Begin at `now`, at `start` or after a cursor. The default is `now`, or `start` with --no-follow.
     #[arg(long, alias = "cursor")]
     from: Option<String>,
-    /// End after the events that exist.
+    /// Print the existing events and exit, instead of waiting for new ones.
     #[arg(long)]
     no_follow: bool,
     /// Only this family of events.
@@ -62,7 +62,9 @@ impl TailArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
         if let Some(id) = &self.id {
             let choice = match (self.text, self.last_attempt) {
-                (true, _) if self.connection.json => return Err(invalid("--text", "it cannot be used with --json")),
+                (true, _) if self.connection.json => {
+                    return Err(invalid("--text", "this option cannot be used with --json"));
+                }
                 (true, _) => Choice::Text,
                 (_, true) => Choice::LastAttempt,
                 _ => Choice::All,
@@ -88,7 +90,7 @@ impl TailArgs {
             None => None,
         };
         if !(self.no_follow || self.connection.json) {
-            output::note("following events; Ctrl-C ends it");
+            output::note("following events; press Ctrl-C to stop");
         }
         let printed = self.print(feed, &mut cursor).await;
         if matches!(&printed, Err(CliError::Refused(error)) if error.is_retryable()) && !self.connection.json {

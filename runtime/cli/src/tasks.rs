@@ -111,7 +111,8 @@ impl Declared {
         tasks.extend(shared);
         if is_contested && tasks.iter().all(|task| Some(task.lane_id.as_str()) != lane) {
             let lanes: Vec<_> = tasks.iter().map(|task| format!("{} (by {})", task.lane_id, task.namespace)).collect();
-            let fault = format!("two namespaces declare {kind}, for {}; choose one with --lane", lanes.join(", "));
+            let fault =
+                format!("two namespaces declare {kind}, in the lanes {}; choose one with --lane", lanes.join(", "));
             return Err(invalid("--lane", fault));
         }
         Ok(Self(tasks))
@@ -130,7 +131,10 @@ impl Declared {
     pub fn chosen(&self, lane: &str) -> Result<&TaskEntry, CliError> {
         self.of(lane).ok_or_else(|| match self.0.len() {
             0 => invalid("--as-declared", "no worker has declared this kind; `leasehold tasks` lists the known ones"),
-            _ => invalid("--as-declared", format!("it is declared for {}; choose one with --lane", self.lanes())),
+            _ => invalid(
+                "--as-declared",
+                format!("the task is declared in several lanes: {}; choose one with --lane", self.lanes()),
+            ),
         })
     }
 
@@ -146,7 +150,10 @@ impl Declared {
             parts.extend(differing.into_iter().map(|member| label(member).to_owned()));
         }
         let (kind, parts) = (&request.execution_kind, parts.join(", "));
-        let warning = format!("the submit differs from the task {kind} in {parts}; --as-declared takes these from it");
+        let warning = format!(
+            "this submission differs from the declared task {kind} in {parts}; \
+             add --as-declared to use the declared options"
+        );
         Ok((!parts.is_empty()).then_some(warning))
     }
 }
@@ -179,7 +186,7 @@ pub(crate) async fn hook_warning(server: &Server, request: &CreateExecutionReque
         let Some(hook) = Extras::from_policy(policy.as_bytes())?.hook()? else { return Ok(None) };
         let (kind, lane) = (&hook.execution_kind, hook.lane_id.as_ref().map_or("default", LaneId::as_str));
         let Declared(tasks) = Declared::read(server, kind, namespace).await?;
-        let warning = format!("no worker has declared its after_failure {kind:?} in the lane {lane}");
+        let warning = format!("no worker has declared the after_failure task {kind:?} in the lane {lane}");
         Ok::<_, CliError>(tasks.iter().all(|task| task.lane_id.as_str() != lane).then_some(warning))
     };
     compared(read.await)
@@ -189,6 +196,6 @@ fn compared(outcome: Result<Option<String>, CliError>) -> Option<String> {
     match outcome {
         Ok(warning) => warning,
         Err(error) if error.refusal().is_some_and(|refusal| refusal.status.is_client_error()) => None,
-        Err(error) => Some(format!("the submit was not compared with its declared task: {error}")),
+        Err(error) => Some(format!("the submission could not be compared with the declared task: {error}")),
     }
 }

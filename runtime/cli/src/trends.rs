@@ -27,10 +27,13 @@ fn bars(counts: &[u64]) -> String {
 /// Says which counts are missing.
 fn note_gaps(start_at: Rfc3339, known_since_at: Rfc3339, missing_nodes: &[String]) {
     if known_since_at.0 > start_at.0 {
-        output::note(&format!("counted since {}, when a node started or ended", time::minute(known_since_at.0)));
+        output::note(&format!(
+            "counts are complete only since {}, when a node started or stopped",
+            time::minute(known_since_at.0)
+        ));
     }
     for node in missing_nodes {
-        output::note(&printable(&format!("node {node} does not answer, so its counts are missing")));
+        output::note(&printable(&format!("node {node} is not responding, so its counts are missing")));
     }
 }
 
@@ -66,7 +69,10 @@ pub(crate) async fn errors(server: Server, fields: Value, as_json: bool) -> Resu
         output::note(&printable(&format!("#{number}: {}", next_step(group))));
     }
     if page.ungrouped > 0 {
-        output::note(&format!("{} more failures have no group, because a node keeps only 200", page.ungrouped));
+        output::note(&format!(
+            "{} more failures are not shown, because each node keeps only 200 error groups",
+            page.ungrouped
+        ));
     }
     note_gaps(page.start_at, page.known_since_at, &page.missing_nodes);
     render::more("cursor", page.next.as_deref());
@@ -105,7 +111,7 @@ pub(crate) async fn kinds(server: Server, fields: Value, as_json: bool) -> Resul
     output::data(&table.to_string());
     output::note(&format!("the counts cover the last {}", time::age(page.window_ms as i64)));
     if page.is_partial {
-        output::note("some are missing: a node does not answer, or has seen too many kinds");
+        output::note("some counts are missing: a node is not responding, or has seen too many task kinds");
     }
     Ok(())
 }
@@ -129,7 +135,7 @@ pub(crate) async fn throughput(server: Server, fields: Value, as_json: bool) -> 
     }
     output::data(&table.to_string());
     if series.is_partial {
-        output::note("there are too many lanes to count each; (all) includes the others");
+        output::note("there are too many lanes to count separately; the row (all) includes the unlisted lanes");
     }
     note_gaps(series.start_at, series.known_since_at, &series.missing_nodes);
     render::more("cursor", series.next.as_ref().map(LaneId::as_str));

@@ -17,10 +17,10 @@ use tokio::time::Instant;
 /// The length of one long poll.
 const POLL: Duration = Duration::from_secs(10);
 
-/// Wait for the end of an execution.
+/// Wait for an execution to finish, and print its result.
 #[derive(Args, Debug)]
 pub struct WaitArgs {
-    /// The execution.
+    /// The execution id.
     id: String,
     #[command(flatten)]
     reconnect: Reconnect,
@@ -88,7 +88,7 @@ pub(crate) async fn result(
 ) -> Result<Option<Bytes>, CliError> {
     match server.ask(server.engine.get_execution_result(id)).await {
         Err(error) if error.refusal().is_some_and(|refusal| refusal.code() == "scope_missing") => {
-            let notice = "the result is left out, because it needs the scope `payloads`";
+            let notice = "the result is omitted, because your API key lacks the scope `payloads`";
             if state == PublicState::Completed {
                 output::note(&if as_json { json!({"notice": notice}).to_string() } else { notice.to_owned() });
             }

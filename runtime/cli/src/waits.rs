@@ -15,10 +15,10 @@ use leasehold_core::record::ResumeTrigger;
 use leasehold_core::wait_lists::PendingWaitpointInfo;
 use serde_json::json;
 
-/// Show where an execution takes signals.
+/// List the open waitpoints at which an execution accepts signals.
 #[derive(Args, Debug)]
 pub struct WaitpointsArgs {
-    /// The execution.
+    /// The execution id.
     pub id: String,
     /// The server.
     #[command(flatten)]
@@ -64,12 +64,12 @@ impl WaitpointsArgs {
     }
 }
 
-/// Let a suspended execution go on, whatever it waits for.
+/// Resume a suspended execution without waiting for its signals.
 #[derive(Args, Debug)]
 pub struct ResumeArgs {
-    /// The execution.
+    /// The execution id.
     pub id: String,
-    /// The delay before the execution resumes.
+    /// The delay before the execution resumes, in milliseconds.
     #[arg(long, default_value_t = 0)]
     pub delay_ms: u64,
     /// The server.
@@ -91,9 +91,9 @@ impl ResumeArgs {
 /// Print the token of a waitpoint.
 #[derive(Args, Debug)]
 pub struct WaitpointTokenArgs {
-    /// The execution.
+    /// The execution id.
     pub id: String,
-    /// Which of its waitpoints.
+    /// The waitpoint id, as shown by `leasehold waitpoints`.
     pub waitpoint: String,
     /// The server.
     #[command(flatten)]
@@ -109,14 +109,14 @@ impl WaitpointTokenArgs {
     }
 }
 
-/// Give up a pending waitpoint.
+/// Close a pending waitpoint.
 #[derive(Args, Debug)]
 pub struct CloseWaitpointArgs {
-    /// The execution.
+    /// The execution id.
     pub id: String,
-    /// Which of its waitpoints.
+    /// The waitpoint id, as shown by `leasehold waitpoints`.
     pub waitpoint: String,
-    /// Only if its time is out.
+    /// Close the waitpoint only if it has expired.
     #[arg(long)]
     pub if_expired: bool,
     /// The server.
@@ -135,10 +135,10 @@ impl CloseWaitpointArgs {
     }
 }
 
-/// Apply the timeout of a suspension if it has passed.
+/// Time out a suspended execution whose wait is overdue.
 #[derive(Args, Debug)]
 pub struct ExpireSuspensionArgs {
-    /// The execution.
+    /// The execution id.
     pub id: String,
     /// The server.
     #[command(flatten)]

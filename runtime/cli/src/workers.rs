@@ -8,7 +8,7 @@ use clap::Args;
 use leasehold_contract::{ListWorkers, WorkerEntry, Workers};
 use leasehold_core::ids::{LaneId, Namespace};
 
-/// List the live workers.
+/// List the running workers.
 #[derive(Args, Debug)]
 pub struct WorkersArgs {
     /// Only workers of this lane.

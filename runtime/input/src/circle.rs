@@ -28,7 +28,7 @@ pub fn circle(dependencies: &[(&str, &str)]) -> Option<(usize, String)> {
                 names.extend((path.len() - first > SHOWN_MAX).then(|| "…".to_owned()));
                 names.push(shown(upstream));
                 let circle = names.join(" after ");
-                return Some((index, format!("members wait in a circle: {circle}; remove one dependency")));
+                return Some((index, format!("the dependencies form a cycle: {circle}; remove one dependency")));
             }
             path.push(upstream);
         }
@@ -44,7 +44,7 @@ mod tests {
     fn only_the_members_of_the_circle_are_named() {
         assert_eq!(circle(&[("a", "b"), ("a", "c"), ("b", "d"), ("c", "d")]), None);
         let (index, message) = circle(&[("b", "tail"), ("a", "b"), ("b", "a"), ("head", "a")]).unwrap();
-        assert_eq!((index, &*message), (2, "members wait in a circle: b after a after b; remove one dependency"));
+        assert_eq!((index, &*message), (2, "the dependencies form a cycle: b after a after b; remove one dependency"));
     }
 
     #[test]

@@ -26,7 +26,10 @@ impl KeyMode {
     pub fn attach(self, policy: &mut Value, kind: &str, key: &str) -> Result<String, InputError> {
         let room = KIND_BYTES_MAX.saturating_sub(kind.len() + 1);
         if !(1..=room).contains(&key.len()) {
-            return Err(InputError(format!("the key has {} bytes; give 1 to {room} with this kind", key.len())));
+            return Err(InputError(format!(
+                "the key has {} bytes; with this task kind it must have 1 to {room}",
+                key.len()
+            )));
         }
         match self {
             // An older server knows singletons, but refuses the member.

@@ -36,7 +36,7 @@ pub fn policy(json: &[u8]) -> Result<Vec<u8>, EngineError> {
     normalize(object("policy", &mut value)?)?;
     let json = value.to_string().into_bytes();
     if json.len() > POLICY_BYTES_MAX {
-        return Err(invalid(format!("too_large: {} bytes, at most {POLICY_BYTES_MAX}", json.len())));
+        return Err(invalid(format!("too_large: {} bytes, but a policy is limited to {POLICY_BYTES_MAX}", json.len())));
     }
     Extras::check_members(&json)?;
     Duplicates::from_policy(&json)?;
@@ -89,7 +89,7 @@ fn normalize(policy: &mut Map<String, Value>) -> Result<(), EngineError> {
     }
     for (name, value) in policy.iter_mut().filter(|(_, value)| !value.is_null()) {
         if has_nul(value) {
-            return Err(invalid(format!("{}: a text contains the NUL character; remove it", shown(name))));
+            return Err(invalid(format!("{}: a string contains the NUL character; remove it", shown(name))));
         }
         match name.as_str() {
             "delay_until" | "start_by" => {
@@ -147,7 +147,10 @@ fn normalize_backoff(value: &mut Value) -> Result<(), EngineError> {
     };
     let mut all = BACKOFFS.iter().flat_map(|(_, members)| members.iter());
     if let Some(unread) = all.find(|name| is_set(name) && !members.contains(name)) {
-        return Err(invalid(format!("{PATH}: the type `{kind}` has no `{unread}`. Known: {}", members.join(", "))));
+        return Err(invalid(format!(
+            "{PATH}: the type `{kind}` does not accept `{unread}`. Known: {}",
+            members.join(", ")
+        )));
     }
     backoff.insert("type".to_owned(), kind.into());
     Ok(())
@@ -183,7 +186,10 @@ mod tests {
             (r#"{"timeout_policy": {"attempt_timeout": 5}}"#, "did you mean `attempt_timeout_ms`"),
             (r#"{"backoff": {"type": "fixed", "delay": 5}}"#, "did you mean `delay_ms`"),
             (r#"{"backoff": {"type": "linear"}}"#, "unknown type `linear`. Known: fixed, exponential"),
-            (r#"{"backoff": {"type": "exponential", "delay_ms": 5}}"#, "has no `delay_ms`. Known: initial_delay_ms"),
+            (
+                r#"{"backoff": {"type": "exponential", "delay_ms": 5}}"#,
+                "does not accept `delay_ms`. Known: initial_delay_ms",
+            ),
             (r#"{"max_retries": -1}"#, "max_retries: invalid value: integer `-1`, expected a whole number"),
             (r#"{"max_retries": 1, "retry_policy": {"max_retries": 2}}"#, "give one of them"),
             (r#"{"timeout_policy": [5]}"#, "timeout_policy: found a list, expected an object"),

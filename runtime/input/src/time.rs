@@ -31,7 +31,10 @@ pub fn instant_ms(ms: i64) -> Result<TimestampMs, InputError> {
     };
     let literal = if ms < meant { rfc3339(TimestampMs(ms)) } else { "after the year 9999".to_owned() };
     let date = rfc3339(TimestampMs(meant));
-    Err(InputError(format!("{ms} is {literal} as milliseconds and {date} as {unit}; give {meant} or {date}")))
+    Err(InputError(format!(
+        "{ms} seems to be in the wrong unit: it is {literal} as milliseconds and {date} as {unit}; \
+         use {meant} or {date}"
+    )))
 }
 
 /// Reads milliseconds since 1970, or an RFC 3339 time whose seconds may be left out.
@@ -41,8 +44,8 @@ pub fn instant(text: &str) -> Result<TimestampMs, InputError> {
         return instant_ms(ms);
     }
     text.parse::<Timestamp>().map(|at| TimestampMs(at.as_millisecond())).map_err(|_| {
-        let cause = if text.parse::<jiff::civil::DateTime>().is_ok() { "has no offset" } else { "is not a time" };
-        InputError(format!("`{}` {cause}; give {FORMS}", shown(text)))
+        let cause = if text.parse::<jiff::civil::DateTime>().is_ok() { "has no UTC offset" } else { "is not a time" };
+        InputError(format!("`{}` {cause}; use {FORMS}", shown(text)))
     })
 }
 
@@ -54,7 +57,7 @@ pub fn duration(text: &str) -> Result<Duration, InputError> {
     }
     let span = text.parse::<Span>().and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
     span.and_then(Duration::try_from).map_err(|_| {
-        let remedy = "give a positive number with a unit, like 500ms, 30s, 10m, 1h30m or 2d";
+        let remedy = "use a positive number with a unit, like 500ms, 30s, 10m, 1h30m or 2d";
         InputError(format!("`{}` is not a duration; {remedy}", shown(text)))
     })
 }
@@ -98,7 +101,7 @@ impl Visitor<'_> for NumberOrText {
     }
 
     fn visit_u64<E: Error>(self, ms: u64) -> Result<TimestampMs, E> {
-        self.visit_i64(i64::try_from(ms).map_err(|_| E::custom(format!("{ms} is too large; give {FORMS}")))?)
+        self.visit_i64(i64::try_from(ms).map_err(|_| E::custom(format!("{ms} is too large; use {FORMS}")))?)
     }
 
     /// Accepts the fraction that `time.time() * 1000` leaves.
@@ -106,7 +109,7 @@ impl Visitor<'_> for NumberOrText {
         if ms.abs() < i64::MAX as f64 {
             return self.visit_i64(ms as i64);
         }
-        Err(E::custom(format!("{ms:e} is too large; give {FORMS}")))
+        Err(E::custom(format!("{ms:e} is too large; use {FORMS}")))
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<TimestampMs, E> {
@@ -143,11 +146,11 @@ mod tests {
     fn another_unit_or_a_missing_offset_is_refused() {
         for (json, cause) in [
             ("1799136000", "1970-01-21T19:45:36.000Z as milliseconds and 2027-01-05T08:00:00.000Z as seconds"),
-            ("1799136000.5", "give 1799136000000"),
+            ("1799136000.5", "use 1799136000000"),
             ("1799136000000000", "as microseconds"),
             ("1799136000000000000", "as nanoseconds"),
             ("1e30", "too large"),
-            (r#""2027-01-05T09:00""#, "has no offset"),
+            (r#""2027-01-05T09:00""#, "has no UTC offset"),
             (r#""tomorrow""#, "is not a time"),
         ] {
             let message = read(json).unwrap_err();

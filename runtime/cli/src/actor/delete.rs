@@ -20,14 +20,15 @@ use std::collections::BTreeSet;
 pub(super) struct Delete {
     #[command(flatten)]
     pub keys: Keys,
-    /// The version that `actor state` has shown, or `none`. Any other state stays as it is.
+    /// Delete only if the state still has this version, as shown by `actor state`. Use `none` if no state is stored.
     #[arg(long, value_name = "VERSION", conflicts_with_all = ["prefix", "all"])]
     #[arg(required_unless_present_any = ["prefix", "all", "purge", "dry_run"])]
     if_version: Option<String>,
     /// Pause the mailbox and cancel its messages first.
     #[arg(long)]
     cancel: bool,
-    /// Also erase the arguments, results, steps and errors of its ended messages, and list their copies.
+    /// Also erase the arguments, results, steps and errors of the actor's finished messages, and list the executions
+    /// that may contain copies.
     #[arg(long, conflicts_with_all = ["prefix", "all"])]
     purge: bool,
 }
@@ -61,7 +62,10 @@ impl Delete {
         let address = format!("{}/{}", mailbox.name, mailbox.key);
         if mailbox.count > 0 && !self.cancel {
             let count = mailbox.count;
-            return Err(invalid(&address, format!("it has open messages ({count}); let them end, or add --cancel")));
+            return Err(invalid(
+                &address,
+                format!("the actor has open messages ({count}); wait for them to finish, or add --cancel"),
+            ));
         }
         if self.if_version.is_some() {
             self.check_version(server, target).await?;
@@ -84,7 +88,8 @@ impl Delete {
         if server.ask(server.engine.read_actor(at!(ReadActor, target))).await?.version != expected {
             return Err(invalid(
                 "--if-version",
-                "the state has another version, so nothing was cancelled; read it again",
+                "the state has a different version, so nothing was cancelled; \
+                 get the current version with `leasehold actor state`",
             ));
         }
         Ok(())
@@ -106,8 +111,11 @@ impl Delete {
         };
         let deleted = server.ask(server.engine.delete_actor(args)).await;
         if self.cancel && !target.connection.json {
-            let rest =
-                if deleted.is_ok() { "" } else { "; the mailbox stays paused until you repeat this or resume it" };
+            let rest = if deleted.is_ok() {
+                ""
+            } else {
+                "; the mailbox stays paused until you rerun this command or resume the mailbox"
+            };
             output::note(&format!("cancelled messages: {cancelled}{rest}"));
         }
         deleted.map(|_| cancelled)
@@ -129,7 +137,7 @@ impl Delete {
             if consent.dry_run {
                 return Ok(());
             }
-            Consent::ask("delete the key and erase its messages for good", as_json)?;
+            Consent::ask("permanently delete the actor and erase its messages", as_json)?;
         } else {
             // A server that cannot erase must say so while the state is still there.
             erase::run(server, &Chosen::Ids(Vec::new(), None), true, as_json).await?;

@@ -17,16 +17,16 @@ pub(super) const NAMED_MAX: usize = 10;
 /// One key, or many of one name.
 #[derive(Args, Debug)]
 pub(super) struct Keys {
-    /// The actor, such as cart/ann. With --prefix or --all only its name, such as cart.
+    /// The actor, such as cart/ann. With --prefix or --all, pass only the name, such as cart.
     #[arg(value_name = "NAME[/KEY]", value_parser = split)]
     address: (String, Option<String>),
-    /// Each key of the name that begins with this text.
+    /// Select all actors of this name whose key starts with this prefix.
     #[arg(long, conflicts_with = "all", value_parser = NonEmptyStringValueParser::new())]
     pub prefix: Option<String>,
-    /// Each key of the name.
+    /// Select all actors of this name.
     #[arg(long)]
     pub all: bool,
-    /// Its namespace; without it that of a confined key, or `default`.
+    /// The actor's namespace. Defaults to your API key's namespace, or `default`.
     #[arg(long)]
     pub namespace: Option<Namespace>,
     #[command(flatten)]
@@ -46,10 +46,10 @@ fn split(text: &str) -> Result<(String, Option<String>), String> {
 /// The options of a command that shows what it will change, and asks first.
 #[derive(Args, Debug)]
 pub(crate) struct Consent {
-    /// Show what would change, and change nothing.
+    /// Show what would change, without changing anything.
     #[arg(long)]
     pub dry_run: bool,
-    /// Change many without asking.
+    /// Do not ask for confirmation.
     #[arg(long, short)]
     pub yes: bool,
 }
@@ -92,8 +92,13 @@ impl Keys {
         match (&self.address.1, self.all || self.prefix.is_some()) {
             (Some(key), false) => Ok(Some(self.target(key))),
             (None, true) => Ok(None),
-            (Some(_), true) => Err(invalid("NAME", format!("with --prefix or --all give only the name, {name}"))),
-            (None, false) => Err(invalid("NAME/KEY", format!("give a key, as in {name}/ann, or --prefix or --all"))),
+            (Some(_), true) => {
+                Err(invalid("NAME", format!("with --prefix or --all, pass only the name ({name}) without a key")))
+            }
+            (None, false) => Err(invalid(
+                "NAME/KEY",
+                format!("the actor key is missing; write {name}/KEY, or add --prefix or --all"),
+            )),
         }
     }
 
@@ -137,7 +142,7 @@ impl Keys {
         loop {
             let page = change(cursor, dry_run).await.inspect_err(|_| {
                 if tally.changed > 0 && !dry_run && !self.connection.json {
-                    output::note(&format!("{done} so far: {}; the same command does the rest", tally.changed));
+                    output::note(&format!("{done} so far: {}; run the same command again to continue", tally.changed));
                 }
             })?;
             tally.changed += page.keys.len();
@@ -160,7 +165,7 @@ impl Keys {
             return output::json(&report);
         }
         for one in refused {
-            output::note(&output::printable(&format!("kept: {}", one.reason)));
+            output::note(&output::printable(&format!("not changed: {}", one.reason)));
         }
         let more = if *changed > keys.len() { ", …" } else { "" };
         let named = if keys.is_empty() { String::new() } else { format!(" ({}{more})", keys.join(", ")) };
@@ -172,7 +177,9 @@ impl Tally {
     fn verdict(&self) -> Result<(), CliError> {
         match self.kept {
             0 => Ok(()),
-            kept => Err(CliError::Failed(format!("keys that stay as they were: {kept}; repeat the command for them"))),
+            kept => Err(CliError::Failed(format!(
+                "actors that could not be changed: {kept}; fix the reported problems and run the command again"
+            ))),
         }
     }
 }

@@ -23,7 +23,7 @@ const PLAIN_COLUMNS: usize = 5;
 pub(super) struct Pause {
     #[command(flatten)]
     pub target: Target,
-    /// Why, for people.
+    /// The reason for the pause, shown by `actor show`.
     #[arg(long)]
     reason: Option<String>,
 }
@@ -32,16 +32,16 @@ pub(super) struct Pause {
 pub(super) struct List {
     /// Only actors of this name.
     name: Option<String>,
-    /// Only keys that begin with this text.
+    /// Only actors whose key starts with this prefix.
     #[arg(long)]
     prefix: Option<String>,
     /// Only this namespace.
     #[arg(long)]
     namespace: Option<Namespace>,
-    /// Only mailboxes that are paused, or whose front does not end.
+    /// Only mailboxes that are paused, or stuck on their first message.
     #[arg(long)]
     stuck: bool,
-    /// Read each state, and show its last change, its size and its schema.
+    /// Also show each state's size, schema version and time of last change.
     #[arg(long)]
     details: bool,
     /// Only actors without messages whose state has not changed for this long, such as 30d.
@@ -50,13 +50,13 @@ pub(super) struct List {
     /// Only states of at least this size.
     #[arg(long, value_name = "BYTES")]
     min_bytes: Option<u64>,
-    /// Only states with a lower schema, which still need their migration.
+    /// Only states whose schema version is below this number, to find states that still need migrating.
     #[arg(long, value_name = "SCHEMA")]
     schema_below: Option<u32>,
-    /// Go on where the page before has ended.
+    /// Continue from the cursor that the previous page printed.
     #[arg(long)]
     cursor: Option<String>,
-    /// The most rows.
+    /// The maximum number of actors to list.
     #[arg(long)]
     limit: Option<u32>,
     #[command(flatten)]
@@ -94,7 +94,7 @@ pub(super) fn show(mailbox: &MailboxView, target: &Target) {
     table.row(["state", if mailbox.has_state { &stored } else { "none" }]);
     table.row(["messages", &mailbox.count.to_string()]);
     for (place, id) in mailbox.messages.iter().take(SHOWN_MAX).enumerate() {
-        table.row([if place == 0 { "  front" } else { "" }, &id.plain()]);
+        table.row([if place == 0 { "  first" } else { "" }, &id.plain()]);
     }
     for reminder in &mailbox.reminders {
         let due = reminder.due_at.map_or_else(|| "was sent".to_owned(), |at| format!("at {at}"));
@@ -153,12 +153,17 @@ impl List {
             table.row(cells.iter().take(columns).map(String::as_str));
         }
         if page.items.is_empty() {
-            output::note("no match; an actor exists while it has a state, messages, reminders or a pause");
+            output::note(
+                "no actors match; only actors that have a state, messages or reminders, or are paused, are listed",
+            );
         } else {
             output::data(&table.to_string());
         }
         if self.idle.is_some() && page.items.iter().any(|one| one.changed_at.is_none()) {
-            output::note("`unknown`: the state has not changed since the store got format 6, which may be recent");
+            output::note(
+                "`unknown` means that the state last changed before the store was upgraded to format 6, \
+                 which may have been recently",
+            );
         }
         render::more("cursor", page.next.as_deref());
         Ok(())

@@ -20,7 +20,7 @@ use leasehold_core::ids::Namespace;
 use serde_json::value::RawValue;
 use std::path::Path;
 
-/// Call durable actors, and tend their states and mailboxes.
+/// Call durable actors, and manage their states and mailboxes.
 #[derive(Args, Debug)]
 pub struct ActorArgs {
     #[command(subcommand)]
@@ -31,29 +31,29 @@ pub struct ActorArgs {
 enum Verb {
     /// Call a method, and print its result.
     Ask(send::Ask),
-    /// Send a message, and print its id.
+    /// Call a method without waiting for the result, and print the message id.
     Tell(send::Message),
     /// Print the stored state of a durable actor.
     State(Target),
-    /// Print the state, and then each later one.
+    /// Print an actor's state, and print it again whenever it changes.
     Watch(Target),
-    /// Replace the state.
+    /// Replace an actor's stored state.
     Edit(state::Edit),
-    /// Remove the state, the reminders and the pause, of one key or of many.
+    /// Delete the state and reminders of one or more actors, and clear any pause.
     Delete(delete::Delete),
-    /// Show the messages, the pause and the reminders.
+    /// Show an actor's queued messages and reminders, and whether it is paused.
     Show(Target),
-    /// Let no further message start. New ones are still accepted.
+    /// Pause an actor's mailbox. New messages are accepted, but do not start.
     Pause(mailbox::Pause),
-    /// End a pause, of one key or of many.
+    /// Resume the paused mailbox of one or more actors.
     Resume(repair::Resume),
-    /// Remove a reminder, from one key or from many.
+    /// Remove a reminder from one or more actors.
     Forget(repair::Forget),
     /// List actors, and the mailboxes of ordered tasks.
     List(mailbox::List),
-    /// Print states with their schemas, as JSON Lines.
+    /// Print actor states and their schema versions as JSON Lines.
     Export(transfer::Export),
-    /// Store the states of an export. It is safe to repeat.
+    /// Import actor states from an export. You can safely run it again.
     Import(transfer::Import),
 }
 
@@ -63,7 +63,7 @@ struct Target {
     /// The actor, such as cart/ann. The mailbox of `submit --ordered-by KEY` is ordered/KEY.
     #[arg(value_name = "NAME/KEY", value_parser = split)]
     address: (String, String),
-    /// Its namespace; without it that of a confined key, or `default`.
+    /// The actor's namespace. Defaults to your API key's namespace, or `default`.
     #[arg(long)]
     namespace: Option<Namespace>,
     #[command(flatten)]
@@ -81,7 +81,7 @@ use at;
 
 /// Splits at the first slash, because only a key may have further ones.
 fn split(text: &str) -> Result<(String, String), String> {
-    let (name, key) = text.split_once('/').ok_or("give a name and a key, such as cart/ann")?;
+    let (name, key) = text.split_once('/').ok_or("expected an actor name and a key, such as cart/ann")?;
     let address = MailboxAddress::new(Namespace::new("default"), name, key).map_err(|error| error.to_string())?;
     Ok((address.name, address.key))
 }
@@ -96,12 +96,14 @@ fn json(field: &str, text: Option<&str>, file: Option<&Path>, most: usize) -> Re
         (None, None) => return Ok(None),
     };
     if bytes.len() > 4 * most {
-        let detail = format!("{field}: over {most} bytes; store it elsewhere and keep a reference");
+        let detail =
+            format!("{field}: exceeds the limit of {most} bytes; store the data elsewhere and keep a reference");
         return Err(EngineError::validation(ValidationKind::PayloadTooLarge, detail).into());
     }
     let text = leasehold_input::text(&bytes).map_err(|error| invalid(field, error))?;
-    let json = serde_json::from_str::<&RawValue>(&text)
-        .map_err(|error| invalid(field, format!("not JSON ({error}); a text needs double quotes, as in '\"tea\"'")))?;
+    let json = serde_json::from_str::<&RawValue>(&text).map_err(|error| {
+        invalid(field, format!("not JSON ({error}); a string needs double quotes, as in '\"tea\"'"))
+    })?;
     Ok(JsonText::new(json.get().to_owned()))
 }
 

@@ -17,13 +17,14 @@ use serde_json::json;
 pub(super) struct Resume {
     #[command(flatten)]
     pub keys: Keys,
-    /// Replay the failed message that has paused it, before all others.
+    /// Replay the failed message that paused the mailbox, before any other message runs.
     #[arg(long, conflicts_with = "skip")]
     retry: bool,
-    /// Leave that message failed, and go on with the next. Without a pause, cancel a front that is blocked.
+    /// Skip the failed message and continue with the next. If the mailbox is not paused but its first message is
+    /// blocked, cancel that message.
     #[arg(long)]
     skip: bool,
-    /// With --prefix or --all, only where the failed or blocked message has this kind, such as cart.add.
+    /// With --prefix or --all, select only actors whose failed or blocked message has this kind, such as cart.add.
     #[arg(long)]
     kind: Option<String>,
 }
@@ -54,7 +55,10 @@ impl Resume {
                 .await;
         };
         if self.kind.is_some() || self.keys.consent.dry_run {
-            return Err(invalid("NAME/KEY", "--kind and --dry-run need --prefix or --all; `actor show` shows one key"));
+            return Err(invalid(
+                "NAME/KEY",
+                "--kind and --dry-run need --prefix or --all; use `actor show` to inspect a single actor",
+            ));
         }
         if self.skip {
             return self.skip_one(server, &target).await;
@@ -93,11 +97,14 @@ impl Resume {
         mailbox::show(&after, target);
         output::note(&match (skipped.map(|id| id.plain()), &before.paused, before.front) {
             (Some(id), Some(_), _) => format!("skipped the failed message {id}"),
-            (Some(id), None, _) => format!("cancelled the blocked front {id}"),
-            (None, Some(_), _) => "nothing to skip: no message had failed; the pause has ended".to_owned(),
+            (Some(id), None, _) => format!("cancelled the blocked first message {id}"),
+            (None, Some(_), _) => "nothing to skip: no message had failed; the mailbox was resumed".to_owned(),
             (None, None, None) => "nothing to skip: the mailbox has no messages".to_owned(),
             (None, None, Some(id)) => {
-                format!("nothing to skip: the front has not failed; `leasehold cancel {}` ends it", id.plain())
+                format!(
+                    "nothing to skip: the first message has not failed; to cancel it, run `leasehold cancel {}`",
+                    id.plain()
+                )
             }
         });
         Ok(())
@@ -175,8 +182,10 @@ impl Forget {
         let dry_run = self.keys.consent.dry_run;
         let outcome = match (self.page(server, Some(key), None, dry_run).await?.keys.is_empty(), dry_run) {
             (true, _) => {
-                let fault =
-                    format!("{name}/{key} has none named {:?}; `leasehold actor show` lists them", self.reminder);
+                let fault = format!(
+                    "{name}/{key} has no reminder named {:?}; list the reminders with `leasehold actor show`",
+                    self.reminder
+                );
                 return Err(invalid("reminder", fault));
             }
             (false, true) => "would_forget",

@@ -18,21 +18,21 @@ use std::path::PathBuf;
 pub(super) struct Message {
     #[command(flatten)]
     pub target: Target,
-    /// The method.
+    /// The name of the method to call.
     method: String,
-    /// Its argument, as JSON.
+    /// The method's argument, as JSON.
     #[arg(allow_negative_numbers = true)]
     argument: Option<String>,
-    /// A file with the argument, as JSON; `-` is the standard input.
+    /// Read the JSON argument from this file, or from stdin with `-`.
     #[arg(long, conflicts_with = "argument")]
     argument_file: Option<PathBuf>,
     /// The lane. By default the message takes the lane, priority and policy that the actor's workers declare.
     #[arg(long)]
     lane: Option<LaneId>,
-    /// Makes repeats safe: a second message with the same key finds the first.
+    /// Prevent duplicates: if a message with this key already exists, use it instead of sending another.
     #[arg(long)]
     idempotency_key: Option<String>,
-    /// Send it although the actor's live workers lack the method or the lane. It holds up all later messages.
+    /// Send the message even if no running worker serves this method or lane. Later messages will wait behind it.
     #[arg(long)]
     force: bool,
 }
@@ -68,7 +68,8 @@ impl Message {
         warnings.extend(if self.force { None } else { self.check(server, item.lane_id.clone()).await? });
         args.items.push(item);
         let sent = server.ask(server.engine.send_to_actor(args)).await?.items.pop();
-        let sent = sent.ok_or_else(|| CliError::Failed("the server's answer names no message".to_owned()))??;
+        let sent =
+            sent.ok_or_else(|| CliError::Failed("the server's response contains no message id".to_owned()))??;
         for warning in warnings.iter().filter(|_| !self.target.connection.json) {
             output::note(&format!("warning: {warning}"));
         }
@@ -82,7 +83,9 @@ impl Message {
         let namespace = self.target.namespace.as_ref().map_or("default", Namespace::as_str);
         let declared = match Declared::to_take(server, &kind, namespace, self.lane.as_ref().map(LaneId::as_str)).await {
             Err(error) if error.is_forbidden() => {
-                return Ok(Some("the method's declared options do not apply: the key may not list tasks"));
+                return Ok(Some(
+                    "the method's declared options were not applied, because your API key may not list tasks",
+                ));
             }
             declared => declared?,
         };
@@ -100,7 +103,7 @@ impl Message {
         loop {
             let page = match server.ask(server.engine.list_workers(list.clone())).await {
                 Err(error) if error.is_forbidden() => {
-                    return Ok(Some("the method was not checked: the key may not list workers"));
+                    return Ok(Some("the method name was not checked, because your API key may not list workers"));
                 }
                 page => page?,
             };
@@ -114,7 +117,7 @@ impl Message {
         let kinds = workers.iter().flat_map(|worker| &worker.kinds);
         let methods: BTreeSet<_> = kinds.filter_map(|kind| kind.strip_prefix(&prefix)).collect();
         if methods.is_empty() {
-            return Ok(Some("no live worker has this actor, so the message waits for one"));
+            return Ok(Some("no running worker serves this actor, so the message will wait until one starts"));
         }
         let serving = workers.iter().filter(|worker| worker.kinds.contains(&kind));
         let lanes: BTreeSet<_> = serving.flat_map(|worker| &worker.lanes).map(LaneId::as_str).collect();
@@ -122,10 +125,10 @@ impl Message {
         for (field, given, known) in [("method", self.method.as_str(), methods), ("lane", lane.as_str(), lanes)] {
             if !known.contains(given) {
                 let known = Vec::from_iter(known).join(", ");
-                let effect = "--force sends it, and all later messages then wait behind it";
+                let effect = "add --force to send the message anyway, but later messages will wait behind it";
                 return Err(invalid(
                     field,
-                    format!("the live workers of {name} lack {given}, and have {known}; {effect}"),
+                    format!("the running workers of {name} do not serve {given} (available: {known}); {effect}"),
                 ));
             }
         }

@@ -15,19 +15,20 @@ use std::path::PathBuf;
 pub(super) struct Edit {
     #[command(flatten)]
     pub target: Target,
-    /// The new state: a JSON object, or the output of `actor state --json` with its schema.
+    /// The new state: a JSON object, or the output of `actor state --json`, which includes the schema version.
     #[arg(required_unless_present = "state_file")]
     state: Option<String>,
-    /// A file with the new state; `-` is the standard input.
+    /// Read the new state from this file, or from stdin with `-`.
     #[arg(long, conflicts_with = "state")]
     state_file: Option<PathBuf>,
-    /// The version that `actor state` has shown, or `none`. Any other state stays as it is.
+    /// Edit only if the state still has this version, as shown by `actor state`. Use `none` if no state is stored.
     #[arg(long, value_name = "VERSION")]
     if_version: String,
-    /// The schema of the new state, if it changes. A first state needs it if the workers write one above 1.
+    /// The schema version of the new state, if it changes. Required for a new actor if the workers use a schema version
+    /// above 1.
     #[arg(long)]
     schema: Option<u32>,
-    /// Edit although the front runs or has finished steps. It goes on with the new state.
+    /// Edit even if the first message is running or has finished steps. That message continues with the new state.
     #[arg(long)]
     force: bool,
 }
@@ -35,7 +36,7 @@ pub(super) struct Edit {
 /// Reads the value of `--if-version`.
 pub(super) fn version<T: DeserializeOwned>(text: &str) -> Result<Option<T>, CliError> {
     serde_json::from_value(Some(text.trim()).filter(|text| *text != "none").into())
-        .map_err(|_| invalid("--if-version", "give the version that `leasehold actor state` shows, or `none`"))
+        .map_err(|_| invalid("--if-version", "expected the version that `leasehold actor state` shows, or `none`"))
 }
 
 /// Prints the state as data and its version as a note, so that a pipe gets plain JSON.
@@ -78,7 +79,7 @@ fn unwrapped(json: &JsonText) -> Option<(JsonText, u32)> {
 impl Edit {
     pub async fn run(&self, server: &Server) -> Result<(), CliError> {
         let given = json("state", self.state.as_deref(), self.state_file.as_deref(), STATE_BYTES_MAX)?;
-        let given = given.ok_or_else(|| invalid("state", "give a JSON object"))?;
+        let given = given.ok_or_else(|| invalid("state", "expected a JSON object"))?;
         let (state, schema) = unwrapped(&given).map_or((given, None), |(state, schema)| (state, Some(schema)));
         let mut args = at!(PutActor, self.target, state);
         args.if_version = version(&self.if_version)?;
@@ -88,15 +89,16 @@ impl Edit {
         let namespace = self.target.namespace.as_ref().map_or(tasks::DEFAULT_NAMESPACE, Namespace::as_str);
         let declared = if args.schema.is_none() { tasks::schema_of(server, name, namespace).await? } else { None };
         if let (Some(declared @ 2..), None) = (declared, args.if_version) {
-            let remedy =
-                format!("give --schema {declared} for a state in their layout, or a lower one to migrate from");
+            let remedy = format!(
+                "pass --schema {declared} if your state uses that schema, or a lower number to have it migrated"
+            );
             return Err(invalid("--schema", format!("the workers of {name} write schema {declared}; {remedy}")));
         }
         let mut stored = server.ask(server.engine.put_actor_with_warnings(args)).await?;
         if let Some((kept, declared)) = stored.schema.zip(declared).filter(|(kept, declared)| kept < declared) {
             stored.warnings.push(format!(
                 "the state keeps schema {kept}, and the workers will migrate it to {declared}; \
-                 if it already has that layout, edit it again with --schema {declared}"
+                 if it already uses the new schema, edit it again with --schema {declared}"
             ));
         }
         show(&stored, &self.target);

@@ -31,7 +31,7 @@ const NOTE_EVERY: u64 = 10_000;
 pub(super) struct Export {
     /// Only actors of this name.
     name: Option<String>,
-    /// Only keys that begin with this text.
+    /// Only actors whose key starts with this prefix.
     #[arg(long)]
     prefix: Option<String>,
     /// Only this namespace.
@@ -43,15 +43,15 @@ pub(super) struct Export {
 
 #[derive(Args, Debug)]
 pub(super) struct Import {
-    /// The output of `actor export`; `-` is the standard input.
+    /// A file written by `actor export`, or `-` for stdin.
     file: PathBuf,
     /// Replace stored states that differ from the file.
     #[arg(long)]
     overwrite: bool,
-    /// Compare the file with the server, and change nothing.
+    /// Compare the file with the stored states, without changing anything.
     #[arg(long)]
     dry_run: bool,
-    /// Store the states in this namespace. The file must not have several.
+    /// Import the states into this namespace. All states in the file must come from a single namespace.
     #[arg(long)]
     namespace: Option<Namespace>,
     /// The encoding of the file if it is neither UTF-8 nor UTF-16, such as windows-1252.
@@ -80,7 +80,7 @@ impl Export {
         loop {
             let page = server.ask(server.patient().export_actors(args.clone())).await.inspect_err(|_| {
                 if count > 0 && !as_json {
-                    output::note(&format!("the export is incomplete: it ends after {count} states"));
+                    output::note(&format!("the export is incomplete: it stopped after {count} states"));
                 }
             })?;
             for item in &page.items {
@@ -111,7 +111,7 @@ impl Export {
         let left: Vec<_> =
             left.iter().filter(|(_, sum)| *sum > 0).map(|(what, sum)| format!("{what} ({sum})")).collect();
         if !left.is_empty() {
-            output::note(&format!("warning: an export holds only states; it leaves out {}", left.join(", ")));
+            output::note(&format!("warning: an export contains only states; it leaves out {}", left.join(", ")));
         }
         Ok(())
     }
@@ -164,7 +164,9 @@ impl Import {
             let before = report.count();
             let imported = server.ask(server.patient().import_actors(args)).await.inspect_err(|_| {
                 if before > 0 && !as_json && !self.dry_run {
-                    output::note(&format!("the import has stopped after {before} of {all}; the same command goes on"));
+                    output::note(&format!(
+                        "the import stopped after {before} of {all} states; run the same command again to continue"
+                    ));
                 }
             })?;
             report.created += imported.created;
@@ -173,7 +175,7 @@ impl Import {
             report.refused += imported.refused.len() as u64;
             report.has_differing |= imported.refused.iter().any(|one| one.differs);
             for one in imported.refused.iter().take(NAMED_MAX - report.examples.len()) {
-                let unknown = || ClientError::Garbled("a refusal of no item".to_owned());
+                let unknown = || ClientError::Garbled("it rejects an item that was not sent".to_owned());
                 let line = numbers.get(one.index as usize).ok_or_else(unknown)?;
                 report.examples.push(format!("line {line}: {}", one.reason));
             }
@@ -192,7 +194,9 @@ impl Import {
             let mut item = parse_line(line)?;
             if self.namespace.is_some() {
                 if *first_namespace.get_or_insert_with(|| item.namespace.clone()) != item.namespace {
-                    return Err("it has another namespace than the first, and --namespace would mix them".to_owned());
+                    return Err("this state's namespace differs from the first state's; \
+                        omit --namespace, or import one namespace at a time"
+                        .to_owned());
                 }
                 item.namespace.clone_from(&self.namespace);
             }
@@ -245,7 +249,7 @@ impl Import {
         if *refused == 0 {
             return Ok(());
         }
-        let remedy = if report.has_differing { "; --overwrite replaces states that differ" } else { "" };
+        let remedy = if report.has_differing { "; add --overwrite to replace states that differ" } else { "" };
         Err(CliError::Failed(format!("{refused} of {} states were refused{remedy}", report.count())))
     }
 }

@@ -52,5 +52,5 @@ pub(crate) fn room(limit: usize) -> usize {
 /// Fails a command that has shown an envelope, so that no script takes it for the value.
 pub(crate) fn check_all_read() -> Result<(), CliError> {
     let unread = CHOSEN.get().and_then(|chosen| chosen.unread.get());
-    unread.map_or(Ok(()), |cause| Err(CliError::Failed(format!("{cause}; its envelope is shown instead"))))
+    unread.map_or(Ok(()), |cause| Err(CliError::Failed(format!("{cause}; the encoded value is shown instead"))))
 }

@@ -34,12 +34,12 @@ impl Settings {
             let file = absolute(file).map_err(|error| invalid(KEY_OPTION, error))?;
             settings.current.get_or_insert_with(|| name.to_owned());
             if settings.key_files.insert(name.to_owned(), file).is_some() {
-                return Err(invalid(KEY_OPTION, "two keys have the same name"));
+                return Err(invalid(KEY_OPTION, "two keys have the same name; use a unique name for each"));
             }
         }
         if let Some(folder) = folder {
             if !folder.is_dir() {
-                return Err(invalid("--codec-folder", format!("{} is no folder", folder.display())));
+                return Err(invalid("--codec-folder", format!("{} is not a directory", folder.display())));
             }
             settings.folder = Some(absolute(folder).map_err(|error| invalid("--codec-folder", error))?);
         }
@@ -54,9 +54,9 @@ impl Settings {
             let mut keys = Vec::new();
             for (name, file) in &self.key_files {
                 if name.len() > NAME_BYTES_MAX {
-                    return Err(invalid(KEY_OPTION, format!("the name of a key has at most {NAME_BYTES_MAX} bytes")));
+                    return Err(invalid(KEY_OPTION, format!("a key name is limited to {NAME_BYTES_MAX} bytes")));
                 }
-                let failed = |cause| CliError::Failed(format!("the file of the key {name:?} cannot be read: {cause}"));
+                let failed = |cause| CliError::Failed(format!("the key file for {name:?} cannot be read: {cause}"));
                 keys.push((name.as_str(), read_key(file).map_err(failed)?));
             }
             let keys = keys.iter().map(|(name, key)| (*name, key.as_str()));

@@ -19,9 +19,8 @@ const NAMED_MAX: usize = 5;
 pub(super) fn plain_token<'a>(mut urls: impl Iterator<Item = &'a str>, token: Option<&str>) -> Option<Finding> {
     token.filter(|token| !token.trim().is_empty())?;
     let url = urls.find(|url| url.to_lowercase().starts_with("http:") && !is_on_this_machine(url))?;
-    let remedy =
-        "set http.tls_cert and http.tls_key on the server, or put a proxy with TLS before it; then use https://";
-    Some(Finding::warning("tls", format!("the token travels to {url} without TLS, so the network can read it"), remedy))
+    let remedy = "set http.tls_cert and http.tls_key on the server, or put it behind a TLS proxy; then use https://";
+    Some(Finding::warning("tls", format!("the token is sent to {url} without TLS, so it can be intercepted"), remedy))
 }
 
 /// Checks all keys, or the caller's own if it may not list them. Returns nothing for a server without keys.
@@ -49,7 +48,7 @@ fn judge(keys: Vec<(String, Option<TimestampMs>)>, now: TimestampMs) -> Option<F
     let mut ending: Vec<_> = keys.into_iter().filter_map(|(name, end)| Some((end?.0 - now.0, name))).collect();
     ending.retain(|(left, _)| *left <= SOON_MS);
     if ending.is_empty() {
-        return (seen > 0).then(|| Finding::ok(KEYS, format!("{seen} checked; none ends within 14 days")));
+        return (seen > 0).then(|| Finding::ok(KEYS, format!("{seen} checked; none expires within 14 days")));
     }
     // Those that still work come first.
     ending.sort_by_key(|(left, _)| (*left <= 0, left.abs()));

@@ -55,7 +55,9 @@ pub(super) async fn findings(server: &Server, mend: bool) -> Vec<Finding> {
             {
                 continue;
             }
-            Err(error) => Finding::failure(check, format!("{}; then: {error}", walk.counts()), remedy_of(&error)),
+            Err(error) => {
+                Finding::failure(check, format!("{}; then the check failed: {error}", walk.counts()), remedy_of(&error))
+            }
         });
         findings.extend(walk.shown);
     }
@@ -171,7 +173,7 @@ impl Walk {
     fn counts(&self) -> String {
         let counts = [
             (self.wrong, "wrong"),
-            (self.mended, "mended"),
+            (self.mended, "repaired"),
             (self.unreadable, "unreadable"),
             (self.skipped, "skipped"),
         ];
@@ -186,11 +188,15 @@ impl Walk {
         if self.wrong > self.mended {
             Finding::failure(check, counts, "make a backup, then run `leasehold doctor --deep --mend`")
         } else if self.unreadable > 0 {
-            Finding::failure(check, counts, "look at the server's log; only a backup brings a damaged record back")
+            Finding::failure(
+                check,
+                counts,
+                "check the server's log; a damaged record can only be restored from a backup",
+            )
         } else if self.skipped > 0 {
-            Finding::warning(check, counts, "some changed during the count; run it again")
+            Finding::warning(check, counts, "some records changed during the check; run the check again")
         } else if self.mended > 0 {
-            Finding::warning(check, counts, "find the cause, such as an edit by hand or a partial restore")
+            Finding::warning(check, counts, "find the cause, such as a manual edit or a partial restore")
         } else {
             Finding::ok(check, counts)
         }

@@ -22,11 +22,13 @@ pub async fn worker_leases(args: &DoctorArgs, node_lease_ms: u64) -> Finding {
     match tokio::time::timeout(DEADLINE, shortest(args)).await.ok().flatten() {
         Some((ms, worker)) if ms < least_ms => Finding::warning(
             CHECK,
-            format!("worker {worker} has a lease of about {ms} ms, so a node's crash can repeat its executions"),
-            format!("give workers a lease of {rule}, or shorten that"),
+            format!("worker {worker} has a lease of about {ms} ms, so its executions may run twice if a node crashes"),
+            format!("give workers a lease of {rule}, or lower node.lease_ms"),
         ),
-        Some((ms, _)) => Finding::ok(CHECK, format!("the shortest seen is about {ms} ms; they should be {rule}")),
-        None => Finding::ok(CHECK, format!("none seen; they should be {rule}")),
+        Some((ms, _)) => {
+            Finding::ok(CHECK, format!("the shortest seen is about {ms} ms; worker leases should be {rule}"))
+        }
+        None => Finding::ok(CHECK, format!("none seen; worker leases should be {rule}")),
     }
 }
 

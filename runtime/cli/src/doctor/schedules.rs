@@ -38,7 +38,7 @@ pub(super) async fn finding(server: &Server) -> Option<Finding> {
 
 fn judge(schedules: &[ScheduleView], has_more: bool) -> Option<Finding> {
     let seen = format!("{}{}", if has_more { "the first " } else { "" }, schedules.len());
-    let unread = if has_more { "; the others were not read, and `leasehold schedule list` shows them" } else { "" };
+    let unread = if has_more { "; the others were not checked, see `leasehold schedule list`" } else { "" };
     let awake = schedules.iter().filter(|one| !matches!(one.state, ScheduleState::Paused | ScheduleState::Retired));
     let resting: Vec<_> = awake.filter_map(|schedule| Some((schedule, schedule.ahead_at?))).collect();
     let Some((first, until)) = resting.first() else {
@@ -53,11 +53,15 @@ fn judge(schedules: &[ScheduleView], has_more: bool) -> Option<Finding> {
             ));
         }
         return (!schedules.is_empty())
-            .then(|| Finding::ok(CHECK, format!("none of {seen} is held up or ahead of the clock{unread}")));
+            .then(|| Finding::ok(CHECK, format!("none of {seen} is blocked or ahead of the clock{unread}")));
     };
     let example = output::printable(&format!("{} in {} until {until}", first.name, first.namespace));
-    let detail = format!("the clock has stepped back, so {} of {seen} rest, such as {example}{unread}", resting.len());
-    Some(Finding::warning(CHECK, detail, "if the clock is right now, run `leasehold schedule resume NAME` for each"))
+    let detail = format!(
+        "the clock moved backwards, \
+         so {} of {seen} schedules are waiting for it to catch up, such as {example}{unread}",
+        resting.len()
+    );
+    Some(Finding::warning(CHECK, detail, "if the clock is now correct, run `leasehold schedule resume NAME` for each"))
 }
 
 #[cfg(test)]
@@ -84,11 +88,17 @@ mod tests {
             judge(&schedules, true)
                 .unwrap()
                 .detail
-                .contains("first 2 is held up or ahead of the clock; the others were not read")
+                .contains("first 2 is blocked or ahead of the clock; the others were not checked")
         );
         schedules.push(schedule("active", ahead));
         let found = judge(&schedules, false).unwrap();
         assert_eq!(found.verdict, Verdict::Warning);
-        assert!(found.detail.contains("1 of 3 rest, such as report in shop until 2031-01-01"), "{}", found.detail);
+        assert!(
+            found
+                .detail
+                .contains("1 of 3 schedules are waiting for it to catch up, such as report in shop until 2031-01-01"),
+            "{}",
+            found.detail
+        );
     }
 }

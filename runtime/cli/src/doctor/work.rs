@@ -9,7 +9,7 @@ use leasehold_contract::{FindingPage, ListFindings, ReadStats, Stats};
 use serde_json::Value;
 
 const CHECK: &str = "work";
-const WELL: &str = "nothing needs a person";
+const WELL: &str = "nothing needs attention";
 
 /// Returns the sentences on what the list lacks.
 fn gaps(page: &FindingPage) -> impl Iterator<Item = String> {

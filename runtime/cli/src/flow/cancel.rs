@@ -16,15 +16,15 @@ const WAIT_MS: u64 = 60_000;
 /// Cancel a flow.
 #[derive(Args, Debug)]
 pub struct CancelFlowArgs {
-    /// The flow.
+    /// The flow id.
     pub id: String,
-    /// Why, for people.
+    /// The reason to record for the cancellation.
     #[arg(long, default_value = "")]
     pub reason: String,
-    /// The members to cancel: `cancel_all`, `cancel_pending` or `flow_only`.
+    /// Which members to cancel: `cancel_all`, `cancel_pending` (those that have not started) or `flow_only` (none).
     #[arg(long, default_value = "cancel_all")]
     pub policy: String,
-    /// Wait up to a minute until they have ended.
+    /// Wait up to a minute for the members to be cancelled.
     #[arg(long)]
     pub wait: bool,
     /// The server.
@@ -47,15 +47,15 @@ impl CancelFlowArgs {
             CancelFlowOutcome::Cancelled { cancellation_policy, members } => match cancellation_policy {
                 CancellationPolicy::FlowOnly => "cancelled; its members are left as they are".to_owned(),
                 CancellationPolicy::CancelPending => {
-                    "cancelled; members that had begun are left as they are".to_owned()
+                    "cancelled; members that had already started were not cancelled".to_owned()
                 }
                 CancellationPolicy::CancelAll => format!("cancelled, {} members", members.len()),
             },
             CancelFlowOutcome::CancellationScheduled { member_count, .. } => {
-                format!("cancelled, {member_count} members are being ended")
+                format!("cancelled, {member_count} members are being cancelled")
             }
             CancelFlowOutcome::PartiallyCancelled { failed_members, .. } => {
-                format!("cancelled, {} members could not be ended", failed_members.len())
+                format!("cancelled, but {} members could not be cancelled", failed_members.len())
             }
         };
         output::data(&text);

@@ -22,11 +22,11 @@ pub(crate) fn decode(name: &str, bytes: &[u8], needs: &str) -> Result<String, Cl
     let (before, from) = line.split_at(line.floor_char_boundary(error.column.saturating_sub(1)));
     let hint = match from.chars().next() {
         _ if error.message.starts_with("EOF") => "; a bracket or quote is not closed",
-        _ if error.message.contains("escape") => "; write a backslash twice",
+        _ if error.message.contains("escape") => "; escape each backslash with a second backslash",
         _ if from.starts_with("NaN") || from.starts_with("Infinity") => "; JSON has no NaN or Infinity, use null",
         _ if from.starts_with("```") => "; remove the lines of the Markdown fence",
         Some(c) if c.is_alphabetic() || "'‘’“”„".contains(c) => {
-            "; names and texts need straight double quotes"
+            "; field names and strings need straight double quotes"
         }
         _ => "",
     };
@@ -45,11 +45,12 @@ pub(super) struct FlowFile<'a> {
 impl<'a> FlowFile<'a> {
     /// Splits the output of [`decode`].
     pub fn parse(name: &'a str, text: &'a str) -> Result<Self, CliError> {
-        let top = Object::parse(text).ok_or_else(|| invalid(name, "not an object with `flow_kind` and `members`"))?;
+        let top =
+            Object::parse(text).ok_or_else(|| invalid(name, "expected an object with `flow_kind` and `members`"))?;
         let mut file = Self { name, text, top, members: Vec::new() };
         let Some(list) = file.top.get("members") else { return Ok(file) };
-        for json in items(list).ok_or_else(|| file.refuse(list, "members: not a list"))? {
-            let member = Object::parse(json).ok_or_else(|| file.refuse(json, "a member is not an object"))?;
+        for json in items(list).ok_or_else(|| file.refuse(list, "members: expected a list"))? {
+            let member = Object::parse(json).ok_or_else(|| file.refuse(json, "each member must be an object"))?;
             file.members.push((json, member));
         }
         Ok(file)

@@ -14,7 +14,7 @@ use std::cmp::Reverse;
 /// List flows.
 #[derive(Args, Debug)]
 pub struct ListFlowsArgs {
-    /// Only those of one partition, or `all`.
+    /// The number of the partition to list, or `all`.
     #[arg(long, default_value = "all", value_parser = parse_partition)]
     pub partition: Which,
     /// The maximum number of flows to list.

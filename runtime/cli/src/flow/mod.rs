@@ -34,13 +34,13 @@ pub struct FlowArgs {
 pub enum FlowCommand {
     /// Submit a whole flow from a file.
     Submit(submit::SubmitFlowArgs),
-    /// Draw a flow as a tree with states.
+    /// Show a flow's members and their states as a tree.
     Show(show::ShowFlowArgs),
     /// List flows, newest first.
     List(list::ListFlowsArgs),
-    /// Wait for the end of a flow.
+    /// Wait for a flow to finish.
     Wait(wait::WaitFlowArgs),
-    /// Run a flow's failed members again, and all that were skipped because of them.
+    /// Rerun a flow's failed members, and the members that were skipped because of them.
     Replay(replay::ReplayFlowArgs),
     /// Cancel a flow.
     Cancel(cancel::CancelFlowArgs),

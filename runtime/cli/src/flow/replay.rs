@@ -9,18 +9,18 @@ use clap::Args;
 use leasehold_client::wire::ReplayFlowRequest;
 use serde_json::json;
 
-/// Run a flow's failed members again, and all that were skipped because of them.
+/// Rerun a flow's failed members, and the members that were skipped because of them.
 #[derive(Args, Debug)]
 pub struct ReplayFlowArgs {
-    /// The flow.
+    /// The flow id.
     id: String,
-    /// Start at this member instead, even if it has completed.
+    /// Replay from this member instead of the failed ones, even if it has completed.
     #[arg(long, value_name = "NAME")]
     from: Option<String>,
-    /// The reason, for people.
+    /// The reason to record for the replay.
     #[arg(long)]
     reason: Option<String>,
-    /// Wait until the flow has ended; anything but completed ends with exit code 1.
+    /// Wait for the flow to finish. Exits with code 1 if it does not complete successfully.
     #[arg(long)]
     wait: bool,
     #[command(flatten)]
@@ -38,7 +38,7 @@ impl ReplayFlowArgs {
         match answer.members.as_slice() {
             _ if self.connection.json && self.wait => output::note(&json!(answer).to_string()),
             _ if self.connection.json => output::json(&json!(answer)),
-            [] => output::note("nothing to replay: no member has failed; --from NAME runs a member again"),
+            [] => output::note("nothing to replay: no member has failed; use --from NAME to run a member again"),
             members => {
                 for member in members {
                     let (id, name) = (member.execution.execution_id, member.name.as_deref().unwrap_or_default());

@@ -24,10 +24,10 @@ const DEPTH_SHOWN: usize = 32;
 /// Characters of a reason on a line. `inspect` shows all of it.
 const REASON_CHARS: usize = 200;
 
-/// Draw a flow as a tree with states.
+/// Show a flow's members and their states as a tree.
 #[derive(Args, Debug)]
 pub struct ShowFlowArgs {
-    /// The flow.
+    /// The flow id.
     pub id: String,
     /// The server.
     #[command(flatten)]

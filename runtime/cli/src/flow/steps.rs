@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 /// A step on a flow.
 #[derive(Args, Debug)]
 pub struct OfFlow {
-    /// The flow.
+    /// The flow id.
     pub flow: String,
     /// The server.
     #[command(flatten)]
@@ -25,9 +25,9 @@ pub struct OfFlow {
 /// A step on a member of a flow.
 #[derive(Args, Debug)]
 pub struct OfMember {
-    /// The flow.
+    /// The flow id.
     pub flow: String,
-    /// The member.
+    /// The member's execution id.
     pub execution: String,
     /// The server.
     #[command(flatten)]
@@ -37,7 +37,7 @@ pub struct OfMember {
 /// A step on an execution.
 #[derive(Args, Debug)]
 pub struct OfExecution {
-    /// The execution.
+    /// The execution id.
     pub execution: String,
     /// The server.
     #[command(flatten)]
@@ -49,10 +49,10 @@ pub struct OfExecution {
 pub struct Create {
     /// The kind of flow, a label chosen by its creator.
     pub kind: String,
-    /// The namespace of the flow; without it that of a confined key, or `default`.
+    /// The flow's namespace. Defaults to your API key's namespace, or `default`.
     #[arg(long)]
     pub namespace: Option<String>,
-    /// Its id.
+    /// The id for the new flow.
     #[arg(long)]
     pub flow_id: Option<String>,
     /// The server.
@@ -63,19 +63,19 @@ pub struct Create {
 /// The ends of a dependency.
 #[derive(Args, Debug)]
 pub struct Ends {
-    /// The flow.
+    /// The flow id.
     pub flow: String,
-    /// The member that must succeed.
+    /// The execution id of the member that must succeed first.
     pub upstream: String,
-    /// The member that waits for the upstream.
+    /// The execution id of the member that waits for the upstream member.
     pub downstream: String,
-    /// Pass the upstream's result on as the downstream's payload.
+    /// Set to any non-empty text to use the upstream member's result as the downstream member's payload.
     #[arg(long)]
     pub data_passing_ref: Option<String>,
-    /// The dependency's id; made unless given, where it is staged.
+    /// The dependency id. `flow stage` generates one by default, and `flow apply` requires it.
     #[arg(long)]
     pub edge_id: Option<String>,
-    /// The revision of the graph that is known.
+    /// The revision of the flow's graph that you last saw.
     #[arg(long)]
     pub revision: u64,
     /// The server.
@@ -86,15 +86,15 @@ pub struct Ends {
 /// Arguments that resolve a dependency with the outcome of its upstream.
 #[derive(Args, Debug)]
 pub struct Resolve {
-    /// The flow.
+    /// The flow id.
     pub flow: String,
-    /// The dependency.
+    /// The dependency id.
     pub edge: String,
-    /// The member that must succeed.
+    /// The execution id of the member that must succeed first.
     pub upstream: String,
-    /// The member that waits for the upstream.
+    /// The execution id of the member that waits for the upstream member.
     pub downstream: String,
-    /// `success`, `failed`, `cancelled`, `expired` or `skipped`.
+    /// The upstream member's outcome: `success`, `failed`, `cancelled`, `expired` or `skipped`.
     pub outcome: String,
     /// The server.
     #[command(flatten)]
@@ -104,16 +104,16 @@ pub struct Resolve {
 /// A join.
 #[derive(Args, Debug)]
 pub struct Policy {
-    /// The flow.
+    /// The flow id.
     pub flow: String,
-    /// The member that waits.
+    /// The execution id of the member that waits.
     pub execution: String,
-    /// `all_of`, `any_of`, `quorum` or `always`.
+    /// The join policy: `all_of`, `any_of`, `quorum` or `always`.
     pub kind: String,
-    /// The size of a quorum.
+    /// With `quorum`, the number of upstream members that must succeed.
     #[arg(long)]
     pub k: Option<u64>,
-    /// The treatment of the remaining upstreams: `cancel_remaining` or `let_run`.
+    /// What to do with the other upstream members once the join is satisfied: `cancel_remaining` or `let_run`.
     #[arg(long)]
     pub on_satisfied: Option<String>,
     /// The server.
@@ -124,9 +124,9 @@ pub struct Policy {
 /// A dependency.
 #[derive(Args, Debug)]
 pub struct OfEdge {
-    /// The flow.
+    /// The flow id.
     pub flow: String,
-    /// The dependency.
+    /// The dependency id.
     pub edge: String,
     /// The server.
     #[command(flatten)]
@@ -136,11 +136,11 @@ pub struct OfEdge {
 /// The dependencies of a member.
 #[derive(Args, Debug)]
 pub struct Edges {
-    /// The flow.
+    /// The flow id.
     pub flow: String,
-    /// The member.
+    /// The member's execution id.
     pub execution: String,
-    /// Those that leave it rather than those that enter it.
+    /// List the member's outgoing dependencies instead of its incoming ones.
     #[arg(long)]
     pub outgoing: bool,
     /// The server.
@@ -151,15 +151,15 @@ pub struct Edges {
 /// The header of a cancellation.
 #[derive(Args, Debug)]
 pub struct CancelHeader {
-    /// The flow.
+    /// The flow id.
     pub flow: String,
-    /// Why, for people.
+    /// The reason to record for the cancellation.
     #[arg(long, default_value = "")]
     pub reason: String,
-    /// The policy that selects the members to cancel.
+    /// Which members to cancel: `cancel_all`, `cancel_pending` (those that have not started) or `flow_only` (none).
     #[arg(long, default_value = "cancel_all")]
     pub policy: String,
-    /// When the engine ends them by itself.
+    /// How long the engine waits before it cancels the members itself, in milliseconds.
     #[arg(long)]
     pub grace_ms: Option<u64>,
     /// The server.
@@ -170,9 +170,9 @@ pub struct CancelHeader {
 /// A label of a flow.
 #[derive(Args, Debug)]
 pub struct Tag {
-    /// The flow.
+    /// The flow id.
     pub flow: String,
-    /// The label, `namespace.name`.
+    /// The tag name, in the form `namespace.name`.
     pub key: String,
     /// The new value; omit it to read the tag.
     pub value: Option<String>,
@@ -271,7 +271,7 @@ impl Step {
                 routes.stage_dependency_edge(&flow_id(&args.flow)?, &request)
             }
             Self::Apply(args) => {
-                let missing = || invalid("edge_id", "give --edge-id, as `flow stage` has printed it");
+                let missing = || invalid("edge_id", "pass --edge-id with the id that `flow stage` printed");
                 let request = wire::ApplyDependencyToChildRequest {
                     edge_id: args.edge_id.clone().ok_or_else(missing)?,
                     upstream_execution_id: execution(&args.upstream)?,

@@ -23,12 +23,12 @@ const FILE_BYTES_MAX: usize = 32 << 20;
 /// Submit a whole flow from a file.
 #[derive(Args, Debug)]
 pub struct SubmitFlowArgs {
-    /// The declaration, as JSON with or without comments; `-` is the standard input.
+    /// A JSON file that defines the flow, or `-` for stdin. Comments are allowed.
     pub file: PathBuf,
-    /// The flow's id; a repeat with the same one finds the first flow.
+    /// The id for the flow. Submitting again with the same id returns the existing flow.
     #[arg(long)]
     pub flow_id: Option<String>,
-    /// Wait until the flow has ended; anything but completed ends with exit code 1.
+    /// Wait for the flow to finish. Exits with code 1 if it does not complete successfully.
     #[arg(long)]
     wait: bool,
     #[command(flatten)]
@@ -44,7 +44,7 @@ impl SubmitFlowArgs {
         let name = if self.file == Path::new("-") { "stdin".into() } else { self.file.to_string_lossy() };
         let bytes = payload::file_bytes(&self.file, FILE_BYTES_MAX)?;
         if bytes.len() > FILE_BYTES_MAX {
-            return Err(invalid(&name, format!("file over {FILE_BYTES_MAX} bytes")));
+            return Err(invalid(&name, format!("the file exceeds the limit of {FILE_BYTES_MAX} bytes")));
         }
         let text = file::decode(&name, &bytes, "`flow_kind` and `members`")?;
         let file = FlowFile::parse(&name, &text)?;
@@ -62,7 +62,7 @@ impl SubmitFlowArgs {
     fn explain(&self, error: CliError, file: &FlowFile<'_>, id: FlowId) -> CliError {
         let CliError::Client(mut error) = error else { return error };
         if error.may_pass() {
-            let hint = format!("to try again, add --flow-id {id}");
+            let hint = format!("to retry without creating a duplicate, add --flow-id {id}");
             match &mut error {
                 _ if !self.connection.json => output::note(&hint),
                 ClientError::Refused(refusal) if refusal.envelope.is_object() => {

@@ -16,10 +16,10 @@ use serde_json::json;
 /// The number of failed members that are named to people.
 const FAILURES_SHOWN: usize = 10;
 
-/// Wait for the end of a flow.
+/// Wait for a flow to finish.
 #[derive(Args, Debug)]
 pub struct WaitFlowArgs {
-    /// The flow.
+    /// The flow id.
     id: String,
     #[command(flatten)]
     reconnect: Reconnect,
@@ -64,7 +64,7 @@ async fn poll(server: Server, id: FlowId) -> Result<Option<(PublicFlowState, Vec
         !has_failed(member) && !matches!(member.public_state, PublicState::Completed | PublicState::Skipped)
     };
     let ended = members.len() - members.iter().filter(is_open).count();
-    progress::show_share(ended as u64, members.len() as u64, "members have ended");
+    progress::show_share(ended as u64, members.len() as u64, "members have finished");
     match members.iter().rfind(is_open) {
         Some(member) => drop(wait::poll(&server, member.execution.execution_id).await?),
         None => time::pause(PAUSE).await,

@@ -65,12 +65,12 @@ impl Group {
             Self::Frequent => "Frequent commands",
             Self::Further => "Other commands",
             Self::Executions => "More on executions and lanes",
-            Self::Waits => "Waitpoints and their keys",
+            Self::Waits => "Waitpoints and signing keys",
             Self::Limits => "Limits",
             Self::Access => "Access",
             Self::Operating => "Operating",
             Self::Shell => "Your shell",
-            Self::Manual => "Manual steps, which the engine takes by itself",
+            Self::Manual => "Manual operations (the engine normally does these for you)",
         }
     }
 }

@@ -17,7 +17,7 @@ pub(super) async fn show(server: &Server, id: &str) -> Result<(), CliError> {
     let mut shown = json!({"execution": execution, "tags": tags, "attempts": attempts});
     match server.ask(server.engine.read_execution_context(id)).await {
         Err(error) if error.refusal().is_some_and(|refusal| refusal.code() == "scope_missing") => {
-            output::note("the payload and the result are left out, because they need the scope `payloads`");
+            output::note("the payload and the result are omitted, because the API key lacks the scope `payloads`");
         }
         context => {
             shown["payload"] = readable(&context?.input_payload);

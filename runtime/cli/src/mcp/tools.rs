@@ -105,11 +105,11 @@ impl Tool {
         for (name, arg) in &self.arguments {
             let values = match given.remove(*name).unwrap_or_default() {
                 Value::Null if *name == "limit" => vec![LIMIT.into()],
-                Value::Null if arg.is_required_set() => return Err(invalid(name, "it is missing")),
+                Value::Null if arg.is_required_set() => return Err(invalid(name, "this argument is required")),
                 Value::Null => Vec::new(),
                 Value::Array(items) if matches!(arg.get_action(), ArgAction::Append) => items,
                 Value::Array(_) | Value::Object(_) if *name != "payload" => {
-                    return Err(invalid(name, "give one value"));
+                    return Err(invalid(name, "expected one value, not a list or an object"));
                 }
                 value => vec![value],
             };
@@ -147,14 +147,15 @@ fn is_flag(arg: &Arg) -> bool {
 fn schema(name: &str, arg: &Arg) -> Value {
     let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
     let (kind, help) = match (name, value_name(arg)) {
-        ("limit", _) => ("integer", format!("The most items; {LIMIT} by default")),
+        ("limit", _) => ("integer", format!("The maximum number of items to return; {LIMIT} by default")),
         ("after" | "priority", _) => ("integer", help),
-        ("payload", _) => ("string", format!("{help}. Most take JSON, whose schema `tasks` shows")),
-        ("idempotency_key", _) if arg.is_positional() => {
-            ("string", format!("{help}. A singleton has KIND:KEY, and the row of a file has file:KIND:KEY"))
-        }
-        ("window", _) => ("string", format!("{help}. Write it as 30m or 12h")),
-        (_, "TIME|AGE") => ("string", format!("{help}: an age such as 2h, or RFC 3339")),
+        ("payload", _) => ("string", format!("{help}. Most tasks expect JSON; the `tasks` tool shows the schema")),
+        ("idempotency_key", _) if arg.is_positional() => (
+            "string",
+            format!("{help}. Use KIND:KEY for a singleton, and file:KIND:KEY for a row submitted from a file"),
+        ),
+        ("window", _) => ("string", format!("{help}. Use a duration such as 30m or 12h")),
+        (_, "TIME|AGE") => ("string", format!("{help}. Use an age such as 2h, or an RFC 3339 timestamp")),
         _ if is_flag(arg) => ("boolean", help),
         _ if matches!(arg.get_action(), ArgAction::Append) => {
             return json!({"type": "array", "items": {"type": "string"}, "description": help});

@@ -15,7 +15,7 @@ use std::io::Read;
 
 const STDIN: &str = "stdin";
 const FLAG: &str = "--stdin";
-const HELP: &str = "Do it for each id on the standard input, as `leasehold search … -o ids` prints them";
+const HELP: &str = "Run the command for each id read from stdin, such as the output of `leasehold search … -o ids`";
 
 /// The commands whose first argument may come from the standard input.
 const COMMANDS: [&str; 13] = [
@@ -90,7 +90,10 @@ fn ids(bytes: &[u8], of_flows: bool) -> Result<Vec<String>, String> {
             };
             let wrong = || {
                 let shown = output::shortened(word, 48);
-                format!("line {number} has {shown:?}, which is no id of {what}; a list prints its ids with `-o ids`")
+                format!(
+                    "line {number} has {shown:?}, which is not the id of {what}; \
+                     use `-o ids` to make a list command print only ids"
+                )
             };
             let id = id.ok_or_else(wrong)?;
             if seen.insert(id.clone()) {
@@ -102,7 +105,7 @@ fn ids(bytes: &[u8], of_flows: bool) -> Result<Vec<String>, String> {
 }
 
 fn too_many() -> String {
-    format!("it may have {IDS_MAX} ids; `leasehold bulk` changes any number")
+    format!("--stdin is limited to {IDS_MAX} ids; use `leasehold bulk` for more")
 }
 
 fn read(of_flows: bool) -> Result<Vec<String>, String> {
@@ -123,7 +126,7 @@ fn is_general(error: &CliError) -> bool {
 
 /// Goes on after the refusal of one id. The output has the order of the input.
 pub(super) async fn run(invocation: &mut Invocation, connection: &Connection) -> Result<(), CliError> {
-    let unusable = |cause| CliError::Failed(format!("the standard input was not used: {cause}"));
+    let unusable = |cause| CliError::Failed(format!("nothing was done, because stdin could not be used: {cause}"));
     let ids = read(invocation.words.starts_with("flow ")).map_err(unusable)?;
     let mut arguments = invocation.arguments.clone();
     let place = place(&arguments).expect("the mode was chosen by this word");
@@ -152,14 +155,14 @@ pub(super) async fn run(invocation: &mut Invocation, connection: &Connection) ->
         progress::show_share(tried as u64, ids.len() as u64, &invocation.words);
     }
     if ids.is_empty() && !connection.json {
-        output::note("the standard input has no id");
+        output::note("no ids were found on stdin");
     }
     let all = ids.len();
     match (failed, ids.get(tried)) {
         (0, _) => Ok(()),
         (_, None) => Err(CliError::Failed(format!("{failed} of {all} failed"))),
         (_, Some(next)) => Err(CliError::Failed(format!(
-            "{failed} of {all} failed, and {} from {next} on were not tried",
+            "{failed} of {all} failed, and the remaining {} were not tried, starting at {next}",
             all - tried
         ))),
     }
@@ -178,7 +181,7 @@ mod tests {
         for bytes in [text.as_bytes(), &wide] {
             assert_eq!(ids(bytes, false).unwrap(), [format!("fp1-{UUID}"), format!("fp2-{UUID}")]);
         }
-        assert!(ids(text.as_bytes(), true).unwrap_err().contains("no id of a flow"));
+        assert!(ids(text.as_bytes(), true).unwrap_err().contains("not the id of a flow"));
         assert!(ids(b"\nEXECUTION  STATE", false).unwrap_err().starts_with("line 2 has \"EXECUTION\""));
     }
 }

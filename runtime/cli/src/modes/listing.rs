@@ -56,7 +56,7 @@ fn find(words: &str) -> Option<&'static List> {
 }
 
 pub(super) fn option(words: &str) -> Option<Arg> {
-    let help = "Print a table, one JSON document, each item as a line of JSON, or only the ids";
+    let help = "The output format: a table, one JSON document, one line of JSON per item, or only the ids";
     let option = Arg::new(OUTPUT).long(OUTPUT).short('o').value_name("FORMAT").conflicts_with("json").help(help);
     find(words).map(|_| option.value_parser(["text", "json", "jsonl", "ids"]).ignore_case(true))
 }
@@ -109,9 +109,11 @@ impl Listing {
             serde_json::from_str(field(if fields.contains_key("next") { "next" } else { "next_cursor" }))?;
         let option = if self.list.words == "steps" { "after" } else { "cursor" };
         let rest = match render::continuation(option, &output::plain(&next)) {
-            Some(way) => Some(format!("the list is not whole; raise --limit, or {way}")),
-            None if field("more") == "true" => Some("the list is not whole; raise --limit".to_owned()),
-            None => (field("is_partial") == "true").then(|| "the list is not whole; the server cut it".to_owned()),
+            Some(way) => Some(format!("the list is incomplete; raise --limit, or {way}")),
+            None if field("more") == "true" => Some("the list is incomplete; raise --limit".to_owned()),
+            None => {
+                (field("is_partial") == "true").then(|| "the list is incomplete; the server truncated it".to_owned())
+            }
         };
         lines.extend(rest.map(Line::Note));
         Ok(())
@@ -137,7 +139,7 @@ mod tests {
     #[test]
     fn an_item_keeps_its_digits_on_one_line_and_a_cut_list_says_so() {
         let answer = "{\"items\": [{\"seq\": 1,\n\"value\": 1e999}], \"next\": 1}";
-        let rest = || Line::Note("the list is not whole; raise --limit, or go on with --after=1".to_owned());
+        let rest = || Line::Note("the list is incomplete; raise --limit, or continue with --after=1".to_owned());
         assert_eq!(shaped("steps", false, answer), [Line::Data(r#"{"seq": 1, "value": 1e999}"#.to_owned()), rest()]);
         assert_eq!(shaped("steps", true, answer), [Line::Data("1".to_owned()), rest()]);
     }

@@ -34,7 +34,7 @@ fn seconds(words: &str) -> Option<u64> {
 }
 
 pub(super) fn option(words: &str) -> Option<Arg> {
-    let help = format!("Repeat it every {} seconds, until Ctrl-C", seconds(words)?);
+    let help = format!("Refresh the output every {} seconds, until you press Ctrl-C", seconds(words)?);
     Some(Arg::new(WATCH).long(WATCH).action(ArgAction::SetTrue).help(help))
 }
 

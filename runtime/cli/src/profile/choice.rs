@@ -24,7 +24,10 @@ const CHANGING: [&str; 2] = ["mend", "allow_changes"];
 
 /// Returns the option as it stands before the words of a command.
 pub(crate) fn option() -> Arg {
-    Arg::new(PROFILE).long(PROFILE).value_name("NAME").help("The server of this profile; see `leasehold profile`")
+    Arg::new(PROFILE)
+        .long(PROFILE)
+        .value_name("NAME")
+        .help("Connect to the server saved in this profile; see `leasehold profile`")
 }
 
 /// Adds `--profile` to a command that calls a server, and `--yes` if it may change something.
@@ -33,7 +36,8 @@ pub(crate) fn with_options(command: Command, words: &str) -> Command {
     if !(has("url") && has("config")) {
         return command;
     }
-    let yes = Arg::new(YES).long(YES).action(ArgAction::SetTrue).help("Do not ask, although the profile is protected");
+    let yes =
+        Arg::new(YES).long(YES).action(ArgAction::SetTrue).help("Do not ask for confirmation on a protected profile");
     let yes = (!has(YES) && (CHANGING.into_iter().any(has) || !is_read(words))).then_some(yes);
     command.arg(option().env("LEASEHOLD_PROFILE")).args(yes)
 }
@@ -61,7 +65,8 @@ pub(crate) struct Target {
 /// Exits if `--profile` stands before a command that would ignore it.
 pub(crate) fn refuse_profile(invocation: &Invocation) {
     if invocation.root.contains_id(PROFILE) {
-        invocation.misuse(&format!("`{}` calls no server, so it takes no --profile", invocation.words));
+        invocation
+            .misuse(&format!("`{}` does not connect to a server, so it does not accept --profile", invocation.words));
     }
 }
 
@@ -78,7 +83,7 @@ fn choose(invocation: &Invocation) -> Result<Option<Target>, CliError> {
     let after = after.cloned().filter(|_| invocation.leaf.value_source(PROFILE) == Some(CommandLine));
     let has_url = invocation.text("url").is_some();
     let name = match after.or(before) {
-        Some(_) if invocation.is_typed("url") => invocation.misuse("--profile and --url each name a server; give one"),
+        Some(_) if invocation.is_typed("url") => invocation.misuse("--profile and --url cannot be used together"),
         Some(name) => Some(name),
         None if has_url || invocation.is_typed("config") => {
             warn_of_unused_codec(invocation);
@@ -93,13 +98,13 @@ fn choose(invocation: &Invocation) -> Result<Option<Target>, CliError> {
     let Some(name) = name.or_else(|| profiles.current.clone()) else { return Ok(None) };
     let profile = profiles.get(&name)?.clone();
     if profile.url.trim().is_empty() {
-        return Err(CliError::Failed(format!("the profile {name} has no address; add it again with --replace")));
+        return Err(CliError::Failed(format!("the profile {name} has no URL; add it again with --url and --replace")));
     }
     if profile.protected && changes(invocation) && !invocation.is_set(YES) {
         let question = format!("Run `{}` on the protected profile {name} ({})?", invocation.words, profile.url);
         if !is_allowed(&output::printable(&question)) {
             return Err(CliError::Failed(format!(
-                "nothing was changed; the profile {name} is protected, so give --yes"
+                "nothing was changed; the profile {name} is protected, so pass --yes to confirm"
             )));
         }
     }
@@ -126,7 +131,7 @@ fn warn_of_unused_codec(invocation: &Invocation) {
     if profiles.get(name).is_ok_and(|profile| profile.codec.is_some() && (named.is_some() || is_same(&profile.url))) {
         output::note(&output::printable(&format!(
             "warning: --url or LEASEHOLD_URL overrides the profile {name}, so values are sent without its codec; \
-             give --profile {name}"
+             use --profile {name} instead"
         )));
     }
 }

@@ -47,10 +47,14 @@ impl Profiles {
         // A service often runs with the home of another account, which it may not enter.
         let Some(path) = path().filter(|path| path.exists()) else { return Ok(Self::default()) };
         let unreadable = |source| CliError::Unreadable { path: path.display().to_string(), source };
-        let profiles = Self::parse(&fs::read(&path).map_err(unreadable)?)
-            .map_err(|cause| CliError::Failed(format!("{}: {cause}; mend it, or give --url", path.display())))?;
+        let profiles = Self::parse(&fs::read(&path).map_err(unreadable)?).map_err(|cause| {
+            CliError::Failed(format!("{}: {cause}; fix the file, or pass --url to skip it", path.display()))
+        })?;
         if is_open_to_others(&path) && profiles.profiles.values().any(|profile| profile.token.is_some()) {
-            output::note(&format!("warning: others can read the tokens in {}; give it the mode 600", path.display()));
+            output::note(&format!(
+                "warning: other users can read the tokens in {}; run `chmod 600` on the file",
+                path.display()
+            ));
         }
         Ok(profiles)
     }
@@ -69,14 +73,16 @@ impl Profiles {
         self.profiles.get(name).ok_or_else(|| {
             let names: Vec<_> = self.profiles.keys().map(String::as_str).collect();
             let known = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-            CliError::Failed(format!("no profile is named {name} (known: {known}); `leasehold profile add` makes one"))
+            CliError::Failed(format!(
+                "no profile is named {name} (known: {known}); create it with `leasehold profile add`"
+            ))
         })
     }
 
     /// Changes the file as a whole or not at all. A lock keeps two processes from losing a change.
     pub fn change(edit: &mut dyn FnMut(&mut Self) -> Result<(), CliError>) -> Result<(), CliError> {
         let path =
-            path().ok_or_else(|| CliError::Failed("this account has no home; set XDG_CONFIG_HOME".to_owned()))?;
+            path().ok_or_else(|| CliError::Failed("no home directory was found; set XDG_CONFIG_HOME".to_owned()))?;
         let unwritable = |error| CliError::Failed(format!("{} cannot be written: {error}", path.display()));
         let _lock = lock(&path).map_err(unwritable)?;
         let mut profiles = Self::load()?;

@@ -19,7 +19,7 @@ use std::path::PathBuf;
 /// The most bytes of a token on the standard input.
 const TOKEN_BYTES_MAX: u64 = 16 << 10;
 
-/// Keep the addresses and tokens of your servers under names.
+/// Save server URLs and tokens as named profiles.
 #[derive(Args, Debug)]
 pub struct ProfileArgs {
     #[command(subcommand)]
@@ -28,56 +28,57 @@ pub struct ProfileArgs {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Store the address of a server, with its token.
+    /// Save a server's URL and token as a profile.
     Add(Add),
-    /// Choose the profile of all commands that name no server.
+    /// Set the default profile, for commands that do not specify a server.
     Use {
-        /// The profile.
+        /// The profile name.
         #[arg(required_unless_present = "none")]
         name: Option<String>,
-        /// Use none again.
+        /// Clear the default profile.
         #[arg(long, conflicts_with = "name")]
         none: bool,
     },
     /// List the profiles, without their tokens.
     List {
-        /// Print JSON for programs.
+        /// Print the output as JSON.
         #[arg(long)]
         json: bool,
     },
     /// Delete a profile and its token.
     Remove {
-        /// The profile.
+        /// The profile name.
         name: String,
     },
 }
 
 #[derive(Args)]
 struct Add {
-    /// Its name: letters, digits and `._-`.
+    /// The profile name: letters, digits and `._-`.
     name: String,
-    /// The server, with http or https; or several nodes with commas between them.
+    /// The server's http:// or https:// URL, or several node URLs separated by commas.
     #[arg(long)]
     url: String,
-    /// Its token. The shell's history keeps this, so prefer --token-stdin.
+    /// The API key or root token. Prefer --token-stdin, which keeps the token out of your shell history.
     #[arg(long)]
     token: Option<String>,
-    /// Read its token from the standard input.
+    /// Read the token from stdin.
     #[arg(long, conflicts_with = "token")]
     token_stdin: bool,
-    /// A PEM file with the authorities to trust instead of the system's.
+    /// A PEM file with CA certificates to trust instead of the system's.
     #[arg(long)]
     ca_file: Option<PathBuf>,
-    /// A key of your codec, as its name and the file that holds it. Repeat it for older keys; the first one encrypts.
+    /// The name of a codec encryption key, and the file that contains it. Repeat the option to add older keys for
+    /// decryption; the first key is used to encrypt.
     #[arg(long, value_name = "NAME=FILE")]
     codec_key_file: Vec<String>,
     /// The folder in which your codec keeps large values.
     #[arg(long, value_name = "FOLDER")]
     codec_folder: Option<PathBuf>,
-    /// Ask before each command that changes something.
+    /// Ask for confirmation before each command that changes something.
     #[arg(long)]
     protected: bool,
-    /// Replace a profile of this name as a whole.
+    /// Overwrite an existing profile with this name, including all its settings.
     #[arg(long)]
     replace: bool,
 }
@@ -106,7 +107,9 @@ impl ProfileArgs {
                 let is_set = |variable: &&str| std::env::var(variable).is_ok_and(|text| !text.trim().is_empty());
                 let variables = ["LEASEHOLD_URL", "LEASEHOLD_PROFILE", "LEASEHOLD_CONFIG"];
                 if let Some(variable) = variables.into_iter().find(is_set) {
-                    output::note(&format!("warning: {variable} is set in this shell, and goes before this choice"));
+                    output::note(&format!(
+                        "warning: {variable} is set in this shell, and overrides the default profile"
+                    ));
                 }
                 Ok(())
             }
@@ -124,7 +127,7 @@ impl Add {
     fn run(&self) -> Result<(), CliError> {
         let name = self.name.as_str();
         if name.is_empty() || !name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c)) {
-            return Err(invalid("name", "use letters, digits and `._-`"));
+            return Err(invalid("name", "a profile name must consist of letters, digits and `._-`"));
         }
         let token = if self.token_stdin { Some(read_token()?) } else { self.token.clone() };
         let token = token.map(|token| token.trim().to_owned()).filter(|token| !token.is_empty());
@@ -134,10 +137,14 @@ impl Add {
         let codec = codec::Settings::of(&self.codec_key_file, self.codec_folder.as_deref())?;
         let profile = Profile { url: self.url.trim().to_owned(), token, ca_file, protected: self.protected, codec };
         Profiles::change(&mut |all| match all.profiles.insert(name.to_owned(), profile.clone()) {
-            Some(_) if !self.replace => Err(CliError::Failed(format!("the profile {name} exists; give --replace"))),
+            Some(_) if !self.replace => {
+                Err(CliError::Failed(format!("the profile {name} already exists; pass --replace to overwrite it")))
+            }
             _ => Ok(()),
         })?;
-        output::note(&format!("use it with `--profile {name}`, or always after `leasehold profile use {name}`"));
+        output::note(&format!(
+            "profile saved; use it with `--profile {name}`, or make it the default with `leasehold profile use {name}`"
+        ));
         Ok(())
     }
 }
@@ -153,10 +160,7 @@ fn read_token() -> Result<String, CliError> {
     read.map_err(|source| CliError::Unreadable { path: "the standard input".to_owned(), source })?;
     let text = leasehold_input::text(&bytes).map_err(|error| invalid("token", error))?;
     if text.trim().is_empty() || bytes.len() as u64 > TOKEN_BYTES_MAX {
-        return Err(invalid(
-            "token",
-            format!("the standard input must hold it alone, in up to {TOKEN_BYTES_MAX} bytes"),
-        ));
+        return Err(invalid("token", format!("stdin must contain only the token, of 1 to {TOKEN_BYTES_MAX} bytes")));
     }
     Ok(text.into_owned())
 }
@@ -174,7 +178,7 @@ fn list(all: &Profiles, as_json: bool) {
         return output::json(&json!({"items": items.collect::<Value>()}));
     }
     if all.profiles.is_empty() {
-        return output::note("no profiles; `leasehold profile add NAME --url URL` makes one");
+        return output::note("no profiles; create one with `leasehold profile add NAME --url URL`");
     }
     let mut table = Table::new(["", "PROFILE", "URL", "TOKEN", "PROTECTED", "CODEC"]);
     let word = |is_so| if is_so { "yes" } else { "no" };

@@ -14,7 +14,7 @@ const DELIMITERS: [char; 4] = [',', ';', '\t', '|'];
 /// The labels that spreadsheets give to a row of totals.
 const TOTALS: [&str; 4] = ["total", "totals", "grand total", "sum"];
 
-const TITLE: &str = "--skip-lines N leaves out a title above the header";
+const TITLE: &str = "use --skip-lines N to skip a title above the header";
 
 /// A table that is being read.
 pub(super) struct Csv<'a> {
@@ -57,7 +57,7 @@ impl<'a> Csv<'a> {
             near_title = near_title.saturating_sub(1);
         }
         if ends_with_totals && self.layout.format.is_none() {
-            return Err("its last row looks like totals; remove it, or submit it too with --format csv".to_owned());
+            return Err("the last row looks like totals; remove it, or pass --format csv to submit it too".to_owned());
         }
         // Spreadsheets write semicolons where the comma is the decimal mark.
         if let Point::Doubtful(fault) = self.point
@@ -101,7 +101,7 @@ impl<'a> Csv<'a> {
         let title = if may_have_title { header::title(&rows) } else { 0 };
         for row in rows.drain(..title) {
             let text = shown(row.filled().next().unwrap_or_default());
-            warnings.push(at(row.line, &format!("`{text}` is left out as a title; --skip-lines 0 keeps it")));
+            warnings.push(at(row.line, &format!("`{text}` was skipped as a title; pass --skip-lines 0 to keep it")));
         }
         let [first, others @ ..] = &rows[..] else { return Ok(rows) };
         let has_header = self.has_header(first, others).map_err(|fault| at(first.line, &fault))?;
@@ -112,12 +112,15 @@ impl<'a> Csv<'a> {
             self.header.clone_from(&self.names);
         }
         if may_have_title && given.is_none() && header::stands_apart(&rows) {
-            warnings.push(at(first.line, &format!("it is taken as the header; --header confirms that, and {TITLE}")));
+            warnings
+                .push(at(first.line, &format!("this row is used as the header; pass --header to confirm, or {TITLE}")));
         }
         rows.drain(..usize::from(has_header));
         if header::begins_with_words(&rows) {
-            warnings
-                .push(at(rows[0].line, "it looks like units or names, but is submitted; if it is no data, remove it"));
+            warnings.push(at(
+                rows[0].line,
+                "this row looks like units or column names, but is submitted; remove it if it is not data",
+            ));
         }
         Ok(rows)
     }
@@ -125,21 +128,23 @@ impl<'a> Csv<'a> {
     /// Returns true if the first row is the header. Refuses one that contradicts the default.
     fn has_header(&self, first: &Record, others: &[Record]) -> Result<bool, String> {
         if let [one, other, ..] = first.delimiters[..] {
-            return Err(format!("it has {one:?} and {other:?}; choose with --delimiter; {TITLE}"));
+            return Err(format!(
+                "both {one:?} and {other:?} could be the delimiter; choose with --delimiter, or {TITLE}"
+            ));
         }
         let columns = &self.layout.columns;
         match self.layout.header {
             Some(false) if columns.is_empty() => Err("--header=false needs --columns".to_owned()),
             Some(given) => Ok(given),
             None if columns.is_empty() => header::value_in(first, others).map_or(Ok(true), |cell| {
-                let remedy = "give --header if this line has the names, or else name the columns with --columns";
-                Err(format!("`{}` looks like a value, not a name; {remedy}; {TITLE}", shown(cell)))
+                let remedy = "pass --header if this line is the header, or name the columns with --columns";
+                Err(format!("`{}` looks like a value, not a column name; {remedy}; {TITLE}", shown(cell)))
             }),
             None => {
                 let is_own =
                     |(cell, name): &(&String, &String)| !cell.is_empty() && cell.eq_ignore_ascii_case(name.trim());
                 first.cells.iter().zip(columns).find(is_own).map_or(Ok(false), |(cell, _)| {
-                    let remedy = "--header leaves this line out, and --header=false submits it";
+                    let remedy = "pass --header to skip this line, or --header=false to submit it";
                     Err(format!("`{}` is the name of its column; {remedy}", shown(cell)))
                 })
             }
@@ -182,15 +187,18 @@ impl<'a> Csv<'a> {
     /// Refuses a row that does not fit the header. Spreadsheets add empty columns without a name, which do no harm.
     fn check(&self, cells: &[String]) -> Result<(), String> {
         if cells == self.header {
-            return Err("it repeats the header; remove it".to_owned());
+            return Err("this row repeats the header; remove it".to_owned());
         }
         if let Some(name) = self.names.iter().skip(cells.len()).find(|name| !name.is_empty()) {
-            return Err(format!("it ends before the column `{}`; an empty cell needs its delimiter too", shown(name)));
+            return Err(format!(
+                "this row ends before the column `{}`; add a delimiter for each empty cell",
+                shown(name)
+            ));
         }
         let is_named = |place: usize| self.names.get(place).is_some_and(|name| !name.is_empty());
         match cells.iter().enumerate().find(|(place, cell)| !(cell.is_empty() || is_named(*place))) {
             Some((place, cell)) => Err(format!(
-                "the header has no name for cell {}, `{}`; a cell that holds a delimiter needs double quotes",
+                "the header has no name for cell {}, `{}`; put double quotes around a cell that contains the delimiter",
                 place + 1,
                 shown(cell)
             )),
@@ -207,7 +215,13 @@ impl<'a> Csv<'a> {
             "" => Ok("null".to_owned()),
             word @ ("true" | "false" | "null") => Ok(word.to_owned()),
             _ => serde_json::from_str::<&RawValue>(cell).map(|json| with_lf(json.get()).replace('\n', " ")).map_err(
-                |_| format!("`{}` in the column `{}` is not JSON, such as 1234.5 or true", shown(cell), shown(name)),
+                |_| {
+                    format!(
+                        "`{}` in the column `{}` is not JSON; expected a value such as 1234.5 or true",
+                        shown(cell),
+                        shown(name)
+                    )
+                },
             ),
         }
     }

@@ -69,7 +69,7 @@ impl<'a> Lines<'a> {
             };
             let (line, after) = rest.split_at(length);
             if line.contains('\0') {
-                return Err("it has a zero byte, so it is no text; save the file as UTF-8".to_owned());
+                return Err("found a zero byte, so this is not a text file; save the file as UTF-8".to_owned());
             }
             self.follows_cr = after.starts_with('\r');
             self.start += length + after.len().min(1);
@@ -102,7 +102,7 @@ impl<'a> Lines<'a> {
         self.end = match decoder.decode_to_string_without_replacement(&bytes, &mut self.text, is_last).0 {
             DecoderResult::InputEmpty => is_last.then_some(Ok(())),
             _ => Some(Err(format!(
-                "it is not {}; save the file as UTF-8, or name its encoding, as in --encoding windows-1252",
+                "the text is not {}; save the file as UTF-8, or specify its encoding, as in --encoding windows-1252",
                 decoder.encoding().name()
             ))),
         };
@@ -111,7 +111,7 @@ impl<'a> Lines<'a> {
 }
 
 pub(super) fn too_long() -> String {
-    format!("a payload may have {} bytes, and this one has more", bytes_max())
+    format!("the row exceeds the payload limit of {} bytes", bytes_max())
 }
 
 /// Chooses the encoding of a file without a byte-order mark.

@@ -18,7 +18,7 @@ use serde_json::value::RawValue;
 use std::io::Read;
 use std::path::Path;
 
-const ARRAY: &str = "`jq -c '.[]'` turns an array into lines";
+const ARRAY: &str = "convert the array to JSON Lines with `jq -c '.[]'`";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Format {
@@ -30,28 +30,29 @@ enum Format {
 #[derive(Args, Debug, Default, PartialEq, Eq)]
 #[group(skip)]
 pub(crate) struct Layout {
-    /// The format of --file; otherwise its extension or its first character decides.
+    /// The format of --file. By default it is detected from the file's extension or first character.
     #[arg(long)]
     format: Option<Format>,
     /// The encoding of --file if it is neither UTF-8 nor UTF-16, such as windows-1252.
     #[arg(long, value_name = "NAME", value_parser = encoding)]
     encoding: Option<&'static Encoding>,
-    /// Leave out the first lines of --file, such as a title.
+    /// Skip this many lines at the start of --file, such as a title.
     #[arg(long, value_name = "N")]
     skip_lines: Option<u64>,
-    /// The character between the cells of CSV, or `tab`; otherwise the header decides.
+    /// The CSV delimiter: one character, or `tab`. By default it is detected from the header.
     #[arg(long, value_name = "CHAR", value_parser = delimiter)]
     delimiter: Option<char>,
-    /// Take the first row of CSV as its header, although it looks like values. With `=false` it is data.
+    /// Treat the first CSV row as the header, even if it looks like data. Use --header=false to treat it as data.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     header: Option<bool>,
-    /// The names of the columns, for CSV without a header. With --header they replace its names.
+    /// The column names, for a CSV file without a header. With --header, they replace the names in the header.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     columns: Vec<String>,
-    /// The columns of CSV that hold numbers, booleans or other JSON. All others are text.
+    /// The CSV columns that contain numbers, booleans or other JSON. All other columns become strings.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     json_columns: Vec<String>,
-    /// Read 1.250 in --json-columns as one and a quarter, also between semicolons.
+    /// Treat the dot in numbers such as 1.250 as a decimal point, even in a semicolon-separated file. Applies to
+    /// --json-columns.
     #[arg(long)]
     decimal_point: bool,
 }
@@ -78,16 +79,19 @@ pub(crate) struct Remarks {
 }
 
 pub(crate) fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
-    Encoding::for_label_no_replacement(name.as_bytes()).ok_or("give a name such as windows-1252, latin2 or shift_jis")
+    Encoding::for_label_no_replacement(name.as_bytes())
+        .ok_or("unknown encoding; use a name such as windows-1252, latin2 or shift_jis")
 }
 
 fn delimiter(text: &str) -> Result<char, &'static str> {
-    if ["tab", r"\t"].contains(&text) { Ok('\t') } else { text.parse().map_err(|_| "give one character, or `tab`") }
+    if ["tab", r"\t"].contains(&text) { Ok('\t') } else { text.parse().map_err(|_| "expected one character, or `tab`") }
 }
 
 /// Words the failure of the temporary file that holds checked rows.
 pub(crate) fn unbuffered(error: std::io::Error) -> CliError {
-    CliError::Failed(format!("the temporary copy of the rows has failed: {error}; TMPDIR names its folder"))
+    CliError::Failed(format!(
+        "could not buffer the rows in a temporary file: {error}; set TMPDIR to a writable folder with free space"
+    ))
 }
 
 impl Layout {
@@ -114,7 +118,9 @@ impl Layout {
             pass(&Row { line, payload, identity: payload }, take).map_err(|fault| at(line, &fault))?;
         }
         if is_one_array == Some(true) && self.format.is_none() {
-            return Err(format!("it is one array; {ARRAY}, and --format jsonl submits it as one payload"));
+            return Err(format!(
+                "the file contains a single JSON array; {ARRAY}, or pass --format jsonl to submit it as one payload"
+            ));
         }
         Ok(Remarks::default())
     }
@@ -146,7 +152,8 @@ fn pass(row: &Row<'_>, take: &mut Take<'_>) -> Result<(), String> {
 fn json(line: &str) -> Result<String, String> {
     serde_json::from_str::<&RawValue>(line).map(|json| json.get().to_owned()).map_err(|error| {
         let cause = error.to_string().replace(" line 1 ", " ");
-        let remedy = if line.trim_start().starts_with('[') { ARRAY } else { "each line must hold one whole value" };
-        format!("it is not JSON ({cause}); {remedy}")
+        let remedy =
+            if line.trim_start().starts_with('[') { ARRAY } else { "each line must contain one complete JSON value" };
+        format!("not JSON ({cause}); {remedy}")
     })
 }

@@ -22,7 +22,7 @@ impl Point {
             *self = Self::Decimal;
         } else if matches!(self, Self::Unknown) {
             let (column, other) = (shown(column), number.replace('.', ""));
-            let remedy = "save it without separators of thousands, or give --decimal-point";
+            let remedy = "remove the thousands separators, or pass --decimal-point if the dot is a decimal point";
             *self =
                 Self::Doubtful(at(line, &format!("`{number}` in the column `{column}` may mean {other}; {remedy}")));
         }

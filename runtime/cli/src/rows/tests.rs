@@ -51,16 +51,16 @@ fn each_way_to_save_a_table_gives_the_same_payloads() {
 #[test]
 fn the_header_is_found_and_a_doubt_gets_a_warning() {
     for (words, text, first, warning) in [
-        ("-", "Newsletter March\n\nemail\na@b.c", r#"{"email":"a@b.c"}"#, "`Newsletter March` is left out"),
-        ("-", "Orders;\nof 2026;\n;\na;b\n1;2", r#"{"a":"1","b":"2"}"#, "line 2: `of 2026` is left out"),
-        ("-", "Guests\n\nname\nAnn", r#"{"Guests":"name"}"#, "line 1: it is taken as the header"),
+        ("-", "Newsletter March\n\nemail\na@b.c", r#"{"email":"a@b.c"}"#, "`Newsletter March` was skipped"),
+        ("-", "Orders;\nof 2026;\n;\na;b\n1;2", r#"{"a":"1","b":"2"}"#, "line 2: `of 2026` was skipped"),
+        ("-", "Guests\n\nname\nAnn", r#"{"Guests":"name"}"#, "line 1: this row is used as the header"),
         ("- --header", "email\n\na@b.c\nd@e.f", r#"{"email":"a@b.c"}"#, ""),
         ("- --skip-lines 0", "user name\n\nann\nbob2", r#"{"user name":"ann"}"#, ""),
         ("-", "a,b\r\r\n1,2\r\r\n3,4", r#"{"a":"1","b":"2"}"#, ""),
-        ("-", "part,mass\n,kg\nnail,2", r#"{"part":"","mass":"kg"}"#, "line 2: it looks like units"),
-        ("-", "Newsletter\nemail\na@b.c", r#"{"Newsletter":"email"}"#, "line 2: it looks like units or names"),
-        ("-", "Guests, March\n\nname,town\nAnn,Rome", r#"{"Guests":"name","March":"town"}"#, "taken as the header"),
-        ("- --header --columns a,b", "Sales\n\nland,2025\nDE,1", r#"{"a":"DE","b":"1"}"#, "`Sales` is left out"),
+        ("-", "part,mass\n,kg\nnail,2", r#"{"part":"","mass":"kg"}"#, "line 2: this row looks like units"),
+        ("-", "Newsletter\nemail\na@b.c", r#"{"Newsletter":"email"}"#, "line 2: this row looks like units or names"),
+        ("-", "Guests, March\n\nname,town\nAnn,Rome", r#"{"Guests":"name","March":"town"}"#, "used as the header"),
+        ("- --header --columns a,b", "Sales\n\nland,2025\nDE,1", r#"{"a":"DE","b":"1"}"#, "`Sales` was skipped"),
         ("-", "order id\nA-1\n\nnone\nA-3", r#"{"order id":"A-1"}"#, ""),
         ("-", "day (dd/mm/yyyy)\n01/02/2027", r#"{"day (dd/mm/yyyy)":"01/02/2027"}"#, ""),
         ("-", "City/State/Zip\nAustin/TX/78701", r#"{"City/State/Zip":"Austin/TX/78701"}"#, ""),
@@ -94,9 +94,9 @@ fn a_column_of_json_keeps_its_digits() {
 #[test]
 fn a_fault_is_named_with_its_line() {
     for (words, bytes, fault) in [
-        ("-", &b"{}\r\n\r\n{a}"[..], "line 3: it is not JSON (key must be a string at column 2)"),
-        ("-", b"[{},{}]\n", "it is one array"),
-        ("-", b"a,b\n1,\"x\ny\"\n2", "line 4: it ends before the column `b`"),
+        ("-", &b"{}\r\n\r\n{a}"[..], "line 3: not JSON (key must be a string at column 2)"),
+        ("-", b"[{},{}]\n", "a single JSON array"),
+        ("-", b"a,b\n1,\"x\ny\"\n2", "line 4: this row ends before the column `b`"),
         ("-", b"a,b\n1,2,5", "line 2: the header has no name for cell 3, `5`"),
         ("-", b"a,b\n1,\"x\n2,y\n", "line 2: the quote of cell 2 is not closed"),
         ("-", b"a,b\n1,\"x\n2,\"y\"\n", "line 2: text follows the closing quote"),
@@ -107,7 +107,7 @@ fn a_fault_is_named_with_its_line() {
         ("-", b"ann@example.com\nben@example.com", "--columns"),
         ("-", b"A-1001\nA-1002\nA-1003", "line 1: `A-1001` looks like a value"),
         ("-", b"KX-2041\nBR-7719\nZZ-0003", "--header"),
-        ("- --header --columns a,b", b"x,2025\n1,2\nx,2025", "line 3: it repeats the header"),
+        ("- --header --columns a,b", b"x,2025\n1,2\nx,2025", "line 3: this row repeats the header"),
         ("- --json-columns amt", b"id;amt\nA;7\nB;-12.500\nC;1.250", "line 3: `-12.500`"),
         ("-", b"A-999,Ann\nA-1000,Bob", "--header"),
         ("-", b"3f2b8c1e-9d4a-4b6f-8a1c-2e5d7f9b0c3a\nc56a4180-65aa-42ec-a945-5fd21dec0538", "--header"),
@@ -120,8 +120,8 @@ fn a_fault_is_named_with_its_line() {
         ("- --json-columns amt", b"id;amt\nA;1.250", "line 2: `1.250` in the column `amt` may mean 1250"),
         ("-", b"a,b\nx,2\nTotal:,2\n,", "looks like totals"),
         ("-", b"a,a\n1,2", "line 1: two columns"),
-        ("-", b"a,b\n1,2\na,b", "line 3: it repeats the header"),
-        ("-", b"a\nb\nZo\xEB\n", "line 3: it is not UTF-8"),
+        ("-", b"a,b\n1,2\na,b", "line 3: this row repeats the header"),
+        ("-", b"a\nb\nZo\xEB\n", "line 3: the text is not UTF-8"),
         ("-", b"PK\x03\x04", "workbook"),
         ("- --json-columns b", b"a;b\n1;2,5", "line 2: `2,5` in the column `b`"),
         ("- --json-columns prise", b"price\n1", "did you mean `price`"),
@@ -135,11 +135,11 @@ fn a_fault_is_named_with_its_line() {
 fn a_character_or_a_line_end_may_lie_across_two_chunks() {
     for length in 65_530..65_536 {
         let text = format!("\"{}€\"\r\nx", "a".repeat(length - 1));
-        assert!(read("a.jsonl", text.as_bytes()).unwrap_err().starts_with("line 2: it is not JSON"), "{length}");
+        assert!(read("a.jsonl", text.as_bytes()).unwrap_err().starts_with("line 2: not JSON"), "{length}");
     }
 }
 
 #[test]
 fn an_endless_line_is_refused() {
-    assert!(read("-", std::io::repeat(b'a')).unwrap_err().starts_with("line 1: a payload may have"));
+    assert!(read("-", std::io::repeat(b'a')).unwrap_err().starts_with("line 1: the row exceeds the payload limit"));
 }

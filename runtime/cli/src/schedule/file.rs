@@ -14,11 +14,11 @@ pub(super) fn read<T: DeserializeOwned>(path: &Path, needs: &str) -> Result<T, C
     let name = if path == Path::new("-") { "stdin".into() } else { path.to_string_lossy() };
     let bytes = payload::file_bytes(path, BYTES_MAX)?;
     if bytes.len() > BYTES_MAX {
-        return Err(invalid(&name, format!("file over {BYTES_MAX} bytes")));
+        return Err(invalid(&name, format!("the file exceeds the limit of {BYTES_MAX} bytes")));
     }
     let text = decode(&name, &bytes, needs)?;
     if !text.trim_start().starts_with('{') {
-        return Err(invalid(&name, format!("not an object with {needs}")));
+        return Err(invalid(&name, format!("expected an object with {needs}")));
     }
     let parse = |text: &str| {
         leasehold_input::from_json::<T>(text.as_bytes()).map_err(|error| match error.line {

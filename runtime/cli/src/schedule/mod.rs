@@ -18,7 +18,7 @@ use leasehold_core::explain::quoted;
 use leasehold_core::ids::Namespace;
 use std::path::{Path, PathBuf};
 
-/// Start an execution or a flow at set times.
+/// Run a task or a flow on a cron schedule or at an interval.
 #[derive(Args, Debug)]
 pub struct ScheduleArgs {
     #[command(subcommand)]
@@ -34,53 +34,53 @@ enum Verb {
         #[command(flatten)]
         definition: Box<set::Definition>,
     },
-    /// Show a schedule with its next times and its last runs.
+    /// Show a schedule with its upcoming and recent runs.
     Show(Named),
     /// List the schedules.
     List {
-        /// Only those that this owner has declared.
+        /// Only schedules declared by this owner.
         #[arg(long)]
         owner: Option<String>,
-        /// The place at which the page before ended.
+        /// Continue from the cursor that the previous page printed.
         #[arg(long)]
         cursor: Option<String>,
-        /// The length of a page, from 1 to 1,000.
+        /// The maximum number of schedules to list, from 1 to 1,000.
         #[arg(long)]
         limit: Option<u32>,
         #[command(flatten)]
         scope: Scope,
     },
-    /// Delete a schedule; its runs go on.
+    /// Delete a schedule. Runs that it has already created continue.
     Delete(Named),
-    /// Drop the times of a schedule until it is resumed.
+    /// Pause a schedule. Runs that fall due while it is paused are skipped.
     Pause(Named),
-    /// Let a paused schedule run again.
+    /// Resume a paused schedule.
     Resume(Named),
     /// Create one run now, and print its id.
     Trigger {
         #[command(flatten)]
         named: Named,
-        /// Makes repeats safe: a second trigger with the same key finds the first run.
+        /// Prevent duplicates: triggering again with the same key returns the existing run.
         #[arg(long)]
         idempotency_key: Option<String>,
     },
-    /// Create the runs of past times that have none.
+    /// Create the missing runs for a time range in the past.
     Backfill {
         #[command(flatten)]
         named: Named,
         /// The start of the range, such as 2027-01-05T00:00Z or 7d.
         #[arg(long, alias = "from-at", value_name = "TIME|AGE", value_parser = When::past)]
         from: When,
-        /// The end of the range, which is not part of it.
+        /// The end of the range (exclusive).
         #[arg(long, alias = "until-at", value_name = "TIME|AGE", value_parser = When::past, default_value = "now")]
         until: When,
-        /// Also create runs that retention may have removed.
+        /// Also create runs that may have already run and been deleted by retention.
         #[arg(long)]
         again: bool,
     },
-    /// Declare all schedules of an owner from a file, and retire its others.
+    /// Apply an owner's schedules from a file, and retire that owner's schedules that are not in the file.
     Apply {
-        /// An object with `owner` and `schedules`, as JSON with or without comments; `-` is the standard input.
+        /// A JSON file with `owner` and `schedules`, or `-` for stdin. Comments are allowed.
         file: PathBuf,
         #[command(flatten)]
         scope: Scope,
@@ -89,7 +89,7 @@ enum Verb {
 
 #[derive(Args, Debug)]
 struct Named {
-    /// The schedule; a declared one is OWNER:NAME.
+    /// The schedule name. For a schedule declared by an owner, use OWNER:NAME.
     name: String,
     #[command(flatten)]
     scope: Scope,
@@ -97,7 +97,8 @@ struct Named {
 
 #[derive(Args, Debug)]
 struct Scope {
-    /// The namespace; without it that of a confined key, or `default`, and for a list all.
+    /// The namespace. Defaults to your API key's namespace. If the key has none, `list` shows all namespaces and other
+    /// commands use `default`.
     #[arg(long, value_parser = |text: &str| Namespace::try_new(text))]
     namespace: Option<Namespace>,
     #[command(flatten)]
@@ -122,7 +123,7 @@ impl Named {
         let (name, namespace) = (quoted(&self.name), self.scope.namespace.as_ref());
         let place =
             namespace.map_or_else(|| "your default namespace".to_owned(), |name| format!("the namespace {name}"));
-        Err(CliError::Failed(format!("not_found: {place} has no schedule {name}; `leasehold schedule list` shows all")))
+        Err(CliError::Failed(format!("not_found: {place} has no schedule {name}; see `leasehold schedule list`")))
     }
 }
 
@@ -186,7 +187,7 @@ async fn trigger(server: &Server, named: &Named, idempotency_key: Option<String>
     } else {
         output::data(&id);
         if answer.outcome == ScheduleOutcome::Duplicate {
-            output::note("nothing was started: the idempotency key stands for this run");
+            output::note("nothing was started: this run already exists for the idempotency key");
         }
     }
     output::rescue(&id);
@@ -205,7 +206,7 @@ async fn backfill(server: &Server, named: &Named, mut args: BackfillSchedule) ->
             render::show(&done, as_json);
             return Ok(());
         };
-        output::advance(&format!("{created} runs created; going on from {next}"), as_json);
+        output::advance(&format!("{created} runs created; continuing from {next}"), as_json);
         args.from_at = next;
     }
 }
@@ -215,7 +216,10 @@ async fn apply(server: &Server, path: &Path, scope: &Scope) -> Result<(), CliErr
     if let (Some(own), Some(given)) = (&set.namespace, &scope.namespace)
         && own != given
     {
-        return Err(invalid("--namespace", format!("the file names {own}; leave out one of the two")));
+        return Err(invalid(
+            "--namespace",
+            format!("the file specifies a different namespace, {own}; omit --namespace or change the file"),
+        ));
     }
     set.namespace = set.namespace.or_else(|| scope.namespace.clone());
     let mut answer = server.ask(server.engine.declare_schedules(set)).await?;
@@ -225,8 +229,8 @@ async fn apply(server: &Server, path: &Path, scope: &Scope) -> Result<(), CliErr
     render::show(&answer, scope.connection.json);
     match answer.wins_at.filter(|_| answer.outcome == ScheduleOutcome::Superseded) {
         Some(at) => Err(CliError::Failed(format!(
-            "nothing changed, because a newer set has replaced this one; to roll back, stop the workers that declare \
-             the newer set, and apply this one again from {at}"
+            "nothing changed, because a newer set of schedules has replaced this one; to roll back, \
+             stop the workers that declare the newer set, and apply this file again at or after {at}"
         ))),
         None => Ok(()),
     }

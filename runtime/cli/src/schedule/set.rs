@@ -16,53 +16,53 @@ use std::path::PathBuf;
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("timing").required(true).args(["cron", "every"]))]
 pub(super) struct Definition {
-    /// Which handler runs each execution.
+    /// The kind of task to run.
     #[arg(required_unless_present = "flow")]
     kind: Option<String>,
-    /// A cron text in quotes, such as '30 2 * * *' or @daily.
+    /// A cron expression in quotes, such as '30 2 * * *' or @daily.
     #[arg(long, value_name = "TEXT")]
     cron: Option<String>,
-    /// The zone of the cron text, such as Europe/Berlin; by default UTC.
+    /// The time zone of the cron expression, such as Europe/Berlin. Defaults to UTC.
     #[arg(long, alias = "timezone", value_name = "ZONE")]
     time_zone: Option<String>,
-    /// A fixed interval, such as 5m. It counts from --starts-at, or else from 1970.
+    /// Run at a fixed interval, such as 5m. Intervals count from --starts-at, or from the Unix epoch by default.
     #[arg(long, value_name = "DURATION", value_parser = ms)]
     every: Option<u64>,
-    /// The rule for a time at which the last run is open.
+    /// What to do if the previous run has not finished.
     #[arg(long, default_value = "skip", ignore_case = true, value_parser = word(Overlap::ALL, Overlap::as_str))]
     overlap: Overlap,
-    /// Cancel a last run that no worker has started, in favour of the next time.
+    /// If no worker has started the previous run when the next one is due, cancel the previous run.
     #[arg(long)]
     replace_unclaimed: bool,
-    /// Which of several due times get a run, as after an outage.
+    /// Which missed runs to start when several are overdue, for example after downtime.
     #[arg(long, default_value = "latest", ignore_case = true, value_parser = word(CatchUp::ALL, CatchUp::as_str))]
     catch_up: CatchUp,
-    /// Drop a time that has been due for longer.
+    /// Do not start runs that are overdue by more than this duration.
     #[arg(long, value_name = "DURATION", value_parser = ms)]
     catch_up_window: Option<u64>,
-    /// Delay each run by less than this.
+    /// Delay each run by up to this duration, so that many schedules do not start at once.
     #[arg(long, value_name = "DURATION", value_parser = ms)]
     jitter: Option<u64>,
-    /// Leave out the times before this one.
+    /// Do not schedule runs before this time.
     #[arg(long, value_name = "TIME|DELAY", value_parser = When::future)]
     starts_at: Option<When>,
-    /// Leave out the times after this one.
+    /// Do not schedule runs after this time.
     #[arg(long, value_name = "TIME|DELAY", value_parser = When::future)]
     ends_at: Option<When>,
-    /// Start the flow of this file in place of one execution; `-` is the standard input.
+    /// Start the flow defined in this file instead of a single task. Use `-` for stdin.
     #[arg(long, value_name = "FILE")]
     #[arg(conflicts_with_all = ["kind", "payload", "payload_file", "lane", "priority", "tags", "policy", "budget", "quota"])]
     flow: Option<PathBuf>,
     /// The payload for the handler, as text.
     #[arg(long, conflicts_with = "payload_file", allow_hyphen_values = true)]
     payload: Option<String>,
-    /// A file with the payload; `-` is the standard input.
+    /// Read the payload from this file, or from stdin with `-`.
     #[arg(long, value_name = "FILE")]
     payload_file: Option<PathBuf>,
-    /// The lane of each execution; by default `default`.
+    /// The lane to submit each run to. Defaults to `default`.
     #[arg(long, value_parser = |text: &str| LaneId::try_new(text))]
     lane: Option<LaneId>,
-    /// The priority within the lane: 0 to 9000.
+    /// The priority within the lane, from 0 to 9000; higher runs first.
     #[arg(long, allow_hyphen_values = true)]
     priority: Option<i32>,
     /// A tag, `namespace.name=value`; may be repeated.
@@ -77,7 +77,7 @@ pub(super) struct Definition {
     /// A quota policy to attach.
     #[arg(long, value_name = "NAME|ID", value_parser = QuotaPolicyId::resolve)]
     quota: Option<QuotaPolicyId>,
-    /// Start a task of this kind, in the lane `default`, for each execution that fails or expires for good.
+    /// Submit a task of this kind to the lane `default` whenever a run fails permanently or expires.
     #[arg(long, value_name = "KIND", conflicts_with = "flow")]
     after_failure: Option<String>,
 }
@@ -89,7 +89,7 @@ fn ms(text: &str) -> Result<u64, leasehold_input::InputError> {
 /// Reads one of some words, in any letter case.
 fn word<T: Copy + Send + Sync>(all: &'static [T], spell: fn(T) -> &'static str) -> impl TypedValueParser<Value = T> {
     let find = move |given: String| all.iter().copied().find(|one| spell(*one).eq_ignore_ascii_case(&given));
-    PossibleValuesParser::new(all.iter().copied().map(spell)).try_map(move |given| find(given).ok_or("unknown word"))
+    PossibleValuesParser::new(all.iter().copied().map(spell)).try_map(move |given| find(given).ok_or("unknown value"))
 }
 
 impl Definition {

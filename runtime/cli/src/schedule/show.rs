@@ -59,7 +59,7 @@ fn timing(schedule: &ScheduleView) -> String {
 
 fn state(schedule: &ScheduleView) -> String {
     let state = output::plain(&json!(schedule.state));
-    if schedule.is_queued { format!("{state}, a time waits for the last run") } else { state }
+    if schedule.is_queued { format!("{state}, next run queued until the previous run finishes") } else { state }
 }
 
 pub(super) fn run_id(execution: Option<ExecutionId>, flow: Option<FlowId>) -> String {
@@ -81,8 +81,8 @@ fn warn(schedule: &ScheduleView) {
     if schedule.ahead_at.is_some() {
         let (until, namespace) = (utc(schedule.ahead_at), quoted(schedule.namespace.as_str()));
         note(format!(
-            "rests until {until}, because the clock has stepped back; \
-             `leasehold schedule resume {name} --namespace {namespace}` starts it from now"
+            "will not run until {until}, because the clock moved backwards; \
+             to restart it from the current time, run `leasehold schedule resume {name} --namespace {namespace}`"
         ));
     }
     if let Some(refusal) = &schedule.refusal {

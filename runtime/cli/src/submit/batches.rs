@@ -79,17 +79,19 @@ pub(super) async fn submit(
     let Batches { file, template, counts, pending, .. } = batches.into_inner();
     let Counts { created, existing, different, removed, first_created, mut warnings, .. } = counts;
     if is_numbered && removed > 0 {
-        warnings.push(format!("rows that may have moved unnoticed, because their executions were removed: {removed}"));
+        warnings.push(format!(
+            "rows that could not be checked for changes, because their earlier executions were removed: {removed}"
+        ));
     }
     if let Some(id) = first_created.filter(|_| ended.is_ok()) {
         warnings.extend(args.warnings(server, &template, id, true).await);
     }
     if let Some(Row { line, .. }) = pending.first() {
-        warnings.push(format!("stopped at line {line}; the same command submits the rest"));
+        warnings.push(format!("stopped at line {line}; run the same command again to submit the rest"));
     } else if rows == 0 {
         warnings.push("the file has no rows".to_owned());
     } else if existing == rows {
-        warnings.push("all rows were submitted before; a new --idempotency-key submits them once more".to_owned());
+        warnings.push("all rows were submitted before; use a new --idempotency-key to submit them again".to_owned());
     }
     for warning in warnings.iter().filter(|_| !as_json) {
         warn(warning);
@@ -102,7 +104,7 @@ pub(super) async fn submit(
     match ended {
         Err(CliError::EndUnknown { cause, .. }) => Err(cause.into()),
         Ok(()) if different > 0 => Err(CliError::Failed(format!(
-            "rows that were not submitted, because their keys stand for other executions: {different}"
+            "rows that were not submitted, because their idempotency keys belong to different executions: {different}"
         ))),
         other => other,
     }
@@ -135,11 +137,12 @@ fn with_window(request: CreateExecutionRequest) -> Result<CreateExecutionRequest
     if window <= 1 || matches!(policy["on_duplicate"].as_str(), Some("replace" | "debounce")) {
         return Err(invalid(
             "--file",
-            "its keys must last; leave `dedup_window_ms` and `on_duplicate` out of the policy",
+            "with this policy, submitting the file again would run rows twice; \
+             remove `dedup_window_ms` and `on_duplicate` from the policy",
         ));
     }
     if !policy["mailbox"].is_null() {
-        return Err(invalid("--file", "its rows have no order; leave `mailbox` out of the policy"));
+        return Err(invalid("--file", "rows from a file cannot run in order; remove `mailbox` from the policy"));
     }
     policy["dedup_window_ms"] = window.into();
     Ok(CreateExecutionRequest { policy: policy_text(&policy)?, ..request })
@@ -199,8 +202,8 @@ impl Batches {
         let counts = &self.counts;
         if counts.has_other_payload {
             return Err(CliError::Failed(
-                "rows have moved or changed since this --idempotency-key was used, so the submit has stopped; \
-                 restore them and add new rows at the end, or submit only the new rows under another name"
+                "stopped, because rows have moved or changed since this --idempotency-key was used; \
+                 restore them and add new rows at the end, or submit only the new rows with another --idempotency-key"
                     .to_owned(),
             ));
         }
@@ -244,7 +247,9 @@ impl Counts {
                 self.has_other_payload |= differs.iter().any(|part| part == "payload");
                 if self.different <= NAMED_MAX {
                     let (id, parts) = (execution.execution_id.plain(), differs.join(", "));
-                    self.warnings.push(format!("line {line}: its key stands for {id}, which differs in {parts}"));
+                    self.warnings.push(format!(
+                        "line {line}: the row's idempotency key belongs to {id}, which differs in {parts}"
+                    ));
                 }
             }
         }

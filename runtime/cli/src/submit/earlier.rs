@@ -10,7 +10,7 @@ use std::fs;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
-const REMEDY: &str = "submit a file that will change with --key-content or --key-field from its first time on";
+const REMEDY: &str = "if a file will change, use --key-content or --key-field from its first submission";
 
 /// The record of the last submit of one file name.
 pub(super) struct Earlier {
@@ -38,8 +38,8 @@ impl Earlier {
             _ => return Ok(None),
         }
         let warning = format!(
-            "a file named {} was submitted before with other rows, columns or keys, \
-             so rows that it had then run again; {REMEDY}",
+            "a file named {} was submitted before with different rows, \
+             columns or keys, so rows that were already submitted will run again; {REMEDY}",
             self.name
         );
         if args.connection.json {
@@ -60,6 +60,10 @@ impl Earlier {
     }
 
     fn trouble(&self, error: &io::Error) -> String {
-        format!("a change of {} cannot be noticed: {}: {error}; set XDG_STATE_HOME", self.name, self.record.display())
+        format!(
+            "changes to {} cannot be detected: {}: {error}; set XDG_STATE_HOME to a writable folder",
+            self.name,
+            self.record.display()
+        )
     }
 }

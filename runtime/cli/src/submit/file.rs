@@ -24,20 +24,21 @@ const DIGEST_BYTES: usize = 33;
 #[derive(Args, Debug)]
 #[group(skip)]
 pub(super) struct FileArgs {
-    /// Submit an execution for each row of a file of JSON Lines or CSV; `-` is the standard input.
-    /// The same command is safe to repeat for 7 days.
+    /// Submit one execution for each row of a JSON Lines or CSV file, or of stdin with `-`. Running the same command
+    /// again within 7 days does not create duplicates.
     #[arg(long, conflicts_with_all = ["payload", "payload_file", "wait", "singleton", "replacing", "debounce", "ordered_by"])]
     pub file: Option<PathBuf>,
-    /// Check --file and print its payloads, but submit nothing.
+    /// Check --file and print its payloads, without submitting them.
     #[arg(long)]
     pub dry_run: bool,
-    /// The column or member that identifies a row of --file, so that a changed file is safe to submit too.
+    /// The column or JSON field that identifies each row of --file, so that you can submit a changed file without
+    /// creating duplicates.
     #[arg(long, value_name = "NAME")]
     key_field: Option<String>,
     /// Identify each row of --file by its content, so that a changed file submits only its new and changed rows.
     #[arg(long, conflicts_with = "key_field")]
     key_content: bool,
-    /// Do not ask, although the profile is protected or --file has changed.
+    /// Do not ask for confirmation, even if the profile is protected or --file has changed.
     #[arg(long)]
     pub yes: bool,
     #[command(flatten)]
@@ -128,7 +129,7 @@ impl FileArgs {
             Some(path) => self.read(path, kind, name).map(Some),
             // Clap waives `requires` where the required option conflicts with a given one, such as `--payload`.
             None if self.dry_run || self.key() != RowKey::Number || self.layout != Layout::default() => {
-                Err(invalid("--file", "it is missing, but --dry-run or another of its options is given"))
+                Err(invalid("--file", "this option is required with --dry-run and the other file options"))
             }
             None => Ok(None),
         }
@@ -141,7 +142,7 @@ impl FileArgs {
 
     fn read(&self, path: &Path, kind: &str, name: Option<&str>) -> Result<Checked, CliError> {
         if name.is_some_and(|name| name.trim().is_empty()) {
-            return Err(invalid("--idempotency-key", "it is empty"));
+            return Err(invalid("--idempotency-key", "the key must not be empty"));
         }
         // The keys of singletons, replacements and debounces begin with the bare kind.
         let prefix = format!("file:{}", name.unwrap_or(kind));
@@ -159,7 +160,11 @@ impl FileArgs {
             digest.update(row.identity);
             digest.update("\n");
             if key.len() > room {
-                return Err(format!("its key has {} bytes, but only {room} fit after `{}`", key.len(), shown(&prefix)));
+                return Err(format!(
+                    "the row's key has {} bytes, but only {room} fit after the prefix `{}`; use a shorter key",
+                    key.len(),
+                    shown(&prefix)
+                ));
             }
             let written =
                 serde_json::to_writer(&mut copy, &Row { line: row.line, key, payload: row.payload.to_owned() });
@@ -226,5 +231,5 @@ fn field(payload: &str, name: &str) -> Result<String, String> {
     let is_number = json.starts_with(|c: char| c == '-' || c.is_ascii_digit());
     let key = if is_number { Some(json.to_owned()) } else { serde_json::from_str::<String>(json).ok() };
     key.filter(|key| !key.is_empty() && !key.contains(char::is_control))
-        .ok_or_else(|| format!("its key is {}; give a number, or one line of text", shown(json)))
+        .ok_or_else(|| format!("the row's key is {}; expected a number, or one non-empty line of text", shown(json)))
 }

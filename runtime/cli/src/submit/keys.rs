@@ -8,43 +8,45 @@ use serde_json::{Value, json};
 #[derive(Args, Debug)]
 #[group(skip)]
 pub(super) struct Keys {
-    /// Keep the idempotency key for as long as the execution is stored, and not only for a day.
+    /// Keep the idempotency key for as long as the execution is stored, instead of for one day.
     #[arg(long, requires = "idempotency_key", conflicts_with_all = ["singleton", "replacing", "debounce"])]
     keep_key: bool,
-    /// Apply the limits of the quota policy to this key alone, such as a customer.
+    /// Apply the quota policy's limits separately to this key, such as a customer id.
     #[arg(long, value_name = "KEY")]
     quota_key: Option<String>,
-    /// Submit nothing while an execution of this kind and key is open.
+    /// Do not submit if an unfinished execution has the same kind and key.
     #[arg(long, value_name = "KEY", conflicts_with_all = ["idempotency_key", "replacing", "debounce"])]
     pub singleton: Option<String>,
-    /// Cancel the open execution of this kind and key, and take its place.
+    /// Cancel any unfinished execution with the same kind and key, and submit this one instead.
     #[arg(long, value_name = "KEY", conflicts_with_all = ["idempotency_key", "debounce"])]
     replacing: Option<String>,
-    /// Give the payload and the delay of --in to the execution of this kind and key that has not started.
+    /// If an execution with the same kind and key has not started yet, replace its payload and delay instead of
+    /// submitting another. Requires a delay, such as --in 30s.
     #[arg(long, value_name = "KEY", conflicts_with = "idempotency_key")]
     pub debounce: Option<String>,
-    /// Let --debounce delay an execution by at most this time in all: 30s, 10m.
+    /// The longest total time that --debounce may postpone an execution, such as 30s or 10m.
     #[arg(long, value_name = "DURATION", requires = "debounce")]
     debounce_max: Option<String>,
-    /// Let the execution of --debounce start only after the running one of its key has ended.
+    /// With --debounce, do not start until the running execution with the same key has finished.
     #[arg(long, requires = "debounce", conflicts_with_all = ["idempotency_key", "singleton", "replacing"])]
     after_end: bool,
-    /// Run it after all earlier executions of this key, one at a time. One that runs out of retries pauses the key.
+    /// Run executions with this key one at a time, in submission order. If one runs out of retries, the later ones are
+    /// paused.
     #[arg(long, value_name = "KEY", conflicts_with_all = ["replacing", "debounce"])]
     ordered_by: Option<String>,
-    /// Take turns with the other keys of its lane, such as other customers.
+    /// The key for fair scheduling, such as a customer id. Different keys in a lane take turns.
     #[arg(long, value_name = "KEY")]
     fair_key: Option<String>,
-    /// Start a task of this kind, in the lane `default`, once it has failed or expired for good.
+    /// Submit a task of this kind to the lane `default` if the execution fails permanently or expires.
     #[arg(long, value_name = "KIND")]
     after_failure: Option<String>,
-    /// Put it and its descendants into a group, which `cancel-all` cancels.
+    /// Add the execution and its descendants to a group, which you can cancel with `cancel-all`.
     #[arg(long, value_name = "NAME")]
     group: Option<String>,
-    /// Let it expire unless it starts within this time after it is due: 30s, 10m.
+    /// Expire the execution if it has not started this long after it is due, such as 30s or 10m.
     #[arg(long, value_name = "DURATION")]
     start_within: Option<String>,
-    /// Let it expire unless it starts before this time: 2027-01-05T09:00+01:00.
+    /// Expire the execution if it has not started by this time, such as 2027-01-05T09:00+01:00.
     #[arg(long, value_name = "TIME")]
     start_by: Option<String>,
 }
@@ -54,7 +56,7 @@ impl Keys {
     pub fn attach(&self, policy: &mut Value, kind: &str) -> Result<Option<String>, CliError> {
         if let Some(key) = &self.quota_key {
             if policy["quota_policy_id"].is_null() {
-                return Err(invalid("--quota-key", "it needs a quota policy; add --quota ID"));
+                return Err(invalid("--quota-key", "this option needs a quota policy; add --quota ID"));
             }
             policy["quota_key"] = key.as_str().into();
         }
