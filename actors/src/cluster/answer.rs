@@ -93,7 +93,13 @@ where
     let answers = answers(wire::decode_request(body)?);
     let encode = |(): &mut (), answer| {
         let encoded = wire::encode(&answer);
-        ready(encoded.inspect_err(|error| tracing::error!(route = R::ROUTE, %error, "an answer has no form")).ok())
+        ready(
+            encoded
+                .inspect_err(
+                    |error| tracing::error!(route = R::ROUTE, %error, "could not encode a response to another node"),
+                )
+                .ok(),
+        )
     };
     Ok(Answer::Many(answers.scan((), encode).boxed()))
 }
@@ -113,7 +119,9 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
             let decide = async move {
                 // The caller would take an error as "not decided". It takes an empty response as an unknown outcome.
                 let outcomes = router.decide_forwarded(&member.cluster, commands).await;
-                Ok(outcomes.inspect_err(|error| tracing::error!(%error, "an answer has no form")).unwrap_or_default())
+                Ok(outcomes
+                    .inspect_err(|error| tracing::error!(%error, "could not encode a response to another node"))
+                    .unwrap_or_default())
             };
             Ok(Answer::One(decide.boxed()))
         }
@@ -158,6 +166,8 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
         Report::ROUTE => {
             one(body, |Report {}| ready(engine.cluster_report().ok_or(EngineError::Unavailable { op: "report" })))
         }
-        _ => Err(EngineError::invalid_input(format!("route {route:?}: the owner's program does not know it"))),
+        _ => Err(EngineError::invalid_input(format!(
+            "route {route:?}: not supported by the version of the node that owns the partition; upgrade that node"
+        ))),
     }
 }

@@ -81,7 +81,7 @@ impl Cluster {
         if refused.insert(caller) {
             tracing::warn!(
                 node = %caller,
-                "refused a node that this store does not list; it runs on a copy of the store, or its lease has lapsed"
+                "rejected a node that this store does not list; it uses a copy of the store, or its lease has expired"
             );
         }
         false

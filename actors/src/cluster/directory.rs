@@ -148,7 +148,7 @@ impl Cluster {
         let directory = self.directory();
         if directory.members.is_empty() {
             return Err(transport_error(
-                "this node has not read the members of its cluster; it has lost its lease or its store",
+                "this node does not know the cluster's members; it has lost its lease or cannot reach the store",
             ));
         }
 
@@ -157,7 +157,7 @@ impl Cluster {
                 Reachability::Unreachable(cause) => (*node, peer.address.clone(), Err(transport_error(cause))),
                 _ => (*node, peer.address.clone(), Ok(peer.clone())),
             },
-            None => (*node, String::new(), Err(transport_error("it has no address in the cluster"))),
+            None => (*node, String::new(), Err(transport_error("the node has no cluster address"))),
         };
         Ok(directory.members.keys().filter(|node| Some(**node) != directory.node).map(other).collect())
     }

@@ -21,8 +21,8 @@ impl Cluster {
     pub(crate) async fn prepare(&self, env: &Env) -> StoreResult<()> {
         let Some(store) = env.backend.membership().filter(|_| !env.backend.exclusive()) else {
             return Err(StoreError::refused(format!(
-                "A cluster needs a store that several nodes share, and this {} store serves one. Use PostgreSQL or \
-                 Valkey, or switch the cluster off.",
+                "A cluster needs a shared store, but this {} store supports only one node. Use PostgreSQL or Valkey, \
+                 or disable clustering.",
                 env.backend.tag().as_str()
             )));
         };

@@ -198,14 +198,14 @@ impl Router {
                 biased;
                 answer = peer.link.call(if renews { Channel::Control } else { Channel::Data }, route, body) => answer,
                 () = env.clock.sleep(time_left + Duration::from_millis(TOLERANCE_MS)) => {
-                    Err(Failure::Broken("the deadline has passed".to_owned()))
+                    Err(Failure::Broken("the forwarded request timed out".to_owned()))
                 }
             },
             Err(error) => Err(Failure::Refused(error.to_string())),
         };
         let outcomes = answer.and_then(|answer| match leasehold_protocol::decode_outcomes(&answer) {
             Ok(outcomes) if outcomes.len() == submits.len() => Ok(outcomes),
-            other => Err(Failure::Broken(format!("the answer cannot be read: {:?}", other.err()))),
+            other => Err(Failure::Broken(format!("could not decode the other node's response: {:?}", other.err()))),
         });
 
         let result = match &outcomes {

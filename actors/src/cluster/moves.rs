@@ -122,7 +122,12 @@ impl MoveRunner {
 
             let stayed = offered.saturating_sub(moved);
             if let Err(error) = &given {
-                tracing::warn!(to = %peer.node, count = stayed, %error, "a move of partitions failed; they stay here");
+                tracing::warn!(
+                    to = %peer.node,
+                    count = stayed,
+                    %error,
+                    "could not move partitions to another node; they stay on this node"
+                );
             }
             if given.is_err() || moved == 0 {
                 let longest = if is_postponed.into_inner() { POSTPONED_BACKOFF_MAX } else { BACKOFF_MAX };
@@ -286,7 +291,9 @@ pub(super) async fn receive(member: Arc<Member>, giver: NodeId, go: Go) -> Engin
         drop(port.send(Ok(taken)));
         loaded.await;
     });
-    answer.await.map_err(|_| EngineError::bug(BugKind::Panic, "the receiver of a move has ended"))?
+    answer
+        .await
+        .map_err(|_| EngineError::bug(BugKind::Panic, "the node that was receiving the partitions has stopped"))?
 }
 
 /// Acquires the partitions that `giver` still owns under the given epochs, and starts their actors.

@@ -103,7 +103,7 @@ impl PlacementOverrides {
                 return Ok(overrides);
             }
         }
-        Err(StoreError::busy("others keep changing the wishes"))
+        Err(StoreError::busy("the cluster's drains, pins or hold are being changed concurrently; try again"))
     }
 }
 

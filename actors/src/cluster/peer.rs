@@ -53,7 +53,9 @@ pub(super) fn unanswered(failure: Failure) -> EngineError {
         Failure::Crowded => {
             EngineError::ResourceExhausted { pool: "peer", max: CALLS_MAX as u64, retry_after_ms: Some(1000) }
         }
-        Failure::Refused(text) => EngineError::invalid_input(format!("the owner's node refused the request: {text}")),
+        Failure::Refused(text) => {
+            EngineError::invalid_input(format!("the node that owns the partition rejected the request: {text}"))
+        }
         Failure::Unsent(message) | Failure::Broken(message) => transport_error(message),
     }
 }
@@ -146,6 +148,6 @@ pub(crate) struct ResponseStream<T>(BoxStream<'static, EngineResult<T>>);
 impl<T> ResponseStream<T> {
     /// Waits for the next response. The end of the stream is an error.
     pub async fn next(&mut self) -> EngineResult<T> {
-        self.0.next().await.unwrap_or_else(|| Err(transport_error("the node has ended the request")))
+        self.0.next().await.unwrap_or_else(|| Err(transport_error("the other node closed the request")))
     }
 }

@@ -93,7 +93,7 @@ pub(super) async fn listen(member: Arc<Member>, peer: Arc<Peer>) {
         member.dispatcher.forget_needs(peer.node);
         if !matches!(before, Reachability::Unreachable(_)) {
             if before != (Reachability::Up { is_leaving: true }) {
-                tracing::warn!(node = %peer.node, address = peer.address, cause, "a node cannot be reached");
+                tracing::warn!(node = %peer.node, address = peer.address, cause, "cluster node is unreachable");
             }
             // The peer may have deregistered, so read the roster again.
             cluster.refresh_roster();
@@ -116,7 +116,7 @@ async fn in_time<T>(member: &Member, every: Duration, work: impl Future<Output =
 
     let waited = every * MISSES_MAX;
     Err(transport_error(format!(
-        "it has not answered for {waited:?}; it is frozen or overloaded, or its cluster.advertise is blocked"
+        "it has not responded for {waited:?}; it is frozen or overloaded, or its cluster.advertise address is blocked"
     )))
 }
 
@@ -140,7 +140,7 @@ async fn receive_status(member: &Member, peer: &Peer) -> EngineResult<Infallible
 
         let before = peer.set_reach(Reachability::Up { is_leaving });
         if before != (Reachability::Up { is_leaving }) {
-            tracing::info!(node = %peer.node, address = peer.address, is_leaving, "a node answers");
+            tracing::info!(node = %peer.node, address = peer.address, is_leaving, "cluster node is reachable");
             cluster.changed.notify_waiters();
             cluster.wake();
         }

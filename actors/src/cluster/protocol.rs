@@ -248,7 +248,9 @@ pub(crate) fn arguments_from_json<T: DeserializeOwned>(bytes: &[u8]) -> EngineRe
     let mut reader = serde_json::Deserializer::from_slice(bytes);
     let read = serde_ignored::deserialize(&mut reader, |path| unknown = Some(path.to_string()));
     match unknown {
-        Some(field) => Err(EngineError::invalid_input(format!("{field}: the owner's program does not know it"))),
+        Some(field) => Err(EngineError::invalid_input(format!(
+            "{field}: not supported by the version of the node that owns the partition; upgrade that node"
+        ))),
         None => read.map_err(|error| EngineError::invalid_input(error.to_string())),
     }
 }

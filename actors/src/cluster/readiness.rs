@@ -9,12 +9,13 @@ use crate::env::Env;
 use std::sync::atomic::Ordering;
 
 const LEAVING: &str = "the node is leaving its cluster";
-const NO_OWNER_YET: &str = "the node has reached no owner of partitions yet; `leasehold cluster why` names the cause";
-const NOT_REACHED: &str = "no other node has reached this one yet, so it can get no partitions; check its \
+const NO_OWNER_YET: &str = "this node has not yet reached any node that owns partitions; run `leasehold cluster why`";
+const NOT_REACHED: &str = "no other node has reached this one yet, so it cannot receive partitions; check its \
                            cluster.advertise and the firewall, or run `leasehold cluster why`";
-const CUT_OFF: &str =
-    "the node has reached no owner of partitions for longer than a lease; `leasehold cluster why` names the cause";
-const SHUT_OUT: &str = "the node has lost its lease while others have theirs; check its way to the store";
+const CUT_OFF: &str = "this node has not reached any node that owns partitions for longer than node.lease_ms; run \
+                       `leasehold cluster why`";
+const SHUT_OUT: &str =
+    "this node has lost its lease while other nodes still have theirs; check its connection to the store";
 
 impl Directory {
     /// Returns true if this node owns a partition, or a peer that answers does.

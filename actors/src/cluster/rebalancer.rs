@@ -209,7 +209,7 @@ impl Rebalancer {
             // Our own lease has expired, so the next heartbeat ends this incarnation. Until then it must not remove
             // nodes or acquire partitions.
             member.engine.node.lease.iter().for_each(|lease| lease.doubted.notify_waiters());
-            return Err(StoreError::busy("the node's lease has lapsed"));
+            return Err(StoreError::busy("the node's lease has expired"));
         }
 
         let rows: Vec<NodeRow> = roster.members.iter().map(|one| one.row.clone()).collect();
@@ -221,7 +221,7 @@ impl Rebalancer {
             let node = one.row.node;
             let is_silent = silent.contains(&one.row.node);
             if (is_silent || !one.row.lives_at(roster.now)) && env.backend.bury_node(node, is_silent).await? {
-                tracing::warn!(%node, "a node's lease has lapsed; its partitions are free");
+                tracing::warn!(%node, "another node's lease has expired; its partitions can be taken over");
                 continue;
             }
 
@@ -249,8 +249,8 @@ impl Rebalancer {
             if first_seen.take_if(|since| now >= *since + ALL_AFTER).is_some() {
                 tracing::warn!(
                     %node,
-                    "a node on this store is outside the cluster, so its partitions cannot be reached from here; \
-                     it has no cluster.listen or an older program. Stop it, and start it as part of the cluster"
+                    "a node on this store is outside the cluster, so its partitions cannot be reached from here; it \
+                     has no cluster.listen or runs an older version. Stop it, and start it as part of the cluster"
                 );
             }
         }
@@ -287,7 +287,8 @@ impl Rebalancer {
         directory.is_shut_out = false;
         if directory.written() > before {
             tracing::error!(
-                "another node writes records that this program cannot read; this node gives its partitions up. Upgrade it"
+                "another node writes records that this version cannot read, so this node is releasing its partitions; \
+                 upgrade this node"
             );
         }
         drop(directory);

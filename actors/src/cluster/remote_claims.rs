@@ -125,7 +125,7 @@ async fn requeue_lost_tasks(engine: EngineHandle, claim: Claim) {
                 return;
             }
             Ok(tasks) => give_back(&engine.router, tasks),
-            Err(error) => tracing::debug!(%error, "the tasks of an unanswered claim could not be read"),
+            Err(error) => tracing::debug!(%error, "could not read the tasks of a claim whose response was lost"),
         }
     }
 }
@@ -162,7 +162,10 @@ pub(super) async fn claim_here(member: Arc<Member>, claim: Claim) -> EngineResul
     let dispatcher = &member.dispatcher;
     let clock = &*member.env().clock;
     if !(1..=CREDITS_MAX).contains(&claim.credits) {
-        return Err(EngineError::invalid_input(format!("credits: {}, 1 to {CREDITS_MAX}", claim.credits)));
+        return Err(EngineError::invalid_input(format!(
+            "credits: must be from 1 to {CREDITS_MAX}, but is {}",
+            claim.credits
+        )));
     }
     router.admit_claims()?;
 

@@ -12,7 +12,7 @@ pub(crate) fn lease_ttl(field: &str, ms: u64) -> EngineResult<()> {
     if (1..=LEASE_TTL_MS_MAX).contains(&ms) {
         return Ok(());
     }
-    Err(EngineError::invalid_input(format!("{field}: {ms}, from 1 to {LEASE_TTL_MS_MAX}")))
+    Err(EngineError::invalid_input(format!("{field}: must be from 1 to {LEASE_TTL_MS_MAX}, but is {ms}")))
 }
 
 /// Refuses a grant that is void when it is issued.
@@ -20,7 +20,7 @@ pub(crate) fn grant_ttl(ms: u64) -> EngineResult<()> {
     if ms > 0 {
         return Ok(());
     }
-    Err(EngineError::invalid_input("grant_ttl_ms: 0, at least 1"))
+    Err(EngineError::invalid_input("grant_ttl_ms: must be at least 1, but is 0"))
 }
 
 /// Refuses a set that no worker may offer. A set has the same type whichever
@@ -40,7 +40,7 @@ mod tests {
         }
         let error = lease_ttl("lease_duration_ms", 0).unwrap_err();
         assert_eq!(error.code(), "invalid_input");
-        assert!(error.to_string().contains("lease_duration_ms: 0"));
+        assert!(error.to_string().contains("lease_duration_ms: must be from 1 to 2073600000, but is 0"));
     }
 
     #[test]

@@ -92,9 +92,7 @@ impl EngineHandle {
     ) -> impl Future<Output = EngineResult<O::Outcome>> {
         let span = tracing::debug_span!("engine", op = O::NAME, %execution_id);
         let reply = self.submit_command(execution_id, op.into_command(), O::MINTED).instrument(span);
-        reply.map(|reply| {
-            O::outcome(reply?).map_err(|_| EngineError::bug(BugKind::Panic, "a reply of another operation"))
-        })
+        reply.map(|reply| O::outcome(reply?).map_err(|_| EngineError::bug(BugKind::Panic, "unexpected reply type")))
     }
 
     async fn submit_command(&self, id: ExecutionId, command: Command, minted: bool) -> EngineResult<Reply> {
@@ -136,7 +134,9 @@ impl EngineHandle {
         if partition.holds_executions() && partition.index < self.partition_count() {
             return Ok(Partition::flow(partition.index));
         }
-        Err(EngineError::invalid_input(format!("partition {partition} holds no executions")))
+        Err(EngineError::invalid_input(format!(
+            "partition {partition} is not one of this store's execution partitions"
+        )))
     }
 
     /// Loads an execution and blobs of it from one snapshot.

@@ -17,7 +17,7 @@ const LOAD_KEYS: usize = 256;
 
 /// Builds the corruption error for a record of the wrong kind.
 pub(crate) fn stranger(key: &RecordKey) -> EngineError {
-    EngineError::corruption(key.kind(), "kind", "another kind of record")
+    EngineError::corruption(key.kind(), "kind", "unexpected record type")
 }
 
 /// Builds the corruption error for a referenced record that is missing.

@@ -14,7 +14,9 @@ use futures::stream::{self, BoxStream, StreamExt};
 use leasehold_contract::{EngineError, EngineResult};
 
 fn unknown(name: &str) -> EngineError {
-    EngineError::invalid_input(format!("operation {name:?}: the owner's program does not know it"))
+    EngineError::invalid_input(format!(
+        "operation {name:?}: not supported by the version of the node that owns the partition; upgrade that node"
+    ))
 }
 
 /// Answers a peer's call.

@@ -51,7 +51,8 @@ pub(crate) async fn gather<T: DeserializeOwned>(
     let Some(cluster) = &engine.env.cluster else { return (Vec::new(), Vec::new()) };
     let peers = cluster.peers();
     let outcomes = join_all(peers.iter().map(|peer| call(peer, name, arguments))).await;
-    let note = |error: &EngineError| tracing::debug!(name, %error, "a node is missing in an answer");
+    let note =
+        |error: &EngineError| tracing::debug!(name, %error, "a node did not respond, so the result is incomplete");
     let (answered, outcomes): (Vec<_>, _) = peers
         .iter()
         .zip(outcomes)

@@ -59,7 +59,7 @@ impl EngineHandle {
         };
         let engine = Self::new(env, router, node);
         let duties = NodeMsg::Supervise(super::duties::of(&engine));
-        actor.cast(duties).map_err(|_| StoreError::busy("the node's actor has ended"))?;
+        actor.cast(duties).map_err(|_| StoreError::busy("the node has stopped"))?;
         crate::cluster::first_round(&engine).await;
         Ok(engine)
     }

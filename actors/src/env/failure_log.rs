@@ -66,7 +66,7 @@ impl FailureLog {
                 lane = execution.lane_id.as_str(),
                 attempts = execution.total_attempt_count,
                 reason,
-                "an execution failed for good"
+                "an execution failed permanently"
             );
         }
     }
@@ -80,10 +80,10 @@ impl FailureLog {
     pub(crate) fn flush(&self) {
         let Sums { failed, lapsed, workers, partitions_lost } = std::mem::take(&mut *self.sums());
         if failed > FAILURES_NAMED {
-            tracing::warn!(count = failed - FAILURES_NAMED, "more executions failed for good");
+            tracing::warn!(count = failed - FAILURES_NAMED, "more executions failed permanently");
         }
         if lapsed > 0 {
-            tracing::warn!(count = lapsed, ?workers, "leases lapsed; their workers stopped renewing");
+            tracing::warn!(count = lapsed, ?workers, "leases expired because their workers stopped renewing them");
         }
         if partitions_lost > 0 {
             tracing::warn!(count = partitions_lost, "partitions lost");

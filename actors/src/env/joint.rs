@@ -60,7 +60,7 @@ impl<K: Ord + Clone, V: Send + 'static> Joint<K, V> {
         loop {
             let mut size = tokio::select! {
                 biased;
-                answer = &mut answer => return answer.unwrap_or_else(|_| Err(StoreError::busy("a joint call broke off"))),
+                answer = &mut answer => return answer.unwrap_or_else(|_| Err(StoreError::busy("batched call aborted"))),
                 size = self.turn.clone().lock_owned() => size,
             };
             let waiters = self.next(key, *size);

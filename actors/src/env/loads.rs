@@ -149,7 +149,7 @@ impl Env {
     async fn load_jointly(&self) -> StoreResult<()> {
         let (wanted, done) = self.loads.next_call();
         if wanted.is_empty() {
-            return Err(StoreError::busy("another call has taken the loads"));
+            return Err(StoreError::busy("another call is already loading these records"));
         }
         if self.backend.joint_reads().is_none() {
             self.load_each(wanted.into_iter().zip(done)).await;

@@ -39,7 +39,7 @@ impl Env {
         let mut unstored = self.loss_check.unstored.lock().await;
         self.loss_check.is_scheduled.store(false, SeqCst);
         if let Err(error) = self.tasks.guard(Role::Ownership, Box::pin(self.report_losses(&mut unstored))).await {
-            tracing::debug!(%error, "the check for lost commits failed, and will be repeated");
+            tracing::debug!(%error, "the check for lost commits failed, and will be retried");
             self.schedule_loss_check(RETRY_PAUSE);
         }
     }

@@ -60,7 +60,7 @@ impl StoreHealth {
             known.logged_at.insert(discriminant(error), now);
             known.reported = true;
             let failures = std::mem::take(&mut known.failures);
-            tracing::warn!(cause = error.to_string(), failures, "calls to the store fail");
+            tracing::warn!(cause = error.to_string(), failures, "calls to the store are failing");
         } else {
             tracing::debug!(cause = error.to_string(), "a call to the store failed");
         }
@@ -85,7 +85,7 @@ impl StoreHealth {
         if known.is_full(self.clock.monotonic()) && !grew() {
             return;
         }
-        self.clear(&mut known, "the store takes writes");
+        self.clear(&mut known, "the store accepts writes again");
     }
 
     /// Notes a failed heartbeat.
@@ -102,9 +102,9 @@ impl StoreHealth {
             return;
         }
         if has_recovered {
-            self.clear(&mut known, "the store takes writes");
+            self.clear(&mut known, "the store accepts writes again");
         } else if known.cause.as_ref().is_none_or(|(_, at)| now >= *at + LINGER) {
-            self.clear(&mut known, "no call to the store has failed lately");
+            self.clear(&mut known, "calls to the store are no longer failing");
         }
     }
 

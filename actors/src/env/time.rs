@@ -198,7 +198,8 @@ impl PartitionClock {
             if course.in_use && by_ms.abs() > LEAD_MAX_MS {
                 tracing::warn!(
                     by_ms,
-                    "the store's clock has stepped; dates follow it, leases and backoffs keep their length"
+                    "the store's clock has jumped; absolute times follow it, while leases and backoffs keep \
+                     their duration"
                 );
             }
             course.step(by_ms);
@@ -222,7 +223,7 @@ impl PartitionClock {
             if !std::mem::replace(&mut course.met_future, true) {
                 tracing::warn!(
                     ahead_ms,
-                    "the store was written under a clock that was ahead; going on by its present clock"
+                    "the store has timestamps from a clock that was ahead; continuing with the store's current time"
                 );
                 course.steps_mut().count.back += 1;
             }

@@ -55,7 +55,7 @@ impl NodeState {
     /// Takes the partition again after its pause. A heartbeat may do so sooner.
     fn partition_ended(&mut self, myself: &ActorRef<NodeMsg>, partition: Partition, cause: &str) {
         let env = &self.args.env;
-        tracing::debug!(%partition, cause, "a partition's actor has ended");
+        tracing::debug!(%partition, cause, "a partition's actor has stopped");
         env.failure_log.partition_lost();
         if cause != TAKEN_BY_ANOTHER {
             env.tree.fail(Role::Partition, Some(partition), cause);
@@ -63,14 +63,18 @@ impl NodeState {
         let restarts = self.children.partitions.entry(partition).or_default();
         let pause = restarts.fail(env.clock.monotonic());
         if restarts.is_over_limit() {
-            tracing::error!(%partition, cause, "released after too many failures; the next heartbeat tries again");
+            tracing::error!(
+                %partition,
+                cause,
+                "released a partition after too many failures; the next heartbeat acquires it again"
+            );
         } else {
             self.send_after(pause, myself, NodeMsg::Retake);
         }
     }
 
     pub(super) fn incarnation_failed(&mut self, myself: &ActorRef<NodeMsg>) {
-        tracing::error!("a part of the node has failed; beginning a new life");
+        tracing::error!("an essential component failed; restarting the node's engine");
         self.end_incarnation();
         let pause = self.children.incarnations.fail(self.args.env.clock.monotonic());
         self.send_after(pause, myself, NodeMsg::Begin(None));

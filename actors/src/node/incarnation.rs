@@ -75,7 +75,7 @@ pub(crate) fn advertise(routes: &Routes) {
         if let Some(handle) = routes.get(partition)
             && handle.send(PartitionMsg::Advertise).is_err()
         {
-            tracing::debug!(%partition, "a partition that has ended was not asked what it has");
+            tracing::debug!(%partition, "could not ask a stopped partition for its ready work");
         }
     }
 }
@@ -204,7 +204,7 @@ impl Incarnation {
         self.ended.cancel();
         for (partition, cell) in &self.partitions {
             routes.set(*partition, None);
-            cell.stop(Some("the node's life has ended".to_owned()));
+            cell.stop(Some("the node is stopping or restarting".to_owned()));
         }
         for (_, cell, _) in &self.essentials {
             cell.stop(None);

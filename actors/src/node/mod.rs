@@ -236,7 +236,7 @@ impl NodeState {
                     if let Some(node) = node
                         && let Err(error) = env.tasks.guard(Role::Ownership, env.backend.bury_node(node, true)).await
                     {
-                        tracing::warn!(%error, "the node could not be buried; its lease lapses by itself");
+                        tracing::warn!(%error, "could not release the node's lease; it will expire instead");
                     }
                     // Whoever asked may have gone.
                     port.send(()).unwrap_or(());
@@ -365,7 +365,7 @@ impl NodeState {
                 incarnation::advertise(&self.args.routes);
             }
             Ok(false) => {
-                tracing::error!(%node, "the node's lease is lost; beginning a new life");
+                tracing::error!(%node, "the node lost its lease; restarting the node's engine");
                 self.end_incarnation();
                 self.begin(myself);
             }
@@ -444,7 +444,7 @@ pub async fn start(args: NodeArgs) -> StoreResult<ActorRef<NodeMsg>> {
         .map_err(|error| StoreError::busy(format!("the node's actor could not start: {error}")))?;
     let (port, started) = oneshot::channel();
     if actor.cast(NodeMsg::Begin(Some(port))).is_err() {
-        return Err(StoreError::busy("the node's actor has ended"));
+        return Err(StoreError::busy("the node has stopped"));
     }
     match started.await {
         Ok(Ok(())) => Ok(actor),
@@ -452,6 +452,6 @@ pub async fn start(args: NodeArgs) -> StoreResult<ActorRef<NodeMsg>> {
             actor.stop(None);
             Err(error)
         }
-        Err(_) => Err(StoreError::busy("the node's actor has ended")),
+        Err(_) => Err(StoreError::busy("the node has stopped")),
     }
 }

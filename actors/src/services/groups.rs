@@ -59,7 +59,9 @@ pub(crate) async fn cancel_group(engine: &EngineHandle, args: CancelGroup) -> En
     engine.env.format.in_force().require(Format::SIX, OP)?;
     let wait_ms = args.wait_ms.unwrap_or(GROUP_WAIT_MS_MAX);
     if wait_ms > GROUP_WAIT_MS_MAX {
-        return Err(EngineError::invalid_input(format!("wait_ms: {wait_ms}, at most {GROUP_WAIT_MS_MAX}")));
+        return Err(EngineError::invalid_input(format!(
+            "wait_ms: must be at most {GROUP_WAIT_MS_MAX}, but is {wait_ms}"
+        )));
     }
     let clock = &engine.env.clock;
     let end = clock.monotonic() + Duration::from_millis(wait_ms);
@@ -85,7 +87,7 @@ pub(crate) async fn cancel_group(engine: &EngineHandle, args: CancelGroup) -> En
                 None => return Ok(answer),
             },
             Err(error) => {
-                tracing::debug!(%error, "the cancel of a group goes on in the next call");
+                tracing::debug!(%error, "cancelling the group failed; the next call continues it");
                 clock.sleep(PAUSE).await;
                 break;
             }
@@ -100,7 +102,10 @@ async fn resume(engine: &EngineHandle, cancel: &GroupCancel, cursor: &str) -> En
     let last = engine.load_named::<GroupCancel>(OP, Partition::SYSTEM, cancel.key()).await?;
     let known = Stage::parse(cursor).filter(|(cut_off, _)| last.is_some_and(|last| *cut_off <= last.cut_off));
     known.ok_or_else(|| {
-        EngineError::invalid_input("cursor: give the `next` of this group's last call within a day, or begin anew")
+        EngineError::invalid_input(
+            "cursor: invalid or older than a day; pass the `next` value of this group's last call, or omit it \
+             to start again",
+        )
     })
 }
 

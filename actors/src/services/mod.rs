@@ -17,6 +17,7 @@ pub(crate) mod lanes;
 pub(crate) mod leases;
 pub(crate) mod limits;
 mod maintenance;
+mod repairs;
 pub(crate) mod retention;
 pub(crate) mod schedules;
 pub(crate) mod search;

@@ -7,6 +7,7 @@ pub(crate) use super::flows::recount::reconcile_flow_counters;
 pub(crate) use super::schedules::reconcile_schedules;
 pub(crate) use super::steps::check::check_journals;
 
+use super::repairs;
 use super::tag_index::check as tags;
 use crate::cluster::protocol::Reload;
 use crate::engine::EngineHandle;
@@ -35,7 +36,7 @@ pub(crate) async fn reconcile_execution_index(
 ) -> EngineResult<IndexReconciled> {
     let mut left = args.limit.unwrap_or(LIMIT_DEFAULT);
     if !(1..=LIMIT_MAX).contains(&left) {
-        return Err(EngineError::invalid_input(format!("limit: must be from 1 to {LIMIT_MAX}")));
+        return Err(EngineError::invalid_input(format!("limit: must be from 1 to {LIMIT_MAX}, but is {left}")));
     }
     let place = args.cursor.as_deref().map_or_else(|| Some(AuditCursor::default()), place_of);
     let mut place = place.ok_or_else(|| EngineError::invalid_input("cursor: must be the `next` of an earlier call"))?;
@@ -83,10 +84,7 @@ async fn audit_page(
         }
         let id = flaw.execution.map(|id| ExecutionId::from_parts(flaw.partition.index, id));
         let place = format!("{} {}", flaw.partition, flaw.table);
-        if mended {
-            tracing::warn!(?kind, place, execution = id.map(tracing::field::display), "a flaw was mended");
-        }
-        outcome.flaws.push(IndexFlaw::new(kind, place, id, mended));
+        repairs::report(outcome, IndexFlaw::new(kind, place, id, mended));
     }
     Ok(page.next)
 }
@@ -109,11 +107,15 @@ impl Drop for Reloads<'_> {
             if let Some(peer) = self.0.peer_of(partition) {
                 self.0.env().tasks.spawn(Role::Request, async move {
                     if let Err(error) = peer.ask(&Reload { partition }).await {
-                        tracing::warn!(%partition, %error, "the owner of a mended partition has not reloaded it");
+                        tracing::warn!(
+                            %partition,
+                            %error,
+                            "could not ask the owner of a repaired partition to reload it"
+                        );
                     }
                 });
             } else if self.0.handle(partition).and_then(|actor| actor.send(PartitionMsg::Reload)).is_err() {
-                tracing::debug!(%partition, "a mended partition has no actor; the next one loads it");
+                tracing::debug!(%partition, "a repaired partition is not running, so it needs no reload");
             }
         }
     }

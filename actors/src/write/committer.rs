@@ -166,7 +166,7 @@ impl Committer {
                     }
                 }
                 Err(error) if jobs.len() > 1 => {
-                    tracing::debug!(%error, "a batch was refused; halving it");
+                    tracing::debug!(%error, "the store rejected a batch; splitting it in half");
                     let mut first = jobs;
                     let second = first.split_off(first.len() / 2);
                     stack.push(Round { jobs: second, tries: 1 });

@@ -34,7 +34,7 @@ pub(crate) async fn deliver(
     intents: &[Arc<Intent>],
 ) -> EngineResult<()> {
     if !router.env().options.partitions.contains(home) {
-        tracing::warn!(partition = %home, "an intent is dropped, because its partition does not exist");
+        tracing::warn!(partition = %home, "dropped a deferred command because its target partition does not exist");
         return Ok(());
     }
 
@@ -73,7 +73,7 @@ async fn run(router: &Router, command: Command, timer: Option<Arc<Timer>>) -> En
     let op = command.name();
     let ran = router.submit(RunDeferred::new(command, timer)).await?;
     if let Some(Err(error)) = ran.as_deref() {
-        tracing::debug!(op, %error, "the command of a timer or an intent was refused");
+        tracing::debug!(op, %error, "a timer's command or a deferred command was rejected");
     }
     Ok(ran.is_some())
 }

@@ -297,7 +297,7 @@ pub(crate) fn give_back(router: &Router, tasks: Vec<Assignment>) {
         let execution_id = task.claimed.execution_id;
         scope.spawn(Role::Request, async move {
             if let Err(error) = router.submit_command(command, false).await {
-                tracing::debug!(%execution_id, %error, "an undelivered task was not given back");
+                tracing::debug!(%execution_id, %error, "could not requeue an undelivered task");
             }
         });
     }

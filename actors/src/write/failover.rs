@@ -97,7 +97,10 @@ async fn wait_for_replicas(env: &Env, partition: Partition) -> StoreResult<()> {
     let Ok(mut reported_at) = env.lag_reported_at.try_lock() else { return Ok(()) };
     if reported_at.is_none_or(|at| at + REPORT_LAG_EVERY <= env.clock.monotonic()) {
         *reported_at = Some(env.clock.monotonic());
-        tracing::warn!(reason, "work crosses partitions without waiting for a replica");
+        tracing::warn!(
+            reason,
+            "delivering children and messages without waiting for a replica; a failover could lose or repeat them"
+        );
         let lag = ReplicaLag { at: env.time.now(), reason };
         Incidents::update(&*env.backend, |incidents| incidents.replica_lag = Some(lag.clone())).await?;
     }

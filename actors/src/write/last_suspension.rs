@@ -102,7 +102,13 @@ pub(crate) fn resume_signal(signal: &Signal, stored: Option<&SignalBytes>) -> En
 
 fn stored_payload(key: SignalKey, length: u32, stored: Option<&SignalBytes>) -> EngineResult<Bytes> {
     let stored = stored.filter(|stored| stored.bytes.len() == length as usize);
-    let missing = || EngineError::corruption("signal", "payload", &format!("{}: not the bytes stored", key.signal_id));
+    let missing = || {
+        EngineError::corruption(
+            "signal",
+            "payload",
+            &format!("{}: the stored payload is missing or has the wrong length", key.signal_id),
+        )
+    };
     stored.map(|stored| Bytes::copy_from_slice(&stored.bytes)).ok_or_else(missing)
 }
 

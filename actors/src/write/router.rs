@@ -133,7 +133,7 @@ impl Router {
     /// The operation's own rejection, or an error from overload, an unavailable partition or an unknown outcome.
     pub async fn submit<O: Operation>(&self, operation: O) -> EngineResult<O::Outcome> {
         let reply = self.submit_command(operation.into_command(), O::MINTED).await?;
-        O::outcome(reply).map_err(|_| EngineError::bug(BugKind::Panic, "a reply of another operation"))
+        O::outcome(reply).map_err(|_| EngineError::bug(BugKind::Panic, "unexpected reply type"))
     }
 
     /// As [`Router::submit`], untyped. `minted` is [`Operation::MINTED`].
@@ -205,7 +205,10 @@ impl Router {
         let partition = self.partition_of(first);
         let count = self.flow_count();
         if partition.index >= count && matches!(first, Command::CreateExecution(_)) {
-            let detail = format!("execution_id: no partition {}, there are {count}", partition.index);
+            let detail = format!(
+                "execution_id: partition {} does not exist; the store has {count} flow partitions",
+                partition.index
+            );
             return Err(EngineError::invalid_input(detail));
         }
 

@@ -221,7 +221,7 @@ async fn lists_search_demand_and_explain_know_the_keys_without_a_record() {
     assert_eq!(node.engine.read_lane_demand(demand).await.unwrap().blocked, 1);
     node.engine.cancel_execution(crate::fixture::cancellation(first)).await.unwrap();
     let blockers = node.engine.explain_execution(ExplainExecution::new(second)).await.unwrap().blockers;
-    assert!(blockers.iter().any(|blocker| blocker.detail.ends_with("their handlers stop: 1")), "{blockers:?}");
+    assert!(blockers.iter().any(|blocker| blocker.detail.ends_with("lost their lease: 1")), "{blockers:?}");
 }
 
 #[tokio::test]

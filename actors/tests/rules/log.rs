@@ -67,7 +67,7 @@ async fn a_full_store_is_one_line_and_one_cause_until_it_takes_work_again() {
     fixture.plan.no_room(false);
     fixture.create().await;
     assert_eq!(fixture.engine.store_trouble(), None);
-    log.has_only("the store takes writes");
+    log.has_only("the store accepts writes again");
 }
 
 #[tokio::test]
@@ -148,11 +148,11 @@ async fn a_heartbeat_does_not_hide_that_commits_or_reads_fail() {
             fixture.pass(6).await;
             assert!(fixture.engine.store_trouble().is_some());
         }
-        log.has_only("calls to the store fail");
+        log.has_only("calls to the store are failing");
         // An idle node must become healthy without a commit.
         fixture.pass(15).await;
         assert_eq!(fixture.engine.store_trouble(), None);
-        log.has_only("has failed lately");
+        log.has_only("no longer failing");
     }
 }
 

@@ -121,7 +121,7 @@ async fn a_clock_that_leaps_ahead_removes_nothing_for_an_hour() {
     end(&fixture, 1).await;
     fixture.clock.step_wall(400 * DAY_MS as i64);
     fixture.pass(130).await;
-    assert_eq!((stored(&fixture), trouble(&fixture).await.unwrap().contains("clock leapt")), (1, true));
+    assert_eq!((stored(&fixture), trouble(&fixture).await.unwrap().contains("clock jumped")), (1, true));
     fixture.clock.advance(3_600_000);
     fixture.pass(2).await;
     assert_eq!(stored(&fixture), 0);
@@ -136,7 +136,7 @@ async fn a_start_under_a_clock_far_ahead_removes_nothing_for_an_hour_whatever_ru
     fixture.crash().await;
     keep(&fixture, Some(DAY_MS), None).await;
     fixture.pass(130).await;
-    assert_eq!((stored(&fixture), trouble(&fixture).await.unwrap().contains("9598 hours ahead")), (1, true));
+    assert_eq!((stored(&fixture), trouble(&fixture).await.unwrap().contains("9598 hours past")), (1, true));
     fixture.clock.advance(3_600_000);
     fixture.pass(2).await;
     assert_eq!((stored(&fixture), trouble(&fixture).await), (0, None));

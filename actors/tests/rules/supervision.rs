@@ -246,7 +246,7 @@ async fn plain_work_needs_no_child_and_its_attempts_show_beneath_the_partition()
     let tree = node.tree().await;
     assert_eq!(RECONCILERS.map(|kind| tree[kind].running), [0; 3]);
     assert_eq!(tree["partition/worker/attempt"].running, 0);
-    assert_eq!(node.failed_by("a lease of worker (worker-1) lapsed").await, ["partition/worker/attempt"]);
+    assert_eq!(node.failed_by("a lease of worker (worker-1) expired").await, ["partition/worker/attempt"]);
 }
 
 #[tokio::test]

@@ -52,7 +52,7 @@ impl FleetControl {
     /// Sets the slots of each of a worker's fleets.
     pub async fn resize(&self, worker: &str, slots: u32) -> EngineResult<FleetReport> {
         if !(1..=SLOTS_MAX).contains(&slots) {
-            return Err(EngineError::invalid_input(format!("slots: {slots}, 1 to {SLOTS_MAX}")));
+            return Err(EngineError::invalid_input(format!("slots: must be from 1 to {SLOTS_MAX}, but is {slots}")));
         }
         self.order(Some(worker), FleetOrder::Resize { slots }).await
     }

@@ -62,7 +62,7 @@ pub struct SilentNode {
 /// The answers of all nodes to one call.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-#[must_use = "a node may not have answered"]
+#[must_use = "a node may not have responded"]
 pub struct FleetReport {
     /// The fleets that the call has reached, ordered by name and instance.
     pub fleets: Vec<FleetView>,

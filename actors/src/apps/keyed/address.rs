@@ -74,5 +74,10 @@ impl<M> std::fmt::Debug for ActorAddress<M> {
 }
 
 fn warn_of_encoding(kind: &str, value_type: &str, error: &EngineError) {
-    tracing::warn!(kind, value_type, %error, "a keyed actor's message or reply would fail in a cluster");
+    tracing::warn!(
+        kind,
+        value_type,
+        %error,
+        "a keyed actor's message or reply cannot be serialized, so it would fail in a cluster"
+    );
 }

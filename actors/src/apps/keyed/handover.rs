@@ -144,7 +144,10 @@ pub(crate) async fn await_actors(engine: &EngineHandle, request: &AwaitActors) -
         biased;
         () = done => {}
         () = activity.phases.time_limit(&*engine.env.clock, FORWARDING_MAX), if !request.until_stopped => {
-            tracing::warn!(actor = ?request.actor, "a keyed actor's handover took too long; its next owner goes ahead");
+            tracing::warn!(
+                actor = ?request.actor,
+                "a keyed actor's handover timed out; the new owner no longer waits for it"
+            );
         }
     }
     has_earlier_actors(engine, request.partition, request.before_epoch)

@@ -29,7 +29,7 @@ impl Kinds {
     pub(super) fn add(&self, kind: Kind) -> EngineResult<()> {
         let mut kinds = lock(&self.by_name);
         if kinds.contains_key(&kind.name) {
-            return Err(EngineError::invalid_input(format!("kind: {:?} is registered already", kind.name)));
+            return Err(EngineError::invalid_input(format!("kind: {:?} is already registered", kind.name)));
         }
         kinds.insert(kind.name.clone(), Arc::new(kind));
         Ok(())
@@ -103,7 +103,10 @@ impl Kind {
     /// Converts a message to the kind's type.
     pub fn convert(&self, message: Payload) -> EngineResult<Payload> {
         (self.open)(message).map_err(|error| {
-            EngineError::invalid_input(format!("message: the actors of {:?} cannot read it ({error})", self.name))
+            EngineError::invalid_input(format!(
+                "message: actors of the kind {:?} cannot decode it ({error})",
+                self.name
+            ))
         })
     }
 

@@ -200,10 +200,13 @@ impl ActorOptions {
     fn validate(&self) -> EngineResult<()> {
         let bounds = [("mailbox", self.mailbox), ("messages_max", self.messages_max), ("actors_max", self.actors_max)];
         if let Some((name, bound)) = bounds.into_iter().find(|(_, bound)| !(1..=BOUND_MAX).contains(bound)) {
-            return Err(EngineError::invalid_input(format!("{name}: {bound}, 1 to {BOUND_MAX}")));
+            return Err(EngineError::invalid_input(format!("{name}: must be from 1 to {BOUND_MAX}, but is {bound}")));
         }
         if self.idle.is_zero() || self.idle > IDLE_MAX {
-            return Err(EngineError::invalid_input(format!("idle: {:?}, above zero and at most a year", self.idle)));
+            return Err(EngineError::invalid_input(format!(
+                "idle: must be above zero and at most a year, but is {:?}",
+                self.idle
+            )));
         }
         Ok(())
     }
@@ -261,5 +264,8 @@ fn check_name(what: &str, name: &str) -> EngineResult<()> {
     if (1..=NAME_BYTES_MAX).contains(&name.len()) {
         return Ok(());
     }
-    Err(EngineError::invalid_input(format!("{what}: {} bytes, 1 to {NAME_BYTES_MAX}", name.len())))
+    Err(EngineError::invalid_input(format!(
+        "{what}: must be 1 to {NAME_BYTES_MAX} bytes long, but has {} bytes",
+        name.len()
+    )))
 }

@@ -49,9 +49,9 @@ async fn private_lanes(engine: &EngineHandle, namespace: &Namespace) -> EngineRe
 async fn warnings(engine: &EngineHandle, key: &ApiKey) -> EngineResult<Vec<String>> {
     let mut warnings = Vec::new();
     if key.scopes.contains(Scope::Admin) {
-        warnings.push("the scope admin allows nothing to a key that is confined to a namespace".to_owned());
+        warnings.push("the admin scope has no effect on an API key that is restricted to a namespace".to_owned());
     }
-    let absent = |limit: String| format!("the {limit} does not exist, and limits nothing until it is created");
+    let absent = |limit: String| format!("the {limit} does not exist, so it has no effect until you create it");
     for &id in &key.budget_ids {
         if BudgetStatus::of(&*budgets::load(engine, id).await?).is_none() {
             warnings.push(absent(format!("budget {id}")));
@@ -79,7 +79,9 @@ pub(crate) async fn revoke_api_key(engine: &EngineHandle, args: RevokeApiKey) ->
 pub(crate) async fn rotate_api_key(engine: &EngineHandle, args: RotateApiKey) -> EngineResult<ApiKeyIssued> {
     let grace_ms = args.grace_ms.unwrap_or(KEY_GRACE_MS);
     if grace_ms > KEY_GRACE_MS_MAX {
-        return Err(EngineError::invalid_input(format!("grace_ms: {grace_ms}, at most {KEY_GRACE_MS_MAX} (30 days)")));
+        return Err(EngineError::invalid_input(format!(
+            "grace_ms: must be at most {KEY_GRACE_MS_MAX} (30 days), but is {grace_ms}"
+        )));
     }
     let expires_at = ApiKey::expiry(args.expires_in_ms, engine.env.time.now())?;
     let id = id_of(engine, "rotate_api_key", &args.key).await?;
@@ -88,7 +90,7 @@ pub(crate) async fn rotate_api_key(engine: &EngineHandle, args: RotateApiKey) ->
     let mut issued = ApiKeyIssued::new(secret, view(engine, engine.router.submit(ChangeApiKey { id, change }).await?)?);
     let kept = issued.key.expires_at.filter(|end| expires_at.is_none() && end.0.since(engine.env.time.now()) < SOON_MS);
     let warning =
-        |end| format!("the key still expires at {end}; `leasehold api-key update --expires` gives it a new life");
+        |end| format!("the API key still expires at {end}; extend it with `leasehold api-key update --expires`");
     issued.warnings.extend(kept.map(warning));
     Ok(issued)
 }
@@ -107,7 +109,9 @@ async fn id_of(engine: &EngineHandle, op: &'static str, key: &str) -> EngineResu
         return Ok(id);
     }
     if let Some((id, _)) = ApiKeySecret::parse(key) {
-        return Err(EngineError::invalid_input(format!("key: this is the secret of a key; give its id, {id}")));
+        return Err(EngineError::invalid_input(format!(
+            "key: this is the secret of an API key; pass its id, {id}, instead"
+        )));
     }
     ApiKeyName::check("key", key).map_err(|_| unknown())?;
     let name = engine.load_named::<ApiKeyName>(op, Partition::SYSTEM, ApiKeyName::key_of(key)).await?;

@@ -71,7 +71,7 @@ impl Keystore for EngineHandle {
         if let Some(id) = id {
             match self.router.submit(EndAudit { id, outcome: outcome.to_owned() }).await {
                 Ok(()) => return,
-                Err(error) => tracing::warn!(audit_id = id.0, %error, "the outcome of an audited call is not stored"),
+                Err(error) => tracing::warn!(audit_id = id.0, %error, "could not store the outcome of an audited call"),
             }
         }
         log(id, call, None, Some(outcome));

@@ -57,7 +57,7 @@ async fn page(
 }
 
 fn malformed() -> EngineError {
-    EngineError::invalid_input("cursor: not the `next` of an earlier page")
+    EngineError::invalid_input("cursor: must be the `next` value of an earlier page")
 }
 
 pub(crate) async fn list_api_keys(engine: &EngineHandle, args: ListApiKeys) -> EngineResult<ApiKeyPage> {

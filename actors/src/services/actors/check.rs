@@ -90,15 +90,15 @@ pub async fn mailbox_flaw(store: &dyn Backend, home: Partition, mailbox: &Mailbo
         let loaded = store.load(home, &[MailboxPage::key_of(&mailbox.address, wanted)], &[]).await?;
         let page = loaded.records.iter().flatten().find_map(Record::named::<MailboxPage>);
         let Some(page) = page.filter(|page| number.is_none_or(|before| before == page.previous)) else {
-            return Ok(Some(format!("page {wanted} is missing or out of line")));
+            return Ok(Some(format!("page {wanted} is missing or out of order")));
         };
         (ids, number) = (page.ids.clone(), next);
         next = mailbox.pages.filter(|(_, last)| *last != wanted).map(|_| page.next);
     }
     let flaws = [
-        (seen.len() as u64 != mailbox.count, "its count is wrong"),
-        (mailbox.is_empty(), "it is empty, and needs no record"),
-        (mailbox.pause.is_some() && mailbox.stuck_since.is_none(), "it is paused, and not listed as stuck"),
+        (seen.len() as u64 != mailbox.count, "its message count is wrong"),
+        (mailbox.is_empty(), "it is empty, but its record still exists"),
+        (mailbox.pause.is_some() && mailbox.stuck_since.is_none(), "it is paused, but not listed as stuck"),
         (
             mailbox.reminders.iter().filter_map(|one| one.message).any(|id| !seen.contains(&id)),
             "a reminder has lost its message",
@@ -111,7 +111,7 @@ pub async fn mailbox_flaw(store: &dyn Backend, home: Partition, mailbox: &Mailbo
 fn companions(mailbox: &Mailbox) -> Vec<(RecordKey, (bool, &'static str))> {
     let mut all = vec![
         (mailbox.address.record_key(RecordKind::ActorState), (mailbox.has_state, "its state")),
-        (mailbox.address.record_key(RecordKind::StuckMailbox), (mailbox.stuck_since.is_some(), "its mark as stuck")),
+        (mailbox.address.record_key(RecordKind::StuckMailbox), (mailbox.stuck_since.is_some(), "its stuck marker")),
     ];
     let reminders = mailbox.reminders.iter().filter_map(|one| Some((one.due_at?, one.name.as_str())));
     let timers = reminders.chain(mailbox.look.map(|(at, _)| (at, "")));
@@ -132,11 +132,12 @@ fn message_flaw(
         if link.address == mailbox.address && link.page.is_some() && (page.is_none() || page == link.page));
     let may_run = (mailbox.is_free || mailbox.pause.is_none()) && mailbox.front() == Some(id);
     if !is_linked {
-        Some("has no link to it")
+        Some("has no link to the mailbox")
     } else if execution.vector().is_terminal() {
-        (!matches!(execution.is_settled(), Ok(false))).then_some("has ended, and is still listed")
+        (!matches!(execution.is_settled(), Ok(false))).then_some("has finished, but is still listed")
     } else if may_run {
-        (execution.is_behind_in_mailbox() && !execution.may_end_unrun()).then_some("is the front, and still waits")
+        (execution.is_behind_in_mailbox() && !execution.may_end_unrun())
+            .then_some("is the first message, but still waits for its turn")
     } else {
         (!execution.is_behind_in_mailbox()).then_some("can run before its turn")
     }

@@ -26,7 +26,9 @@ fn chosen(
 ) -> EngineResult<ListActors> {
     MailboxAddress::check_name(name)?;
     if prefix == Some("") || prefix.is_some() == all {
-        return Err(EngineError::invalid_input("prefix: give the start of the keys, or else `all` for every key"));
+        return Err(EngineError::invalid_input(
+            "prefix: set either a non-empty key prefix, or `all` to select every key",
+        ));
     }
     let mut list = ListActors::default();
     list.name = Some(name.to_owned());
@@ -71,7 +73,7 @@ pub(crate) async fn forget_reminder(engine: &EngineHandle, args: ForgetReminder)
     engine.env.format.in_force().require(Format::SIX, OP)?;
     let mut report = KeysChanged::default();
     let mailboxes = if args.key.is_some() == (args.all || args.prefix.is_some()) {
-        return Err(EngineError::invalid_input("key: give one of `key`, `prefix` and `all`"));
+        return Err(EngineError::invalid_input("key: set exactly one of `key`, `prefix` and `all`"));
     } else if let Some(key) = &args.key {
         let address = DescribeMailbox::new(&args.name, key).in_namespace(args.namespace).address()?;
         vec![engine.router.submit(ReadMailbox { address, with_state: false }).await?.mailbox]

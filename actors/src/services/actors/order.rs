@@ -101,5 +101,5 @@ pub(super) async fn submit_all<O: Operation>(engine: &EngineHandle, commands: Ve
 }
 
 fn outcome_of<O: Operation>(reply: EngineResult<Reply>) -> EngineResult<O::Outcome> {
-    O::outcome(reply?).map_err(|_| EngineError::bug(BugKind::Panic, "a reply of another operation"))
+    O::outcome(reply?).map_err(|_| EngineError::bug(BugKind::Panic, "unexpected reply type"))
 }

@@ -134,7 +134,8 @@ pub(super) async fn page(
     engine.env.format.in_force().require(Format::FIVE, op)?;
     let (limit, partitions) = (page_limit(args.limit)? as usize, engine.partition_count());
     let start = args.cursor.as_deref().map_or_else(|| Some(Cursor::default()), Cursor::parse);
-    let start = start.ok_or_else(|| EngineError::invalid_input("cursor: not the `next` of an earlier page"))?;
+    let start =
+        start.ok_or_else(|| EngineError::invalid_input("cursor: must be the `next` value of an earlier page"))?;
     let (mut items, mut first, mut readers) = (Vec::new(), start.partition, 1);
     while first < partitions {
         let (end, room) = (first.saturating_add(readers).min(partitions), limit - items.len());

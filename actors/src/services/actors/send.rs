@@ -26,7 +26,10 @@ pub(crate) async fn send_to_actor(engine: &EngineHandle, args: SendToActor) -> E
     engine.env.format.in_force().require(Format::FIVE, OP)?;
     let address = MailboxPolicy::actor(&args.name, &args.key).address(&args.address()?.namespace)?;
     if args.items.len() > SEND_ITEMS_MAX {
-        let detail = format!("items: {}, at most {SEND_ITEMS_MAX}; send the others after the answer", args.items.len());
+        let detail = format!(
+            "items: at most {SEND_ITEMS_MAX} are allowed, but got {}; send the rest after this call returns",
+            args.items.len()
+        );
         return Err(EngineError::invalid_input(detail));
     }
     let began = engine.env.clock.monotonic();
@@ -76,7 +79,7 @@ impl Wait {
 
 fn create(engine: &EngineHandle, address: &MailboxAddress, item: ActorMessage) -> EngineResult<CreateExecution> {
     if item.method.is_empty() {
-        return Err(EngineError::invalid_input("method: empty; name a method of the actor"));
+        return Err(EngineError::invalid_input("method: must not be empty; name a method of the actor"));
     }
     let invalid = |detail: String| EngineError::validation(ValidationKind::InvalidPolicyJson, detail);
     let policy = item.policy.map(|policy| serde_json::from_slice::<Map<_, _>>(policy.bytes())).transpose();
@@ -85,7 +88,7 @@ fn create(engine: &EngineHandle, address: &MailboxAddress, item: ActorMessage) -
     mailbox.on_failure = item.on_failure;
     if policy.insert("mailbox".to_owned(), json!(mailbox)).is_some_and(|given| !given.is_null()) {
         return Err(invalid(
-            "mailbox: the call names it; leave it out, and give `on_failure` beside the policy".to_owned(),
+            "mailbox: not allowed in a message's policy; remove it, and set `on_failure` next to the policy".to_owned(),
         ));
     }
     let mut request = ChildRequest::new(format!("{}.{}", address.name, item.method));
@@ -121,7 +124,11 @@ async fn answer(
     }
     // An error here would make the sender believe that the message is lost.
     if let Err(error) = add_state(engine, &mut sent, wait).await {
-        tracing::debug!(execution = %sent.execution_id, %error, "a sent message is answered without its outcome");
+        tracing::debug!(
+            execution = %sent.execution_id,
+            %error,
+            "the message was sent, but its outcome could not be read"
+        );
     }
     Ok(sent)
 }

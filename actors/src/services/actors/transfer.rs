@@ -48,7 +48,10 @@ type Item<'a> = (u32, MailboxAddress, &'a ExportedActor);
 pub(crate) async fn import_actors(engine: &EngineHandle, args: ImportActors) -> EngineResult<ActorsImported> {
     engine.env.format.in_force().require(Format::FIVE, "import_actors")?;
     if args.items.len() > IMPORT_ITEMS_MAX {
-        return Err(EngineError::invalid_input(format!("items: {}, at most {IMPORT_ITEMS_MAX}", args.items.len())));
+        return Err(EngineError::invalid_input(format!(
+            "items: at most {IMPORT_ITEMS_MAX} are allowed, but got {}; split the import",
+            args.items.len()
+        )));
     }
     let mut rounds: Vec<Vec<Item<'_>>> = Vec::new();
     for (index, item) in (0..).zip(&args.items) {
@@ -83,7 +86,11 @@ async fn import_round(
         if is_same(&stored, item) {
             report.unchanged += 1;
         } else if stored.version.is_some() && !args.overwrite {
-            report.refused.push(RefusedImport::new(index, true, format!("{address} has another state or schema")));
+            report.refused.push(RefusedImport::new(
+                index,
+                true,
+                format!("{address} already has a different state or schema"),
+            ));
         } else {
             written.push((index, stored.version.is_some()));
             edits.push(EditActor {

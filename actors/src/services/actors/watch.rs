@@ -51,7 +51,7 @@ impl Reader {
             if !(error.is_retryable() || Peer::is_routing_error(&error)) || failures == FAILURES_MAX {
                 return error;
             }
-            tracing::debug!(%error, "the watch of an actor waits for its store or its partition");
+            tracing::debug!(%error, "an actor watch is waiting for the store or the partition");
             if failures > 1 {
                 self.engine.env.clock.sleep(OUTAGE_PAUSE).await;
             }

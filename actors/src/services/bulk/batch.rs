@@ -65,7 +65,12 @@ fn waves_of<'g>(job: &BulkJob, graph: &'g Graph) -> impl Iterator<Item = (&'g Ex
 
 /// Returns `None` for a read that will never succeed. One damaged flow must not stop a job.
 fn readable<T>(read: EngineResult<T>) -> EngineResult<Option<T>> {
-    let note = |error: &EngineError| tracing::warn!(%error, "a bulk job changes members without their order");
+    let note = |error: &EngineError| {
+        tracing::warn!(
+            %error,
+            "a bulk job could not read a flow, so it ignores the dependency order of the flow's members"
+        );
+    };
     Ok(lasting(read)?.inspect_err(note).ok())
 }
 

@@ -50,7 +50,9 @@ pub(crate) async fn cancel_bulk(engine: &EngineHandle, args: CancelBulk) -> Engi
 pub(crate) async fn describe_bulk(engine: &EngineHandle, args: DescribeBulk) -> EngineResult<BulkReport> {
     let (clock, wait_ms) = (&engine.env.clock, args.wait_ms.unwrap_or(0));
     if wait_ms > BULK_WAIT_MS_MAX {
-        return Err(EngineError::invalid_input(format!("wait_ms: {wait_ms}, at most {BULK_WAIT_MS_MAX}")));
+        return Err(EngineError::invalid_input(format!(
+            "wait_ms: must be at most {BULK_WAIT_MS_MAX}, but is {wait_ms}"
+        )));
     }
     let deadline = clock.monotonic() + Duration::from_millis(wait_ms);
     loop {
@@ -104,7 +106,7 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
             let failure = round(&engine, &mut states).await.err();
             if let Some(error) = &failure {
                 if !was_failing {
-                    tracing::warn!(%error, "a bulk job cannot go on now; it keeps trying");
+                    tracing::warn!(%error, "a bulk job cannot continue; retrying");
                 }
                 engine.env.search.bulk_open.notify_one();
                 engine.env.clock.sleep(PAUSE).await;

@@ -38,7 +38,9 @@ pub(crate) async fn erase_executions(engine: &EngineHandle, args: EraseExecution
     engine.env.format.in_force().require(Format::SIX, OP)?;
     let count = args.execution_ids.len();
     if count > ERASE_IDS_MAX {
-        let detail = format!("execution_ids: {count}, at most {ERASE_IDS_MAX}; send the others in a further call");
+        let detail = format!(
+            "execution_ids: at most {ERASE_IDS_MAX} are allowed, but got {count}; send the rest in another call"
+        );
         return Err(EngineError::invalid_input(detail));
     }
     let ids = Vec::from_iter(BTreeSet::from_iter(&args.execution_ids));

@@ -10,7 +10,8 @@ use leasehold_core::tags::validate_tag_key;
 /// Returns the key and value of the tag filter.
 pub(super) fn tag(args: &Subscribe) -> EngineResult<Option<(String, String)>> {
     let Some(text) = &args.tag else { return Ok(None) };
-    let (key, value) = text.split_once('=').ok_or_else(|| EngineError::invalid_input("tag: write it as key=value"))?;
+    let (key, value) =
+        text.split_once('=').ok_or_else(|| EngineError::invalid_input("tag: must have the form key=value"))?;
     validate_tag_key(key.trim())?;
     Ok(Some((key.trim().to_owned(), value.to_owned())))
 }

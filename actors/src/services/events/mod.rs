@@ -41,7 +41,9 @@ pub(crate) async fn subscribe_instance_tags(
 
 fn only(family: EventFamily, mut args: Subscribe) -> EngineResult<Subscribe> {
     if *args.family.get_or_insert(family) != family {
-        return Err(EngineError::invalid_input("family: this operation serves another one; leave it out"));
+        return Err(EngineError::invalid_input(
+            "family: this operation subscribes to a different event family; omit the field",
+        ));
     }
     Ok(args)
 }

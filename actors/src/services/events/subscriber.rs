@@ -179,7 +179,7 @@ impl Subscriber {
                 Ok(()) => failures = 0,
                 Err(error) if !error.is_retryable() => return Some(error),
                 Err(error) if failures == RETRIES => {
-                    tracing::debug!(%error, "a subscription ends");
+                    tracing::debug!(%error, "a subscription has ended");
                     return None;
                 }
                 Err(_) => {

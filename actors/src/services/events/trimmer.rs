@@ -45,7 +45,7 @@ impl Trimmer {
         match read {
             Err(error) if error.code() == "corruption" => {
                 if self.damaged.insert(partition, (after, now + DAMAGE_PAUSE)).is_none() {
-                    tracing::warn!(%partition, %error, "a log with a corrupt entry is not trimmed");
+                    tracing::warn!(%partition, %error, "cannot trim an event log that has a corrupt entry");
                 }
                 Ok(None)
             }

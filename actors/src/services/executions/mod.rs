@@ -122,7 +122,10 @@ impl EngineHandle {
         args: Vec<(CreateExecution, bool)>,
     ) -> EngineResult<Vec<EngineResult<CreateOutcome>>> {
         if args.len() > BULK_MAX {
-            return Err(EngineError::invalid_input(format!("{} executions at once, at most {BULK_MAX}", args.len())));
+            return Err(EngineError::invalid_input(format!(
+                "one call can create at most {BULK_MAX} executions, but got {}; split the batch",
+                args.len()
+            )));
         }
         Ok(create_in_order(self, args.into_iter().map(Ok).collect()).await)
     }

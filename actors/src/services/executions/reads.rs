@@ -88,7 +88,10 @@ impl Reads for EngineHandle {
     ) -> EngineResult<BTreeMap<String, Option<String>>> {
         if names.len() > arguments::FIELD_NAMES_MAX {
             let most = arguments::FIELD_NAMES_MAX;
-            return Err(EngineError::invalid_input(format!("names: {}, at most {most}", names.len())));
+            return Err(EngineError::invalid_input(format!(
+                "names: at most {most} are allowed, but got {}",
+                names.len()
+            )));
         }
         if self.flow_partition(partition)? != execution_id.home() {
             return Err(EngineError::invalid_input(format!("{execution_id} is not in partition {partition}")));

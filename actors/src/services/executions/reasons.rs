@@ -31,7 +31,7 @@ fn own_reason(execution: &Execution) -> Option<String> {
     match execution.vector().public_state() {
         PublicState::Failed if execution.failure_reason.as_deref() == Some(MAX_RECLAIMS_EXCEEDED) => Some(format!(
             "{MAX_RECLAIMS_EXCEEDED}: lost its worker again after {} reclaims in a row (policy max_reclaim_count); \
-             check whether it crashes the worker or outlasts its lease",
+             check whether it crashes the worker or fails to renew its lease",
             execution.lease_reclaim_count
         )),
         PublicState::Failed | PublicState::Expired => execution.failure_reason.clone(),

@@ -31,10 +31,12 @@ async fn answer(engine: &EngineHandle, replayed: Replayed, mut warnings: Vec<Str
     if replayed.public_state == PublicState::WaitingChildren {
         match engine.get("replay_execution", replayed.execution_id).await.and_then(|execution| execution.message()) {
             Ok(None) => {}
-            Ok(Some(message)) => warnings
-                .push(format!("it has joined the end of the mailbox {}, and waits for its turn", message.address)),
+            Ok(Some(message)) => warnings.push(format!(
+                "the replayed message was added to the end of the mailbox {}, and waits for its turn",
+                message.address
+            )),
             // The replay is stored, so the call must not fail.
-            Err(error) => tracing::debug!(%error, "a replay is answered without a look at its mailbox"),
+            Err(error) => tracing::debug!(%error, "the replay was stored, but its mailbox could not be read"),
         }
     }
     ReplayAnswer::new(replayed, warnings)

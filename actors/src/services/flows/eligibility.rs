@@ -48,7 +48,7 @@ impl EngineHandle {
                 Verdict::Needs(more) => needs = more,
                 Verdict::Decided(decision) => {
                     return EvaluateFlowEligibility::outcome(decision.outcome?)
-                        .map_err(|_| EngineError::bug(BugKind::Panic, "a reply of another operation"));
+                        .map_err(|_| EngineError::bug(BugKind::Panic, "unexpected reply type"));
                 }
             }
         }

@@ -73,7 +73,8 @@ impl EngineHandle {
         let pages: Vec<Arc<MemberPage>> = self.read_named(op, Partition::flow(flow.partition), keys).await?;
         let ids: Vec<_> = pages.iter().flat_map(|page| page.members.iter().copied()).collect();
         let range = (ordinals.start - first) as usize..(ordinals.end - first) as usize;
-        let missing = || EngineError::corruption("flow_member_page", "members", "fewer than the header counts");
+        let missing =
+            || EngineError::corruption("flow_member_page", "members", "fewer members than the flow's header records");
         Ok(ids.get(range).ok_or_else(missing)?.to_vec())
     }
 

@@ -30,7 +30,11 @@ pub(crate) async fn reconcile_flow_counters(
             match engine.router.submit(RecountFlow { flow_id: flow.flow_id, mends: !args.dry_run }).await {
                 Ok(is_wrong) => {
                     if is_wrong {
-                        tracing::warn!(flow = %flow.flow_id, mended = !args.dry_run, "a flow has wrong counts");
+                        tracing::warn!(
+                            flow = %flow.flow_id,
+                            mended = !args.dry_run,
+                            "a flow's member counts are wrong"
+                        );
                     }
                     counts.processed += 1;
                     counts.wrong += u32::from(is_wrong);

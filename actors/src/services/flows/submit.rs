@@ -128,7 +128,8 @@ impl EngineHandle {
                 break;
             }
             if !ends[number..].contains(&((outcome.node_count + outcome.edge_count) as usize)) {
-                let detail = "flow_id: it was begun under other keys of its codec, and has not started; use a new id";
+                let detail = "flow_id: this flow was partly submitted with different codec keys, and has not started; \
+                     use a new id";
                 return Err(EngineError::invalid_input(detail));
             }
         }

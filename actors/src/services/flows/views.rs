@@ -47,7 +47,7 @@ pub(super) fn group(member: &Member) -> Option<EdgeGroupSnapshot> {
 
 /// A dependency as its downstream sees it. `slot` is its place there.
 pub(super) fn inbound(member: &Member, slot: u32, edge: &InEdge) -> Result<InboundEdge, EngineError> {
-    let no_place = || EngineError::corruption("flow_member", "inbound", &format!("no place {slot}"));
+    let no_place = || EngineError::corruption("flow_member", "inbound", &format!("no dependency at index {slot}"));
     Ok(InboundEdge {
         edge_id: edge.edge_id,
         upstream_execution_id: edge.upstream,

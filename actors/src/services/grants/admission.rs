@@ -43,8 +43,7 @@ impl EngineHandle {
                 ask::request_audit(&self.env, &self.router, quota, execution_id).await;
             }
             if answer.as_ref().err() != Some(&NEEDS_ADMISSION) {
-                return O::outcome(*answer?)
-                    .map_err(|_| EngineError::bug(BugKind::Panic, "a reply of another operation"));
+                return O::outcome(*answer?).map_err(|_| EngineError::bug(BugKind::Panic, "unexpected reply type"));
             }
         }
         Err(ContentionKind::ExecutionNotEligible.into())

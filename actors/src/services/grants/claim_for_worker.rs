@@ -158,7 +158,7 @@ impl EngineHandle {
                 Err(error) if execution.needs_admission() && is_unanswered(&error) => *unread_limit = Some(error),
                 Err(error) => match verdict(&error) {
                     Verdict::NextCandidate => {
-                        tracing::debug!(execution_id = %execution.id, %error, "candidate passed over");
+                        tracing::debug!(execution_id = %execution.id, %error, "skipped a claim candidate");
                     }
                     Verdict::NextPartition => return Ok(Found::Nothing),
                     Verdict::Fail => return Err(error),

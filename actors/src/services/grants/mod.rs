@@ -56,7 +56,7 @@ impl EngineHandle {
     pub(crate) async fn use_resume_grant(&self, token: ResumeToken) -> EngineResult<Option<Handle>> {
         let execution_id = token.grant.execution_id;
         if token.grant.partition_key != execution_id.home().into() {
-            return Err(EngineError::invalid_input("partition_key: not the partition of execution_id"));
+            return Err(EngineError::invalid_input("partition_key: does not match the partition of execution_id"));
         }
         let claim = ClaimResumedExecution {
             execution_id,

@@ -225,7 +225,7 @@ impl InboxState {
         let task = self.tasks.hold(Role::Intake, async move {
             sleep.await;
             if myself.cast(InboxMsg::Tick).is_err() {
-                tracing::debug!("the time to look into the inbox came after its actor had gone");
+                tracing::debug!("the inbox timer fired after the inbox actor had stopped");
             }
         });
         self.alarm = Some(task);
@@ -237,7 +237,7 @@ impl InboxState {
         self.tasks.spawn(Role::Intake, async move {
             let page = env.tasks.guard(Role::Intake, env.backend.inbox(after, PAGE)).await;
             if myself.cast(InboxMsg::Page(page)).is_err() {
-                tracing::debug!("a page of the inbox came after its actor had gone");
+                tracing::debug!("an inbox page arrived after the inbox actor had stopped");
             }
         });
     }
@@ -314,7 +314,7 @@ impl InboxState {
             let replies = router.submit_bulk(commands).await;
             let answers = names.into_iter().zip(replies).map(|((number, id), reply)| (number, id, reply)).collect();
             if myself.cast(InboxMsg::Settled(answers)).is_err() {
-                tracing::debug!("entries of the inbox were dealt with after its actor had gone");
+                tracing::debug!("inbox entries were processed after the inbox actor had stopped");
             }
         });
     }
@@ -342,7 +342,7 @@ impl InboxState {
                 self.in_flight.remove(&admit.number());
             }
             if error.is_retryable() {
-                tracing::debug!(number, execution = %id, %error, "an entry of the inbox stays for now");
+                tracing::debug!(number, execution = %id, %error, "an inbox entry will be retried later");
             } else {
                 self.put_off(number, id, &error);
             }
@@ -359,7 +359,7 @@ impl InboxState {
     }
 
     fn put_off(&mut self, number: i64, id: ExecutionId, error: &EngineError) {
-        tracing::error!(number, execution = %id, %error, "an entry of the inbox is refused by the store");
+        tracing::error!(number, execution = %id, %error, "the store rejected an inbox entry; it will be retried");
         let last = self.put_off.get(&number).map(|put_off| put_off.by);
         let by = last.map_or(self.env.options.inbox_sweep_every, |last| (last * 2).min(PUT_OFF_MAX));
         if last.is_some() || self.put_off.len() < IN_FLIGHT_MAX {
@@ -373,11 +373,16 @@ fn tell(number: i64, id: ExecutionId, reply: Reply) {
     match Admit::outcome(reply) {
         Ok(AdmitOutcome::Admitted(CreateOutcome::Created { .. })) => {}
         Ok(AdmitOutcome::Admitted(CreateOutcome::Duplicate { execution_id })) => {
-            tracing::info!(number, execution = %id, stands_for = %execution_id, "an entry of the inbox was a repeat");
+            tracing::info!(
+                number,
+                execution = %id,
+                stands_for = %execution_id,
+                "an inbox entry was a duplicate submission"
+            );
         }
         Ok(AdmitOutcome::Refused { error }) => {
-            tracing::warn!(number, execution = %id, %error, "a create in the inbox was refused");
+            tracing::warn!(number, execution = %id, %error, "a submission in the inbox was rejected");
         }
-        Err(other) => tracing::error!(number, execution = %id, ?other, "an entry was answered by another operation"),
+        Err(other) => tracing::error!(number, execution = %id, ?other, "unexpected reply type for an inbox entry"),
     }
 }

@@ -48,7 +48,7 @@ impl EngineHandle {
             return self.await_sweep(op, id).await;
         }
         if let AdmitOutcome::Refused { error } = self.router.submit(admit).await? {
-            tracing::warn!(execution = %id, number = entry.number, %error, "a create in the inbox was refused");
+            tracing::warn!(execution = %id, number = entry.number, %error, "a submission in the inbox was rejected");
         }
         Ok(())
     }

@@ -59,7 +59,7 @@ async fn walk(engine: &EngineHandle, lane: &LaneId, overtaking: Overtaking, from
         while place.1 > 0 {
             reads += 1;
             place.1 = age(engine, &place, &mut share).await.unwrap_or_else(|error| {
-                tracing::debug!(%lane, %error, "the ageing of a queue is put off");
+                tracing::debug!(%lane, %error, "postponed priority ageing for a queue");
                 0
             });
             if share == 0 || reads == READS_MAX {

@@ -43,7 +43,11 @@ pub(crate) async fn set_lane_state(engine: &EngineHandle, args: SetLaneState) ->
     let (order, previous_state) = engine.router.submit(args).await?;
     // The order is stored and will be completed, so no later error may read as a refusal.
     engine.spread_order(order).await.map_err(|error| {
-        tracing::warn!(lane = %lane_id, %error, "the state of a lane is ordered and not yet confirmed");
+        tracing::warn!(
+            lane = %lane_id,
+            %error,
+            "a lane's new state is stored, but not every partition has confirmed it yet"
+        );
         EngineError::OutcomeUnknown { op: "set_lane_state" }
     })?;
     let mut change = LaneChange::default();
@@ -65,14 +69,14 @@ pub(crate) async fn set_lane_state(engine: &EngineHandle, args: SetLaneState) ->
     let mut ready = format!("{}{} ready", if lane.has_more { "over " } else { "" }, lane.ready);
     if let Some(open) = lane.open.filter(|open| *open > u64::from(lane.ready)) {
         let states = lane.states.iter().map(|(state, count)| format!("{count} {state}"));
-        let held = (lane.held > 0).then(|| format!("{} of the waiting held", lane.held));
+        let held = (lane.held > 0).then(|| format!("{} of the waiting on hold", lane.held));
         ready = format!("{ready}; {open} open: {}", states.chain(held).collect::<Vec<_>>().join(", "));
     }
     change.effect = if lane.state.hands_out() {
-        format!("Submissions are {submissions}. Workers take what is there ({ready}).")
+        format!("Submissions are {submissions}. Workers claim the queued executions ({ready}).")
     } else {
         (change.stranded, change.has_more) = (lane.ready, lane.has_more);
-        format!("Submissions are {submissions}. Nothing starts ({ready}); running attempts and deadlines go on.")
+        format!("Submissions are {submissions}. Nothing starts ({ready}); running attempts and deadlines continue.")
     };
     Ok(change)
 }
@@ -87,8 +91,12 @@ async fn warn_if_new(store: &dyn Backend, lane: &LaneId) -> Option<String> {
         match store.list_lanes(after.as_ref(), PAGE_MAX).await {
             Ok(page) if page.contains(lane) => return None,
             Ok(mut page) if page.len() == PAGE_MAX && page.last() < Some(lane) => after = page.pop(),
-            Ok(_) => return Some(format!("lane {lane} is new: nothing was submitted to it; check its name")),
-            Err(error) => return Some(format!("lane {lane} may be new, for the lanes could not be read: {error}")),
+            Ok(_) => {
+                return Some(format!(
+                    "lane {lane} is new: nothing has been submitted to it yet, so check the spelling"
+                ));
+            }
+            Err(error) => return Some(format!("could not check whether lane {lane} exists: {error}")),
         }
     }
 }
@@ -127,11 +135,13 @@ pub(crate) async fn watch_lane(engine: &EngineHandle, args: WatchLane) -> Engine
         args.lane_id.as_str().parse().map_err(|error| EngineError::invalid_input(format!("lane_id: {error}")))?;
     let limit = args.limit.unwrap_or(LANE_COUNT_MAX);
     if !(1..=LANE_COUNT_MAX).contains(&limit) {
-        return Err(EngineError::invalid_input(format!("limit: {limit} is not within 1 to {LANE_COUNT_MAX}")));
+        return Err(EngineError::invalid_input(format!("limit: must be from 1 to {LANE_COUNT_MAX}, but is {limit}")));
     }
     let (limit, wait_ms) = (limit as usize, args.wait_ms.unwrap_or(0));
     if wait_ms > LANE_WAIT_MS_MAX {
-        return Err(EngineError::invalid_input(format!("wait_ms: {wait_ms}, at most {LANE_WAIT_MS_MAX}")));
+        return Err(EngineError::invalid_input(format!(
+            "wait_ms: must be at most {LANE_WAIT_MS_MAX}, but is {wait_ms}"
+        )));
     }
     let open = count_open(engine, &lane, Duration::from_millis(wait_ms)).await?;
     let order = engine.lane_order("describe_lane", &lane).await?;

@@ -29,7 +29,11 @@ pub(crate) async fn set_lane_shares(engine: &EngineHandle, args: SetLaneShares) 
     (set.fair, set.weights) = (!off, order.extensions.get::<Fairness>()?.unwrap_or_default().weights);
     // The order is stored and will be completed, so no later error may read as a refusal.
     set.is_changing = !carry_out(engine, &order).await.map_err(|error| {
-        tracing::warn!(lane = %order.lane_id, %error, "the fair turns of a lane are ordered and not yet confirmed");
+        tracing::warn!(
+            lane = %order.lane_id,
+            %error,
+            "a lane's new fairness settings are stored, but not every partition has confirmed them yet"
+        );
         EngineError::OutcomeUnknown { op: OP }
     })?;
     Ok(set)
@@ -55,7 +59,7 @@ pub(super) async fn start_turns(engine: &EngineHandle) {
         for lane in engine.env.workers.take_newly_fair() {
             let command = OrderShares { lane_id: lane.clone(), off: None, weights: BTreeMap::new() };
             if let Err(error) = async { carry_out(engine, &engine.router.submit(command).await?).await }.await {
-                tracing::debug!(%lane, %error, "a lane is not yet fair in every partition; trying again");
+                tracing::debug!(%lane, %error, "a lane's fairness settings have not reached every partition; retrying");
                 engine.env.clock.sleep(PAUSE).await;
                 engine.env.workers.saw_fair_key(&lane);
             }

@@ -39,7 +39,7 @@ impl EngineHandle {
             loop {
                 for (partition, mut after) in std::mem::take(&mut left) {
                     if let Err(error) = engine.requeue_in(partition, &mut after).await {
-                        tracing::debug!(%partition, %error, "the search for blocked executions is put off");
+                        tracing::debug!(%partition, %error, "postponed the search for blocked executions");
                         left.insert(partition, after);
                     }
                 }
@@ -62,7 +62,7 @@ impl EngineHandle {
             let read = self.env.tasks.guard(Role::Request, self.env.backend.list_executions(partition, *after, PAGE));
             let page = self.env.read_order.heads.pass(read).await;
             if let Err(error @ StoreError::Corrupt(_)) = &page {
-                tracing::warn!(%partition, %error, "the search for blocked executions ends at a damaged record");
+                tracing::warn!(%partition, %error, "the search for blocked executions stopped at a damaged record");
                 break;
             }
             let page = page.map_err(self.store_failed("unblock_execution"))?;

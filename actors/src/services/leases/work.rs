@@ -53,7 +53,7 @@ impl Work for EngineHandle {
     async fn poll_with_prefetch(&self, args: PollTasks, prefetch: u32) -> EngineResult<Vec<Assignment>> {
         args.validate()?;
         if prefetch > args.credits {
-            return Err(EngineError::invalid_input(format!("prefetch: {prefetch}, at most the credits")));
+            return Err(EngineError::invalid_input(format!("prefetch: must not exceed credits, but is {prefetch}")));
         }
         self.router.admit_claims()?;
         self.asks_for_work(&args.worker_instance_id, &args.lanes, &args.capabilities);
@@ -226,7 +226,7 @@ impl EngineHandle {
             self.deliver_again(tasks, worker).await
         };
         let tasks = found.await.unwrap_or_else(|error| {
-            tracing::debug!(%error, "the tasks of an unanswered poll were not recovered");
+            tracing::debug!(%error, "could not recover the tasks of a poll whose response was lost");
             Vec::new()
         });
         join_all(tasks.into_iter().map(|task| self.renewed(task))).await.into_iter().flatten().collect()

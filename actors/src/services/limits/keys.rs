@@ -53,7 +53,7 @@ pub(crate) async fn set_quota_key(engine: &EngineHandle, args: SetQuotaKey) -> E
     let (rate, cap) = (args.max_requests_per_window, args.max_concurrent);
     let terms = OwnTerms { window_seconds: args.window_seconds, rate, cap };
     if terms == OwnTerms::default() {
-        let detail = "no limit is given; give max_concurrent, max_requests_per_window or window_seconds";
+        let detail = "set at least one of max_concurrent, max_requests_per_window and window_seconds";
         return Err(EngineError::invalid_input(detail));
     }
     let mut status = adjust(engine, key, Some(terms)).await?;
@@ -87,7 +87,9 @@ pub(crate) async fn list_quota_keys(engine: &EngineHandle, args: ListQuotaKeys) 
     let (id, limit) = (args.quota_policy_id, page_limit(args.limit)?);
     let after = page_cursor(args.cursor.as_deref())?.map(QuotaPolicyId::from);
     if after.is_some_and(|after| !KeyRange::of(id).contains(after)) {
-        return Err(EngineError::invalid_input("cursor: not the `next` of an earlier page of this policy"));
+        return Err(EngineError::invalid_input(
+            "cursor: must be the `next` value of an earlier page for this quota policy",
+        ));
     }
     let policy = defined(engine, id).await?;
     let pages = pooled(engine, &policy).await?;
@@ -137,6 +139,10 @@ pub(super) async fn spread(engine: &EngineHandle, id: QuotaPolicyId, pages: usiz
         EngineResult::Ok(())
     };
     if let Err(error) = visit.await {
-        tracing::warn!(quota_policy = %id, %error, "some keys learn of the change of their policy later");
+        tracing::warn!(
+            quota_policy = %id,
+            %error,
+            "could not update all quota keys; the remaining keys pick up the policy change later"
+        );
     }
 }

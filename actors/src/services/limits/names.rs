@@ -14,9 +14,11 @@ pub(super) fn check(engine: &EngineHandle, limit: LimitId, name: Option<&str>) -
 pub(super) async fn store(engine: &EngineHandle, name: Option<NameLimit>) -> EngineResult<Option<String>> {
     let Some(name) = name else { return Ok(None) };
     match engine.router.submit(name).await {
-        Err(error) if matches!(error.root(), EngineError::Unavailable { .. }) => {
-            Ok(Some("lists show only its id, until it is created again on a store of format 5".to_owned()))
-        }
+        Err(error) if matches!(error.root(), EngineError::Unavailable { .. }) => Ok(Some(
+            "the name was not stored, so lists show only the id; create it again after upgrading the store to \
+             format 5 or later"
+                .to_owned(),
+        )),
         stored => stored.map(|()| None),
     }
 }

@@ -24,7 +24,7 @@ pub(crate) fn page_limit(limit: Option<u32>) -> EngineResult<u32> {
 /// Reads the cursor of a recount.
 pub(crate) fn page_cursor(cursor: Option<&str>) -> EngineResult<Option<Uuid>> {
     let cursor = cursor.map(Uuid::parse_str).transpose();
-    cursor.map_err(|_| EngineError::invalid_input("cursor: not the `next` of an earlier page"))
+    cursor.map_err(|_| EngineError::invalid_input("cursor: must be the `next` value of an earlier page"))
 }
 
 /// Describes one kind of limit.
@@ -98,7 +98,7 @@ impl<T: Named> Family<T> {
                 }
                 Ok(None) => counts.skipped += 1,
                 Err(error) => {
-                    tracing::warn!(?limit, %error, "a limit could not be recounted");
+                    tracing::warn!(?limit, %error, "could not recount a budget or quota");
                     counts.errors += 1;
                 }
             }

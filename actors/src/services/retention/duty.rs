@@ -117,8 +117,11 @@ async fn trim(engine: &EngineHandle, keep: Keep, sweeping: &AtomicBool) -> Engin
 /// long stop.
 async fn distrust_gap(env: &Env) {
     let Some(gap_ms) = env.retention.unused_ms.get().filter(|ms| **ms > UNUSED_MAX_MS) else { return };
-    let cause =
-        format!("the store's clock is {} hours ahead of its last use; removal waits an hour", gap_ms / 3_600_000);
+    let cause = format!(
+        "the store's clock is {} hours past the store's last use; retention pauses for an hour in case the \
+         clock is wrong",
+        gap_ms / 3_600_000
+    );
     tracing::warn!("{cause}");
     env.retention.reports().trouble = Some(cause);
     wait(env, Wait::Stop(LEAP)).await;
@@ -130,7 +133,12 @@ impl Duty {
         let lead_ms = lead_ms(&self.engine);
         let by_ms = lead_ms - std::mem::replace(&mut self.lead_ms, lead_ms);
         let (wait, trouble) = if by_ms > LEAP.as_millis() as i64 {
-            (Wait::Stop(LEAP), Some(format!("the store's clock leapt {by_ms} ms ahead; removal waits an hour")))
+            (
+                Wait::Stop(LEAP),
+                Some(format!(
+                    "the store's clock jumped {by_ms} ms ahead; retention pauses for an hour in case the clock is wrong"
+                )),
+            )
         } else {
             match self.act().await {
                 Ok(wait) => (wait, self.log_trouble.clone()),
@@ -141,7 +149,7 @@ impl Duty {
         };
         let mut reports = self.engine.env.retention.reports();
         if let (None, Some(cause)) = (&reports.trouble, &trouble) {
-            tracing::warn!(?cause, "retention has stopped and will try again");
+            tracing::warn!(?cause, "retention is paused and will be retried");
         }
         reports.trouble = trouble;
         wait
@@ -168,8 +176,8 @@ impl Duty {
         }
         // A log that cannot be trimmed must not stop the sweep.
         self.log_trouble = match trimmed {
-            Ok(trimmed) => trimmed.damaged.map(|partition| format!("the log of {partition} has a corrupt entry")),
-            Err(error) => Some(format!("the log is not trimmed: {error}")),
+            Ok(trimmed) => trimmed.damaged.map(|partition| format!("the event log of {partition} has a corrupt entry")),
+            Err(error) => Some(format!("could not trim the event log: {error}")),
         };
         has_more
     }

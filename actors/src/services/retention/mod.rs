@@ -37,7 +37,8 @@ fn settings(engine: &EngineHandle, rules: &RetentionRules, lane: Option<&LaneId>
     let failures = rules.kept_failures()?;
     let longer = failures.of(rules, lane).map(|ms| Keep { max_age_ms: Some(ms), max_count: None });
     let longer = longer.map(|keep| format!(", and failed ones at least {keep}")).unwrap_or_default();
-    settings.summary = format!("Ended executions{place} are kept {keep}{longer}; events {}.{others}", rules.events);
+    settings.summary =
+        format!("Finished executions{place} are kept {keep}{longer}; events are kept {}.{others}", rules.events);
     settings.keep_failed_ms = failures.of(rules, None);
     settings.lanes_keep_failed_ms.extend(failures.0.into_iter().filter_map(|(lane, ms)| Some((lane?.to_string(), ms))));
     (settings.executions, settings.events) = (rules.executions, rules.events);
@@ -89,15 +90,25 @@ pub(crate) async fn set_retention_rule(
 fn change(engine: &EngineHandle, args: &SetRetentionRule) -> EngineResult<ChangeRetention> {
     let keep = Keep { max_age_ms: args.max_age_ms, max_count: args.max_count };
     if [keep != Keep::FOREVER, args.forever, args.inherit].into_iter().filter(|given| *given).count() != 1 {
-        return Err(EngineError::invalid_input("give either limits (max_age_ms, max_count), forever or inherit"));
+        return Err(EngineError::invalid_input("set exactly one of: limits (max_age_ms, max_count), forever, inherit"));
     }
     if args.keep_failed_ms.is_some() && (args.events || keep == Keep::FOREVER) {
-        return Err(EngineError::invalid_input("keep_failed_ms: it goes only with limits on executions"));
+        return Err(EngineError::invalid_input(
+            "keep_failed_ms: requires max_age_ms or max_count, and cannot be combined with events",
+        ));
     }
     let change = match (args.lane_id.clone(), args.events) {
-        (Some(_), true) => return Err(EngineError::invalid_input("events: the log has one rule for all lanes")),
+        (Some(_), true) => {
+            return Err(EngineError::invalid_input(
+                "events: cannot be combined with a lane, because the event log has one rule for all lanes",
+            ));
+        }
         (Some(lane), false) => RuleChange::Lane(lane, (!args.inherit).then_some(keep)),
-        _ if args.inherit => return Err(EngineError::invalid_input("inherit: only a lane inherits; name one")),
+        _ if args.inherit => {
+            return Err(EngineError::invalid_input(
+                "inherit: requires a lane, because only a lane can inherit the default rule",
+            ));
+        }
         (None, true) => RuleChange::Events(keep),
         (None, false) => RuleChange::Executions(keep),
     };
@@ -127,7 +138,7 @@ pub(crate) async fn set_flow_retention(
     args: SetFlowRetention,
 ) -> EngineResult<FlowRetentionSet> {
     if args.max_age_ms.is_some() == args.inherit {
-        return Err(EngineError::invalid_input("give either max_age_ms or inherit"));
+        return Err(EngineError::invalid_input("set exactly one of max_age_ms and inherit"));
     }
     let summary = engine.router.submit(KeepFlow { flow_id: args.flow_id, retention_ms: args.max_age_ms }).await?;
     let mut set = FlowRetentionSet::default();
@@ -159,7 +170,7 @@ fn assume_reports(engine: &EngineHandle) -> bool {
 pub(crate) async fn trim_here(engine: &EngineHandle, args: TrimRetention) -> EngineResult<RetentionTrimmed> {
     let limit = args.limit.unwrap_or(TRIM_MAX);
     if !(1..=TRIM_MAX).contains(&limit) {
-        return Err(EngineError::invalid_input(format!("limit: {limit}, from 1 to {TRIM_MAX}")));
+        return Err(EngineError::invalid_input(format!("limit: must be from 1 to {TRIM_MAX}, but is {limit}")));
     }
     let (shared, mut work, mut trimmed) =
         (&engine.env.retention, removal::Work::default(), RetentionTrimmed::default());
@@ -194,7 +205,7 @@ pub(crate) async fn read_removal_horizon(
     let partition = match (args.execution_id, args.flow_id) {
         (Some(id), None) => id.home(),
         (None, Some(id)) => engine.flow_home(id),
-        _ => return Err(EngineError::invalid_input("give either execution_id or flow_id")),
+        _ => return Err(EngineError::invalid_input("set exactly one of execution_id and flow_id")),
     };
     let mut answer = RemovalHorizon::default();
     if engine.env.options.partitions.contains(partition) {

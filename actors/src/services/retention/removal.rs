@@ -34,7 +34,10 @@ pub(super) struct Work {
 pub(super) fn unless_corrupt<T: Default>(result: EngineResult<T>) -> EngineResult<T> {
     match result {
         Err(error) if error.code() == "corruption" => {
-            tracing::warn!(%error, "retention keeps a corrupt record and its neighbours; run `leasehold doctor --deep`");
+            tracing::warn!(
+                %error,
+                "retention cannot remove a corrupt record and its neighbours; run `leasehold doctor --deep`"
+            );
             Ok(T::default())
         }
         result => result,

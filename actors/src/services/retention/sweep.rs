@@ -96,7 +96,10 @@ async fn save(engine: &EngineHandle, plan: &mut Plan, now: TimestampMs) {
         plan.unsaved = 0;
         // A store without room must go on removing.
         if let Err(error) = engine.router.submit(SaveSweep(plan.to_save(now))).await {
-            tracing::warn!(%error, "the progress of retention was not stored; a restart will read more");
+            tracing::warn!(
+                %error,
+                "could not store the progress of retention; it will scan some records again after a restart"
+            );
         }
     }
 }

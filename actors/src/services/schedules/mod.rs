@@ -49,7 +49,7 @@ fn definition(engine: &EngineHandle, args: PutSchedule) -> EngineResult<Definiti
     let target = match (args.execution, args.flow) {
         (Some(execution), None) => Target::Execution(execution),
         (None, Some(flow)) => Target::Flow(flow),
-        _ => return Err(EngineError::invalid_input("execution and flow: give exactly one of them")),
+        _ => return Err(EngineError::invalid_input("execution and flow: set exactly one of them")),
     };
     let timing = Timing { cron, time_zone, every_ms, starts_at, ends_at };
     let definition = Definition::new(&timing, RunPolicy { overlap, catch_up, catch_up_window_ms, jitter_ms }, &target)?;
@@ -166,8 +166,12 @@ pub(crate) async fn declare_schedules(
     for (index, member) in args.schedules.into_iter().enumerate() {
         let name = member.name.clone();
         let checked = check_name("name", &name).and_then(|()| match &member.namespace {
-            _ if members.contains_key(&name) => Err(EngineError::invalid_input(format!("name: {name} is taken"))),
-            Some(own) if *own != namespace => Err(EngineError::invalid_input("namespace: not the set's; leave it out")),
+            _ if members.contains_key(&name) => {
+                Err(EngineError::invalid_input(format!("name: {name} appears more than once in the set")))
+            }
+            Some(own) if *own != namespace => {
+                Err(EngineError::invalid_input("namespace: differs from the namespace of the schedule set; omit it"))
+            }
             _ => definition(engine, member),
         });
         members.insert(name, checked.map_err(|error| within(&format!("schedules[{index}]"), error))?);

@@ -33,7 +33,7 @@ async fn page(
 ) -> EngineResult<(Vec<Arc<Schedule>>, Option<String>)> {
     engine.env.format.in_force().require_four(op)?;
     let (limit, partitions) = (page_limit(args.limit)? as usize, engine.partition_count());
-    let unreadable = || EngineError::invalid_input("cursor: not the `next` of an earlier page");
+    let unreadable = || EngineError::invalid_input("cursor: must be the `next` value of an earlier page");
     let cursor = args.cursor.as_deref().map(|cursor| parse(cursor, partitions).ok_or_else(unreadable)).transpose()?;
     // All wanted names begin with this one, so they follow it in each partition.
     let prefix = match args.owner {

@@ -144,7 +144,7 @@ async fn lingering_slots(
 fn name_lingering(blocker: &mut Blocker, ends: &[TimestampMs], needed_first: u64) {
     if !ends.is_empty() {
         let count = ends.len().to_string();
-        blocker.detail.extend(["; slots of ended leases, which return when their handlers stop: ", &count]);
+        blocker.detail.extend(["; slots still held by handlers that have lost their lease: ", &count]);
     }
     if let Some(at) = ends.get(needed_first as usize) {
         (blocker.owner, blocker.command, blocker.changes_at) = ("engine".to_owned(), None, Some(Rfc3339(*at)));

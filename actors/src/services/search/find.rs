@@ -34,8 +34,11 @@ pub(crate) async fn find_executions(engine: &EngineHandle, args: FindExecutions)
     if args.held && filter.states.is_empty() {
         filter.states = vec![PublicState::Waiting, PublicState::WaitingChildren];
     }
-    let unknown =
-        || EngineError::invalid_input("waits_for: give a cause of `explain`, such as sleeping or waits_for_message");
+    let unknown = || {
+        EngineError::invalid_input(
+            "waits_for: must be a cause that `explain` reports, such as sleeping or waits_for_message",
+        )
+    };
     let cause = args.waits_for.as_deref().map(|code| Cause::parse(code).ok_or_else(unknown)).transpose()?;
     if cause.is_some() && filter.states.is_empty() {
         filter.states = Filter::parse_states("open")?;

@@ -29,7 +29,7 @@ pub(crate) async fn list_execution_events(
     let cursor = args.cursor.as_deref().map(|cursor| {
         let key = cursor.trim().parse::<EventKey>().ok().filter(|key| key.partition == home);
         let key = key.filter(|key| i64::try_from(key.entry.epoch.max(key.entry.number)).is_ok());
-        key.ok_or_else(|| EngineError::invalid_input("cursor: give `next` of the page before, unchanged"))
+        key.ok_or_else(|| EngineError::invalid_input("cursor: must be the `next` value of an earlier page"))
     });
     let (cursor, execution) = (cursor.transpose()?, engine.get(OP, id).await?);
     let created_at = execution.spec.created_at;

@@ -21,7 +21,7 @@ pub(crate) async fn find_execution(engine: &EngineHandle, args: FindExecution) -
     const OP: &str = "find_execution";
     let (namespace, key) = (args.namespace.unwrap_or_else(|| Namespace::new("default")), args.idempotency_key);
     if !(1..=KIND_BYTES_MAX).contains(&key.len()) || key.contains('\0') {
-        let detail = format!("idempotency_key: give 1 to {KIND_BYTES_MAX} bytes without a NUL");
+        let detail = format!("idempotency_key: must be 1 to {KIND_BYTES_MAX} bytes long, without NUL characters");
         return Err(EngineError::invalid_input(detail));
     }
     let home = ExecutionId::keyed(&namespace, &key, Uuid::nil(), &engine.env.options.partitions).home();

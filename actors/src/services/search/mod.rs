@@ -23,6 +23,6 @@ use leasehold_contract::{EngineError, EngineResult};
 fn page_length(limit: Option<u32>) -> EngineResult<usize> {
     match limit.unwrap_or(50) as usize {
         limit @ 1..=PAGE_MAX => Ok(limit),
-        limit => Err(EngineError::invalid_input(format!("limit: {limit} is not within 1 to {PAGE_MAX}"))),
+        limit => Err(EngineError::invalid_input(format!("limit: must be from 1 to {PAGE_MAX}, but is {limit}"))),
     }
 }

@@ -66,7 +66,7 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
             }
             failure = census.count_all().await.err();
             if let Some(error) = failure.as_ref().filter(|error| !warned && !error.is_retryable()) {
-                tracing::warn!(%error, "executions cannot be counted; stats and gauges stay too low");
+                tracing::warn!(%error, "executions cannot be counted; stats and gauges will be too low");
                 warned = true;
             }
         }
@@ -107,7 +107,7 @@ impl Census {
             _ if !is_wanted => return walked,
             Err(error) if error.is_retryable() => return Err(error),
             // A damaged record then stops only the count of its own partition.
-            Err(error) => tracing::debug!(%error, "each partition is counted alone"),
+            Err(error) => tracing::debug!(%error, "falling back to counting each partition separately"),
             Ok(()) => {}
         }
         for (partition, tally) in tallies {

@@ -26,11 +26,11 @@ pub(crate) async fn list_errors(engine: &EngineHandle, args: ListErrors) -> Engi
     let window_ms = within("window_ms", args.window_ms.unwrap_or(HOUR_MS), 1..=24 * HOUR_MS)?;
     let skipped = args.cursor.as_deref().map_or(Ok(0), |cursor| cursor.trim().parse::<usize>());
     let skipped =
-        skipped.map_err(|_| EngineError::invalid_input("cursor: give `next` of the page before, unchanged"))?;
+        skipped.map_err(|_| EngineError::invalid_input("cursor: must be the `next` value of an earlier page"))?;
     let ListErrors { namespace, lane_id, kind, .. } = args.clone();
     Filter { namespace, lane_id: lane_id.clone(), kind, ..Filter::default() }.check()?;
     if args.category.as_deref() == Some("") {
-        return Err(EngineError::invalid_input("category: empty"));
+        return Err(EngineError::invalid_input("category: must not be empty"));
     }
 
     let now = engine.env.time.now();

@@ -39,7 +39,11 @@ fn within(name: &str, value: u64, range: RangeInclusive<u64>) -> EngineResult<u6
     if range.contains(&value) {
         return Ok(value);
     }
-    Err(EngineError::invalid_input(format!("{name}: {value} is not within {} to {}", range.start(), range.end())))
+    Err(EngineError::invalid_input(format!(
+        "{name}: must be from {} to {}, but is {value}",
+        range.start(),
+        range.end()
+    )))
 }
 
 /// Returns the date from which this node's counts of changes are whole.
@@ -63,7 +67,7 @@ pub(crate) async fn read_stats(engine: &EngineHandle, args: ReadStats) -> Engine
     let limit = within("limit", args.limit.unwrap_or(LIMIT_DEFAULT).into(), 1..=1000)? as usize;
     let wait_ms = args.wait_ms.unwrap_or(0);
     if wait_ms > WAIT_MS_MAX {
-        return Err(EngineError::invalid_input(format!("wait_ms: {wait_ms}, at most {WAIT_MS_MAX}")));
+        return Err(EngineError::invalid_input(format!("wait_ms: must be at most {WAIT_MS_MAX}, but is {wait_ms}")));
     }
     let others = remote_calls::gather(engine, remote_calls::READ_STATS, &args);
     let (mut stats, (others, missing)) = join(stats_here(engine, &args), others).await;
@@ -173,7 +177,7 @@ pub(crate) async fn read_lane_demand(engine: &EngineHandle, args: ReadLaneDemand
         return Err(if missing.is_empty() {
             refusal("counting")
         } else {
-            refusal("missing_node").with_context(format!("no answer from node {}", missing.join(", node ")))
+            refusal("missing_node").with_context(format!("no response from node {}", missing.join(", node ")))
         });
     }
     sum.blocked = blocked::count(engine, &args, sum.waiting).await?;

@@ -26,7 +26,8 @@ pub(crate) async fn check_journals(engine: &EngineHandle, args: CheckJournals) -
     engine.env.format.in_force().require_four(OP)?;
     let mut left = page_limit(args.limit.or(Some(LIMIT_DEFAULT)))? as usize;
     let cursor = args.cursor.as_deref().map(str::parse::<ExecutionId>).transpose();
-    let cursor = cursor.map_err(|_| EngineError::invalid_input("cursor: not the `next` of an earlier page"))?;
+    let cursor =
+        cursor.map_err(|_| EngineError::invalid_input("cursor: must be the `next` value of an earlier page"))?;
     let (mut outcome, mut after, mut entries) = (IndexReconciled::default(), cursor.map(|last| last.uuid()), 0);
     for index in cursor.map_or(0, |last| last.partition())..engine.partition_count() {
         let page = engine.env.backend.list_executions(Partition::flow(index), after.take(), left).await;

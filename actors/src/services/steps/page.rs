@@ -21,7 +21,7 @@ pub(crate) async fn list_steps(engine: &EngineHandle, args: ListSteps) -> Engine
     engine.env.format.in_force().require_four(OP)?;
     let limit = args.limit.unwrap_or(LIMIT_MAX);
     if !(1..=LIMIT_MAX).contains(&limit) {
-        return Err(EngineError::invalid_input(format!("limit: {limit}, must be from 1 to {LIMIT_MAX}")));
+        return Err(EngineError::invalid_input(format!("limit: must be from 1 to {LIMIT_MAX}, but is {limit}")));
     }
     let _permit = engine.env.tails.catch_up(&*engine.env.clock).await?;
     let mut execution = engine.get(OP, args.execution_id).await?;

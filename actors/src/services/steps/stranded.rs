@@ -44,7 +44,7 @@ pub(crate) async fn watch(engine: &EngineHandle) {
         }
 
         let is_clean = sweep(engine).await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "the search for stranded work failed, and will be repeated");
+            tracing::warn!(%error, "the search for stranded work failed, and will be retried");
             false
         });
         swept_epoch = Some(head.epoch);
@@ -106,7 +106,7 @@ impl Sweep<'_> {
         if let Err(error) = &result
             && !std::mem::replace(&mut self.is_incomplete, true)
         {
-            tracing::warn!(%error, "the search for stranded work skips some executions, and will be repeated");
+            tracing::warn!(%error, "the search for stranded work skips some executions, and will be retried");
         }
         result.ok()
     }
@@ -164,7 +164,12 @@ async fn recover(
         return Ok(false);
     }
 
-    tracing::warn!(execution = %parent, %child, ?status, "ending a wait for a post that the store has lost");
+    tracing::warn!(
+        execution = %parent,
+        %child,
+        ?status,
+        "recovering a workflow that waits for a child, or a child's result, that the store has lost"
+    );
     engine.router.submit(RecoverChild { execution_id: parent, seq }).await?;
     Ok(true)
 }

@@ -42,8 +42,9 @@ pub(crate) async fn follow_here(engine: &EngineHandle, args: FollowExecution) ->
     if args.cursor.as_deref() == Some(END) {
         return Ok(Feed::new(futures::stream::empty()));
     }
-    let (attempt_index, seen) = position(args.cursor.as_deref().unwrap_or("0:0-0"))
-        .ok_or_else(|| EngineError::invalid_input("cursor: expected <attempt>:<ms>-<seq>, as an item carries it"))?;
+    let (attempt_index, seen) = position(args.cursor.as_deref().unwrap_or("0:0-0")).ok_or_else(|| {
+        EngineError::invalid_input("cursor: must have the form <attempt>:<ms>-<seq>; copy it from a stream item")
+    })?;
     let stream = StreamId { execution_id: args.execution_id, attempt_index };
     let (from, to, visibility) = (seen.successor(), FrameId::MAX, FrameVisibility::All);
     let tail = Tail::open(engine, Query { stream, from, to, visibility, limit: PAGE_FRAMES, bytes: PAGE_BYTES })?;
@@ -109,7 +110,7 @@ impl Follower {
                 Err(error)
             }
             Err(error) if error.is_retryable() && *pauses < PAUSES_MAX => {
-                tracing::debug!(%error, "a follower waits for its store or its partition");
+                tracing::debug!(%error, "a stream reader is waiting for the store or the partition");
                 *pauses += 1;
                 self.tail.engine.env.clock.sleep(OUTAGE_PAUSE).await;
                 Ok(())

@@ -27,7 +27,7 @@ const fn stream(execution_id: ExecutionId, attempt_index: u32) -> StreamId {
 
 fn query(stream: StreamId, from: FrameId, limit: u32, visibility: Option<FrameVisibility>) -> EngineResult<Query> {
     if limit == 0 {
-        return Err(EngineError::invalid_input("limit: the count must be at least 1"));
+        return Err(EngineError::invalid_input("limit: must be at least 1"));
     }
     if limit > STREAM_READ_MAX {
         return Err(EngineError::invalid_input(format!("count_limit_exceeds_hard_cap: at most {STREAM_READ_MAX}")));
@@ -51,7 +51,9 @@ pub(crate) async fn tail_here(engine: &EngineHandle, args: TailStream) -> Engine
     let query = query(stream, after.successor(), args.limit.unwrap_or(50), args.visibility)?;
     let block_ms = args.block_ms.unwrap_or(0);
     if block_ms > TAIL_BLOCK_MS_MAX {
-        return Err(EngineError::invalid_input(format!("block_ms: {block_ms}, at most {TAIL_BLOCK_MS_MAX}")));
+        return Err(EngineError::invalid_input(format!(
+            "block_ms: must be at most {TAIL_BLOCK_MS_MAX}, but is {block_ms}"
+        )));
     }
     let until = engine.env.clock.monotonic() + Duration::from_millis(block_ms);
     let mut tail = Tail::open(engine, query)?;

@@ -4,6 +4,7 @@
 
 use super::build;
 use crate::engine::EngineHandle;
+use crate::services::repairs;
 use leasehold_backend::{AUDIT_PAGE, AuditCursor};
 use leasehold_contract::{EngineError, EngineResult, IndexFlaw, IndexFlawKind, IndexReconciled};
 use leasehold_core::command::{IndexTags, RepairTagEntry};
@@ -122,9 +123,6 @@ impl Check<'_> {
 
     fn report(&mut self, kind: IndexFlawKind, id: ExecutionId) {
         let place = format!("{} tags", self.partition);
-        if !self.dry_run {
-            tracing::warn!(?kind, place, execution = %id, "a flaw was mended");
-        }
-        self.outcome.flaws.push(IndexFlaw::new(kind, place, Some(id), !self.dry_run));
+        repairs::report(self.outcome, IndexFlaw::new(kind, place, Some(id), !self.dry_run));
     }
 }

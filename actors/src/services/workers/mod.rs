@@ -32,11 +32,13 @@ pub(crate) async fn mark_worker_dead(engine: &EngineHandle, args: MarkWorkerDead
 pub(crate) async fn list_workers(engine: &EngineHandle, args: ListWorkers) -> EngineResult<WorkerPage> {
     let limit = args.limit.unwrap_or(LIMIT_MAX);
     if !(1..=LIMIT_MAX).contains(&limit) {
-        return Err(EngineError::invalid_input(format!("limit: {limit} is not within 1 to {LIMIT_MAX}")));
+        return Err(EngineError::invalid_input(format!("limit: must be from 1 to {LIMIT_MAX}, but is {limit}")));
     }
     let mut after = args.namespace.as_ref().map(|namespace| Registration::key_of(namespace.as_str(), ""));
     if let Some(cursor) = args.cursor.as_deref().filter(|cursor| !cursor.is_empty()) {
-        let key = parse(cursor).ok_or_else(|| EngineError::invalid_input("cursor: not one of this list"))?;
+        let key = parse(cursor).ok_or_else(|| {
+            EngineError::invalid_input("cursor: must be a cursor that an earlier page of this list returned")
+        })?;
         after = after.max(Some(key));
     }
     let (mut found, mut last) = (Vec::new(), None);

@@ -120,7 +120,7 @@ pub(crate) async fn sweep(engine: EngineHandle) {
         match sweep_all(&engine).await {
             Ok(false) => continue,
             Ok(true) => {}
-            Err(error) => tracing::debug!(%error, "the sweep of workers is put off"),
+            Err(error) => tracing::debug!(%error, "postponed the cleanup of the worker list"),
         }
         engine.env.workers.registry.notify_one();
     }

@@ -41,9 +41,10 @@ pub(crate) async fn list_tasks(engine: &EngineHandle, args: ListTasks) -> Engine
     const OP: &str = "list_tasks";
     let limit = args.limit.unwrap_or(LIMIT_MAX);
     if !(1..=LIMIT_MAX).contains(&limit) {
-        return Err(EngineError::invalid_input(format!("limit: {limit} is not within 1 to {LIMIT_MAX}")));
+        return Err(EngineError::invalid_input(format!("limit: must be from 1 to {LIMIT_MAX}, but is {limit}")));
     }
-    let malformed = || EngineError::invalid_input("cursor: not one that a page has given");
+    let malformed =
+        || EngineError::invalid_input("cursor: must be a cursor that an earlier page of this list returned");
     let cursor = args.cursor.as_deref().map(|text| parse(text).ok_or_else(malformed)).transpose()?;
     let (namespace, kind) = (args.namespace.as_ref(), args.execution_kind.as_deref());
     let mut after = cursor.max(namespace.map(|name| DeclaredTask::key_of(name.as_str(), kind.unwrap_or_default(), "")));

@@ -39,7 +39,7 @@ const ALERTS: [[&str; 6]; 21] = [
         "critical",
         "5m",
         "sum by (job, lane) (@findings{code=\"no_worker\"}) > 0",
-        "Lane {{ $labels.lane }} has work and no worker",
+        "Lane {{ $labels.lane }} has work but no worker",
         "Start a worker for the lane. `leasehold workers` lists the known ones.",
     ],
     [
@@ -88,7 +88,7 @@ const ALERTS: [[&str; 6]; 21] = [
         "10m",
         "histogram_quantile(0.99, sum by (job, le) (rate(@timer_lag_seconds_bucket[5m]))) > 5",
         "Timers fire {{ $value | humanizeDuration }} late",
-        "Check the time of commits and the CPU of the node. Spread timers that are due together.",
+        "Check the commit latency and the node's CPU usage. Spread out timers that are due at the same time.",
     ],
     [
         "CommitsFail",
@@ -96,14 +96,14 @@ const ALERTS: [[&str; 6]; 21] = [
         "3m",
         "sum by (job, instance, result) (increase(@commits_total{result!=\"ok\"}[2m])) > 0",
         "Node {{ $labels.instance }} cannot write: {{ $labels.result }}",
-        "/healthz names the cause, and `leasehold doctor` the remedy.",
+        "/healthz shows the cause, and `leasehold doctor` suggests a fix.",
     ],
     [
         "StoreSlow",
         "warning",
         "5m",
         "max by (job, instance) (@store_seconds) >= 0.5",
-        "Calls of node {{ $labels.instance }} to the store take {{ $value | humanizeDuration }}",
+        "Store calls from node {{ $labels.instance }} take {{ $value | humanizeDuration }}",
         "Check the disk, locks and load of the store, and the network to it. A restart of the node does not help.",
     ],
     [
@@ -111,8 +111,8 @@ const ALERTS: [[&str; 6]; 21] = [
         "critical",
         "2m",
         "sum by (job) (@findings{code=\"work_stalled\"}) > 0",
-        "{{ $value }} executions wait beside workers that poll and get nothing",
-        "`leasehold findings` names the lane, and a slow or failing store. More workers do not help.",
+        "{{ $value }} executions are waiting although idle workers are polling",
+        "`leasehold findings` shows the lane, and whether the store is slow or failing. Adding workers will not help.",
     ],
     [
         "TakeoversRepeat",
@@ -121,7 +121,7 @@ const ALERTS: [[&str; 6]; 21] = [
         "(changes(@partition_takeovers_total[30m]) > 3 unless on (job, instance) @held_callers) \
          or changes(@takeovers_total{reason!=\"given\"}[30m]) > 3 or changes(@start_time_seconds[30m]) > 3",
         "Node {{ $labels.instance }} keeps restarting or losing its partitions",
-        "Read its log for panics, a lapsed node lease and restarts of the store.",
+        "Check the node's log for panics, an expired node lease and restarts of the store.",
     ],
     [
         "PartitionsFree",
@@ -129,15 +129,16 @@ const ALERTS: [[&str; 6]; 21] = [
         "10s",
         "min by (job) (@partitions{state=\"unserved\"}) > 0",
         "{{ $value }} partitions have no owner",
-        "/healthz names the cause. In a cluster `leasehold cluster why` does, and a node with a share must live.",
+        "Check /healthz. In a cluster, run `leasehold cluster why`: at least one live node must have a weight above 0 \
+         and not be drained.",
     ],
     [
         "NodeLeaseShort",
         "warning",
         "0m",
         "@node_lease_left_seconds < max_over_time(@node_lease_left_seconds[1h]) / 3",
-        "The lease of node {{ $labels.instance }} is running out",
-        "Check the time of heartbeats, the store and the CPU of the node.",
+        "The lease of node {{ $labels.instance }} is about to expire",
+        "Check the heartbeat latency, the store and the node's CPU usage.",
     ],
     [
         "LinkDown",
@@ -152,7 +153,7 @@ const ALERTS: [[&str; 6]; 21] = [
         "warning",
         "0m",
         "sum by (job) (increase(@suspension_timeouts_total{reason=\"waiting_for_approval\"}[15m])) > 0",
-        "Approvals reached their deadline without an answer",
+        "Approvals reached their deadline without a decision",
         "`leasehold approvals` lists the open ones.",
     ],
     [
@@ -161,23 +162,24 @@ const ALERTS: [[&str; 6]; 21] = [
         "0m",
         concat!("sum by (job, outcome) (", growth!("@undos_failed_total"), ") > 0"),
         "An undo ended as {{ $labels.outcome }}, so its step is not reversed",
-        "`leasehold search --tag leasehold.role=undo --state failed,expired,cancelled` finds it. Mend and replay it.",
+        "`leasehold search --tag leasehold.role=undo --state failed,expired,cancelled` finds it. Fix the cause, then \
+         replay the undo.",
     ],
     [
         "ScheduleSkips",
         "warning",
         "0m",
         "sum by (job) (@findings{code=\"schedule_skips\"}) > 0",
-        "A schedule keeps skipping its times, because an earlier run is still open",
-        "`leasehold findings` names the schedule. Explain or cancel its open run.",
+        "A schedule keeps skipping runs, because an earlier run is still open",
+        "`leasehold findings` names the schedule. Run `leasehold explain` on the open run, or cancel it.",
     ],
     [
         "MailboxStuck",
         "warning",
         "2m",
         "sum by (job, code) (@findings{code=~\"mailbox_.*\"}) > 0",
-        "{{ $value }} mailboxes hold up their messages: {{ $labels.code }}",
-        "`leasehold findings` names each with the cause of its front, and the remedy.",
+        "{{ $value }} actor mailboxes are not processing their messages: {{ $labels.code }}",
+        "`leasehold findings` shows the mailboxes, what blocks them and how to fix it.",
     ],
     [
         "PostsLate",
@@ -185,7 +187,7 @@ const ALERTS: [[&str; 6]; 21] = [
         "2m",
         "@oldest_post_seconds > 60",
         "Work from node {{ $labels.instance }} has waited {{ $value | humanizeDuration }} for another partition",
-        "`leasehold doctor` shows a full store, and partitions without an owner.",
+        "Run `leasehold doctor` to check for a full store or partitions without an owner.",
     ],
     // It leaves out the codes that have a rule above, so a new code alerts by default.
     // Slow reads do not raise `StoreSlow`, but they can hide other findings.
@@ -197,8 +199,8 @@ const ALERTS: [[&str; 6]; 21] = [
          code!~\"no_worker|lane_behind|kind_failing|executions_stuck|undo_error|schedule_skips|\
          store_slow|work_stalled|schedule_failed|run_overdue|commits_lost|mailbox_.*\"} \
          or (@findings{code=\"store_slow\"} unless on (job) @store_seconds >= 0.5)) > 0",
-        "Something needs a person: {{ $labels.code }}",
-        "`leasehold findings` and the overview of the dashboard name it, with the remedy.",
+        "A finding needs attention: {{ $labels.code }}",
+        "`leasehold findings` and the dashboard's overview show the problem and how to fix it.",
     ],
 ];
 

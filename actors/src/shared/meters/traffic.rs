@@ -118,7 +118,7 @@ impl Traffic {
                 execution_id,
                 kind,
                 outcome,
-                "an undo has not reversed its step; mend the cause and replay it"
+                "an undo did not reverse its step; fix the cause, then replay the undo"
             );
         }
         if let Ok(count @ 1..) = ended.untaken_messages() {
@@ -127,7 +127,7 @@ impl Traffic {
                 execution_id,
                 kind,
                 count,
-                "an execution ended with untaken messages; see `leasehold explain`"
+                "an execution finished with unread messages; see `leasehold explain`"
             );
         }
     }

@@ -185,7 +185,7 @@ impl DispatcherHandle {
         self.inner.board.lock().unwrap_or_else(|poisoned| {
             // A panic may have left the board inconsistent. The next incarnation starts with an empty one.
             if let Some(actor) = self.inner.actor.get() {
-                actor.stop(Some("matching panicked".to_owned()));
+                actor.stop(Some("the dispatcher panicked".to_owned()));
             }
             poisoned.into_inner()
         })
@@ -216,7 +216,7 @@ impl DispatcherHandle {
 
         // No retry is needed: if the dispatcher has stopped, the node starts a new incarnation.
         if self.inner.actor.get().is_none_or(|actor| actor.cast(Gathered).is_err()) {
-            tracing::debug!("the dispatcher is gone");
+            tracing::debug!("the dispatcher has stopped");
         }
     }
 

@@ -155,7 +155,7 @@ async fn send(env: &Env, router: &Router, policy: QuotaPolicyId, executions: &[&
             // Fall back to one command per key: a corrupt key must not block the others, and the policy's node may not
             // have seen the format upgrade yet.
             Err(error) if !error.is_retryable() && !matches!(error.root(), EngineError::Timeout { .. }) => {
-                tracing::debug!(quota_policy = %policy, %error, "the keys of a policy are asked one by one");
+                tracing::debug!(quota_policy = %policy, %error, "falling back to one request per quota key");
             }
             taken => return assign(&takes, taken),
         }
@@ -181,6 +181,6 @@ fn assign(takes: &[TakeSlots], taken: EngineResult<Vec<AdmissionResult>>) -> Adm
 pub(crate) async fn request_audit(env: &Env, router: &Router, quota: QuotaPolicyId, execution_id: ExecutionId) {
     let home = LimitId::Quota(quota).home(&env.options.partitions);
     if let Err(error) = router.submit(ApplyEffects { home, effects: vec![Effect::Doubt(quota, execution_id)] }).await {
-        tracing::debug!(%execution_id, %error, "an unused slot stays until its regular audit");
+        tracing::debug!(%execution_id, %error, "could not release an unused quota slot; the next audit releases it");
     }
 }

@@ -137,7 +137,7 @@ async fn a_change_of_the_wishes_outlasts_fifteen_rivals_and_names_the_sixteenth(
         };
         match PlacementOverrides::change(&store, raced).await {
             Ok(wishes) => assert!(is_stored && wishes.pins.len() == 16, "{wishes:?}"),
-            Err(error) => assert!(!is_stored && error.to_string().contains("others keep changing"), "{error}"),
+            Err(error) => assert!(!is_stored && error.to_string().contains("being changed concurrently"), "{error}"),
         }
     }
 }

@@ -35,7 +35,7 @@ async fn counts_cover_all_nodes_and_are_not_exact_while_one_is_missing() {
     let stats = engine.read_stats(args).await.unwrap();
     assert_eq!((stats.exact, stats.missing_nodes), (false, vec!["2 at 2".to_owned()]));
     let refusal = demand().await.unwrap_err();
-    assert_eq!(refusal.to_string(), "resource_exhausted: no answer from node 2 at 2");
+    assert_eq!(refusal.to_string(), "resource_exhausted: no response from node 2 at 2");
     assert!(refusal.is_retryable());
 }
 

@@ -73,7 +73,7 @@ async fn a_cut_between_nodes_moves_nothing_and_heals() {
 async fn a_node_with_a_wrong_secret_or_address_gets_nothing_and_the_others_share_all() {
     type Change = fn(&mut ClusterOptions);
     let wrong: [(Change, &str); 2] = [
-        (|options| options.secret = Some(b"another secret".to_vec()), "secret"),
+        (|options| options.secret = Some(b"a different secret".to_vec()), "secret"),
         (|options| options.address = "nowhere".to_owned(), "nowhere"),
     ];
     for (change, named) in wrong {
@@ -138,7 +138,7 @@ async fn a_store_for_one_node_refuses_a_cluster() {
     let env =
         Env::new(backend, clock, entropy, EngineOptions::default()).clustered(ClusterOptions::new(pipes.at("0"), "0"));
     let refusal = EngineHandle::start(env).await.unwrap_err().to_string();
-    assert!(refusal.contains("a store that several nodes share"), "{refusal}");
+    assert!(refusal.contains("needs a shared store"), "{refusal}");
 }
 
 #[tokio::test]

@@ -51,7 +51,7 @@ async fn a_node_that_reaches_no_owner_for_a_lease_refuses_polls_until_it_does() 
     cluster.pass(LEASE_MS).await;
     assert_eq!((cluster.is_ready(1), cluster.poll_at(1).await), (true, Ok(0)));
     cluster.pass(2500).await;
-    assert!(cluster.engine(1).cluster_isolation().unwrap().contains("no owner"));
+    assert!(cluster.engine(1).cluster_isolation().unwrap().contains("any node that owns partitions"));
     assert_eq!((cluster.is_ready(1), cluster.poll_at(1).await), (false, Err("partition_unavailable")));
     assert!(cluster.is_ready(0));
     cluster.pipes.heal();

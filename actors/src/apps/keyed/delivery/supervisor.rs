@@ -356,8 +356,8 @@ impl Supervisor {
     fn panicked(&self, receipt: Option<Receipt>) {
         let kind = &*self.target.kind;
         let key = &*self.target.key;
-        tracing::error!(kind, key, "a keyed actor has panicked; its next message starts a new one");
-        let cause = format!("the application's actor {kind:?} of the key {key:?} has panicked");
+        tracing::error!(kind, key, "a keyed actor panicked; its next message starts a new instance");
+        let cause = format!("the actor {kind:?} with the key {key:?} panicked");
         self.engine.env.tree.fail(Role::KeyedActor, Some(self.context.term.partition), &cause);
         if let Some(receipt) = receipt {
             receipt.respond(Err(EngineError::bug(BugKind::Panic, cause)));
@@ -369,7 +369,7 @@ impl Supervisor {
         let result = tokio::select! {
             biased;
             result = actor.run_stop_hook(self.target.span(None)) => result,
-            () = self.activity().phases.time_limit(self.clock(), STOP_HOOK_MAX) => Err("it took too long".into()),
+            () = self.activity().phases.time_limit(self.clock(), STOP_HOOK_MAX) => Err("it timed out".into()),
         };
         actor.kill().await;
 

@@ -113,7 +113,7 @@ fn forecast(server: &Capacity, servers: usize, stats: &EngineStats, rules: &Rete
         return Some(Forecast {
             full_in_ms: free / each / classes.iter().map(|class| class.rate).sum::<f64>(),
             fitting_ms: (FILL * max / each - open as f64) / rate,
-            subject: "ended executions and events",
+            subject: "finished executions and events",
             rule: largest.lane.map(|lane| format!("--lane={lane}")),
         });
     }
@@ -131,14 +131,15 @@ fn forecast(server: &Capacity, servers: usize, stats: &EngineStats, rules: &Rete
 impl Forecast {
     fn finding(self, server: &Capacity, stats: &EngineStats) -> Finding {
         let (fits, age) = (self.fitting_ms as u64 >= SPAN_MIN_MS, rough(self.fitting_ms as u64));
-        let summary = format!("At the present rate the store is full in about {}.", rough(self.full_in_ms as u64));
+        let summary =
+            format!("At the current rate, the store will be full in about {}.", rough(self.full_in_ms as u64));
         let advice = if fits {
             format!("Keeping {} for {age} would fit.", self.subject)
         } else {
-            "No retention would fit, so it needs more memory.".to_owned()
+            "Shorter retention would not be enough, so give the store more memory.".to_owned()
         };
         let detail = format!(
-            "{} uses {} of {} MiB, and the last {} brought {} executions. {advice}",
+            "{} uses {} of {} MiB. In the last {}, {} executions were created. {advice}",
             server.server,
             server.used_bytes >> 20,
             server.max_bytes >> 20,

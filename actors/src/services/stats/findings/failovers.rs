@@ -33,8 +33,9 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     page.items.extend(lag.map(|lag| of_lag(scope, &lag)));
     page.items.extend(parents.map(|parent| of_stranded(parent)));
     if incidents.is_sweep_incomplete {
-        page.unchecked
-            .push("Some executions could not be checked for lost children. The log names the cause.".to_owned());
+        page.unchecked.push(
+            "Some executions could not be checked for lost children. See the server log for the cause.".to_owned(),
+        );
     }
     Ok(page)
 }
@@ -59,8 +60,8 @@ fn of_loss(loss: &LostCommits) -> Finding {
     let summary = format!("The store has lost commits from {} to {}.", Rfc3339(loss.from), Rfc3339(loss.until));
     let mut found = Finding::new("commits_lost", Severity::Failure, summary);
     found.detail.push_str(
-        "A failover or a restore took it back. Submits, messages and cancels from that period may be gone, so check \
-         them and send them again. Work that ran in that period may run again.",
+        "A failover or a restore rolled the store back. Submits, messages and cancels from that period may be gone, \
+         so check them and send them again. Work that ran in that period may run again.",
     );
     found
 }

@@ -77,10 +77,10 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
             _ if surge.is_none() || !named.insert((&group.namespace, kind)) => continue,
             // A told message runs again after it, so it mostly costs only time.
             failed if group.category.as_deref() == Some(DEADLOCK) => {
-                ("kind_failing", Severity::Warning, format!("{kind} has met a deadlock {} lately.", times(failed)))
+                ("kind_failing", Severity::Warning, format!("{kind} has deadlocked {} recently.", times(failed)))
             }
-            0 => ("kind_failing", Severity::Warning, format!("{kind} was retried {} lately.", times(group.retried))),
-            failed => ("kind_failing", Severity::Failure, format!("{kind} has failed {} lately.", times(failed))),
+            0 => ("kind_failing", Severity::Warning, format!("{kind} was retried {} recently.", times(group.retried))),
+            failed => ("kind_failing", Severity::Failure, format!("{kind} has failed {} recently.", times(failed))),
         };
         let alike = errors.items.iter().filter(|other| other.kind == *kind && other.namespace == group.namespace);
         let detail = match (headline(&group.sample), alike.count() as u64 - 1) {

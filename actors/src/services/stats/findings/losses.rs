@@ -18,7 +18,7 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     }
     let losses = engine.scan_named::<Loss>(OP, Partition::SYSTEM, RecordKind::Loss.into(), None, PAGE_MAX).await?;
     if losses.len() == PAGE_MAX {
-        page.unchecked.push("There are too many kinds of lost work to check all.".to_owned());
+        page.unchecked.push("There are too many kinds of lost work to check them all.".to_owned());
     }
     // An unreadable create belongs to no namespace.
     let is_own = |loss: &Loss| loss.last.namespace.as_ref().map_or(scope.namespace.is_none(), |own| scope.covers(own));
@@ -29,16 +29,23 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
 fn describe(Loss { last, count, .. }: &Loss, now: TimestampMs) -> Finding {
     let kind = if last.kind.is_empty() { "an unknown kind" } else { &last.kind };
     let (code, summary) = match last.cause {
-        LossCause::Period => ("period_lost", format!("{kind} has lost {}.", counted(*count, "period", "periods"))),
-        LossCause::Step => {
-            ("step_refused", format!("{} of {kind} refused.", counted(*count, "child or step", "children or steps")))
-        }
+        LossCause::Period => (
+            "period_lost",
+            format!("The periodic reminder {kind} has missed {}.", counted(*count, "period", "periods")),
+        ),
+        LossCause::Step => (
+            "step_refused",
+            format!(
+                "{} of {kind} could not be stored or started.",
+                counted(*count, "child or step", "children or steps")
+            ),
+        ),
         LossCause::Create => {
-            let submits = counted(*count, "committed submit", "committed submits");
-            ("create_refused", format!("{submits} of {kind} refused."))
+            let submits = counted(*count, "submission", "submissions");
+            ("create_refused", format!("The engine rejected {submits} of {kind} after the caller had committed."))
         }
     };
-    let detail = format!("The last was {} ago: {}", rough(now.since(last.at)), headline(&last.reason));
+    let detail = format!("The most recent was {} ago: {}", rough(now.since(last.at)), headline(&last.reason));
     let mut found = finding(code, Severity::Warning, summary, detail, &["explain", &last.execution_id.plain()]);
     found.count = *count;
     found.execution_id = Some(last.execution_id);

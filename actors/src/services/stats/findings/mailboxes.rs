@@ -129,11 +129,12 @@ fn judge(trouble: Trouble, group: &Group, now: TimestampMs) -> Finding {
             let (summary, detail) = if is_one {
                 (
                     format!("The mailbox {address} has been stuck for {age}."),
-                    format!("{held} Its front is {kind} ({state}).{error}"),
+                    format!("{held} The first message is {kind} ({state}).{error}"),
                 )
             } else {
                 let skip = resume_all(oldest, &["--skip", &format!("--kind={kind}")]);
-                let detail = format!("{held} Each front is {kind} ({state}). `{skip}` cancels them.{error}");
+                let detail =
+                    format!("{held} The first message in each is {kind} ({state}). `{skip}` cancels them.{error}");
                 (format!("{which} have been stuck for up to {age}."), detail)
             };
             let front = oldest.front().map(|id| id.plain()).unwrap_or_default();

@@ -60,7 +60,11 @@ impl Scope<'_> {
 
     /// Returns a sentence about the server, unless a tenant may be reading.
     fn of_server(self, sentence: String) -> String {
-        if self.namespace.is_some() { "The findings of all namespaces name the cause.".to_owned() } else { sentence }
+        if self.namespace.is_some() {
+            "To see the cause, list the findings of all namespaces.".to_owned()
+        } else {
+            sentence
+        }
     }
 }
 
@@ -117,7 +121,7 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
             }
             Some(Err(error)) => fault = fault.or_else(|| Some(error.to_string())),
             None if has_answered => is_slow = true,
-            None => fault = fault.or_else(|| Some(format!("no answer within {} s", PATIENCE.as_secs()))),
+            None => fault = fault.or_else(|| Some(format!("no response within {} s", PATIENCE.as_secs()))),
         }
         page.unchecked.push(format!("{subject} could not be checked."));
     }
@@ -125,13 +129,13 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
         // A slow store explains a check that has not ended.
         fault = None;
     } else if is_slow {
-        page.items.push(progress::of_slow_store(scope, &format!("A check takes over {} s", PATIENCE.as_secs())));
+        page.items.push(progress::of_slow_store(scope, &format!("A check took more than {} s", PATIENCE.as_secs())));
     }
     // The router refuses creates before any call to a full store could fail.
-    let full = engine.env.backend.is_full().then(|| "it is full, and takes no new work".to_owned());
+    let full = engine.env.backend.is_full().then(|| "the store is full and does not accept new work".to_owned());
     if let Some(cause) = engine.store_trouble().or(full).or(fault) {
         let (summary, detail) =
-            ("Calls to the store fail.".to_owned(), scope.of_server(format!("The cause: {cause}.")));
+            ("Calls to the store are failing.".to_owned(), scope.of_server(format!("The cause: {cause}.")));
         page.items.insert(0, finding("store_failing", Severity::Failure, summary, detail, &["doctor"]));
     }
     Ok(page)
@@ -176,7 +180,7 @@ fn of_nodes(scope: Scope<'_>) -> FindingPage {
     };
     if let count @ 1.. = stats.missing_nodes.len() as u64 {
         let summary = format!("{} missing.", counted(count, "node is", "nodes are"));
-        let detail = format!("No answer from {}, so the counts are too low.", stats.missing_nodes.join(", "));
+        let detail = format!("No response from {}, so the counts are too low.", stats.missing_nodes.join(", "));
         report("node_missing", count, summary, detail, &["cluster", "why"]);
     }
     // The watchdog knows no namespaces.
@@ -189,7 +193,8 @@ fn of_nodes(scope: Scope<'_>) -> FindingPage {
     if !stats.exact {
         let (done, all) = (stats.counted_partitions, stats.partitions);
         page.unchecked.push(format!(
-            "{done} of {all} partitions are counted, so a finding may be missing. Ask again in a moment."
+            "Only {done} of {all} partitions have been counted so far, so a finding may be missing. Try again \
+             in a moment."
         ));
     }
     page

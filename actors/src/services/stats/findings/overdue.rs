@@ -49,7 +49,7 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     let mut nodes = remote_calls::call_all::<Vec<OpenRun>>(scope.engine, READ_RUNS, &args).await;
     nodes.push(runs_here(scope.engine, &args));
     if nodes.iter().any(|runs| runs.len() == RUNS_MAX) {
-        page.unchecked.push("There are too many long runs to check all.".to_owned());
+        page.unchecked.push("There are too many long runs to check them all.".to_owned());
     }
     let mut runs: Vec<_> = nodes.into_iter().flatten().collect();
     if runs.is_empty() {

@@ -87,9 +87,9 @@ fn stalled_lanes(nodes: &[Progress]) -> BTreeMap<&LaneId, Backlog> {
 }
 
 fn of_stall(lane: &LaneId, backlog: Backlog) -> Finding {
-    let summary = format!("Workers of the lane {lane} have free slots and get no work.");
-    let subject = counted(backlog.count, "execution waits", "executions wait, the oldest");
-    let detail = format!("{subject} for {}. More workers do not help.", rough(backlog.oldest_ms));
+    let summary = format!("Workers of the lane {lane} have free slots but are not receiving work.");
+    let subject = counted(backlog.count, "execution has been waiting", "executions are waiting, the oldest");
+    let detail = format!("{subject} for {}. Adding workers will not help.", rough(backlog.oldest_ms));
     let mut found = finding("work_stalled", Severity::Failure, summary, detail, &["doctor"]);
     found.count = backlog.count;
     found.lane_id = Some(lane.clone());

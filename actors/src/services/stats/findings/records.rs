@@ -36,7 +36,7 @@ pub(super) async fn scan<T: Named>(
     }
     let mut page = FindingPage::default();
     if parts.iter().any(|part| part.len() == limit) {
-        page.unchecked.push(format!("There are too many {things} to check all."));
+        page.unchecked.push(format!("There are too many {things} to check them all."));
     }
     Ok((parts, page))
 }
@@ -50,11 +50,16 @@ pub(super) async fn schedules(scope: Scope<'_>) -> EngineResult<FindingPage> {
     for schedule in parts.iter().flatten().filter(|one| one.timer_at.is_some() && scope.covers(&one.address.namespace))
     {
         let (code, state, detail) = match (schedule.ahead(now), schedule.hold_up(now), &schedule.refusal) {
-            (Some(at), ..) => {
-                ("schedule_ahead", "rests", format!("The clock has stepped back from {}; resume it.", Rfc3339(at)))
-            }
+            (Some(at), ..) => (
+                "schedule_ahead",
+                "is not firing",
+                format!(
+                    "The clock has jumped back from {}. Resume the schedule to continue from the current time.",
+                    Rfc3339(at)
+                ),
+            ),
             (_, Some(text), _) if schedule.keeps_skipping() => {
-                ("schedule_skips", "keeps skipping", format!("It {text}."))
+                ("schedule_skips", "keeps skipping runs", format!("It {text}."))
             }
             (_, Some(text), _) => ("schedule_behind", "is held up", format!("It {text}.")),
             (.., Some(refusal)) => ("schedule_refused", "could not start its last run", refusal.clone()),
@@ -90,7 +95,7 @@ pub(super) async fn keys(scope: Scope<'_>) -> EngineResult<FindingPage> {
             break;
         }
     }
-    page.unchecked.extend(args.cursor.map(|_| "There are too many API keys to check all.".to_owned()));
+    page.unchecked.extend(args.cursor.map(|_| "There are too many API keys to check them all.".to_owned()));
     let now = scope.engine.env.time.now();
     ends.retain(|end| (now.minus(DAY_MS)..=now.plus(14 * DAY_MS)).contains(end));
     if let Some(first) = ends.iter().min() {

@@ -44,7 +44,8 @@ pub(super) fn of_wait(verdict: Verdict, Backlog { count, oldest_ms }: Backlog, l
     let name = limit_name.unwrap_or(id);
     let undos = format!("--tag={}={}", UNDO_TAG.0, UNDO_TAG.1);
     let (workers, search) = (vec!["workers", &in_lane], vec!["search", "--waits-for", cause.as_str()]);
-    let mut detail = format!("{} for {age}.", counted(count, "execution waits", "executions wait, the oldest"));
+    let mut detail =
+        format!("{} for {age}.", counted(count, "execution has been waiting", "executions are waiting, the oldest"));
     let mut severity = if cause.need() == Need::Decision { Severity::Notice } else { Severity::Warning };
     let mut code = cause.as_str();
     let (summary, command) = match cause {
@@ -66,24 +67,28 @@ pub(super) fn of_wait(verdict: Verdict, Backlog { count, oldest_ms }: Backlog, l
         Cause::LaneDisabled => (format!("The lane `{lane}` is disabled."), vec!["lane", "resume", "--", lane]),
         Cause::BudgetSpent => (format!("The budget {name} is spent."), vec![limit, "show", id]),
         Cause::LimitStopped => (format!("The {limit} {name} is stopped."), vec![limit, "resume", id]),
-        Cause::StepMisused => (format!("{kind} misuses a step, and waits for corrected code."), search),
+        Cause::StepMisused => {
+            (format!("{kind} uses a step incorrectly, and is waiting for you to deploy a fix."), search)
+        }
         Cause::CodecFailing => {
-            detail += " A key or the store of large values is missing; `explain` shows the worker's report.";
+            detail += " An encryption key or the storage for large values is unavailable; `leasehold explain` shows \
+                       the worker's report.";
             (format!("A worker's codec cannot read or store the values of {kind}."), search)
         }
-        Cause::ApprovalMissing => ("Approvals are open.".to_owned(), vec!["approvals"]),
-        Cause::NeedsReview => ("Work waits for an operator's review.".to_owned(), search),
-        Cause::Held => ("An operator holds work.".to_owned(), search),
+        Cause::ApprovalMissing => ("Executions are waiting for approval.".to_owned(), vec!["approvals"]),
+        Cause::NeedsReview => ("Executions are waiting for an operator's review.".to_owned(), search),
+        Cause::Held => ("An operator has put executions on hold.".to_owned(), search),
         Cause::UndoFailed => {
-            (severity, detail) = (Severity::Failure, "Mend the cause, and replay the undo.".to_owned());
-            let subject = counted(count, "ended execution keeps", "ended executions keep");
+            (severity, detail) = (Severity::Failure, "Fix the cause, then replay the undo.".to_owned());
+            let subject = counted(count, "finished execution has", "finished executions have");
             (
                 format!("{subject} a step that its undo did not reverse."),
                 vec!["search", &undos, "--state=failed,expired,cancelled"],
             )
         }
         Cause::Unwinding => {
-            let effect = "Further undos, replays and successors of its execution wait until it ends or is cancelled.";
+            let effect = "Until this undo finishes or is cancelled, it blocks the execution's remaining undos, replays \
+                 and successors.";
             (code, detail) = ("undo_late", effect.to_owned());
             (format!("An undo in the lane `{lane}` is still open after {age}."), vec!["search", &undos, "--state=open"])
         }

@@ -93,7 +93,7 @@ impl State {
         let wanted = Wanted::new(self.partition, keys, blobs);
         let done = Box::new(move |Wanted { partition, keys, blobs, .. }: Wanted, result: StoreResult<Loaded>| {
             if myself.cast(PartitionMsg::Loaded { keys, blobs, result, generation }).is_err() {
-                tracing::debug!(%partition, "a load ended after its partition's actor did");
+                tracing::debug!(%partition, "a load finished after the partition's actor had stopped");
             }
         });
 
@@ -285,7 +285,11 @@ impl State {
                 return Tried::Missing;
             }
             Err(_) => {
-                tracing::error!(partition = %self.partition, op = command.name(), "a rule panicked");
+                tracing::error!(
+                    partition = %self.partition,
+                    op = command.name(),
+                    "the engine panicked while processing a command"
+                );
                 return Tried::Decided(Err(EngineError::bug(BugKind::Panic, command.name())), self.commit.durable);
             }
         };
@@ -343,11 +347,11 @@ impl State {
             }
             // Before format 4, the partition uses `Delay` to give back a task that did not reach its worker.
             Tried::Decided(Err(error), _) if matches!(command, Command::Delay(_)) => {
-                tracing::debug!(partition = %self.partition, %error, "an undelivered task was not given back");
+                tracing::debug!(partition = %self.partition, %error, "could not requeue an undelivered task");
             }
             Tried::Decided(Err(error), _) => {
                 let op = command.name();
-                tracing::error!(partition = %self.partition, op, %error, "the owner's own step failed");
+                tracing::error!(partition = %self.partition, op, %error, "an internal command of a partition failed");
             }
             Tried::Missing => self.parked.push_back(Parked::Internal(Box::new(command))),
         }
@@ -359,7 +363,11 @@ impl State {
             return;
         }
         if let Some(seed) = self.env.options.waitpoint_key.seed(self.partition.index, self.env.entropy.as_ref()) {
-            tracing::debug!(partition = %self.partition, kid = seed.kid, "the partition gets its first waitpoint key");
+            tracing::debug!(
+                partition = %self.partition,
+                kid = seed.kid,
+                "creating the partition's first waitpoint key"
+            );
             self.run_internal(seed.into_command());
         }
     }

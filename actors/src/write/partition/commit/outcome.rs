@@ -71,7 +71,7 @@ impl State {
     fn note_failure(&self, execution: &Execution) {
         self.env.failure_log.note(execution);
         if let Some(lease) = execution.lease.as_ref().filter(|_| failure_log::has_lapsed(execution)) {
-            let cause = format!("a lease of {} ({}) lapsed", lease.worker_id, lease.worker_instance_id);
+            let cause = format!("a lease of {} ({}) expired", lease.worker_id, lease.worker_instance_id);
             self.env.tree.fail(Role::Attempt, Some(self.partition), &cause);
         }
     }

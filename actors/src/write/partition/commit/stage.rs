@@ -101,7 +101,7 @@ struct Listener {
 impl CommitListener for Listener {
     fn settled(&self, commit: u64, settled: CommitOutcome) {
         if self.actor.cast(PartitionMsg::Settled { commit, settled, generation: self.generation }).is_err() {
-            tracing::debug!(commit, "a commit ended after its partition's actor did");
+            tracing::debug!(commit, "a commit finished after the partition's actor had stopped");
         }
     }
 }

@@ -190,7 +190,7 @@ impl State {
             }
             // The candidate is no longer claimable.
             Ok(_) => {}
-            Err(error) => tracing::error!(execution = %id, %error, "a candidate could not be claimed"),
+            Err(error) => tracing::error!(execution = %id, %error, "could not claim a ready execution"),
         }
         self.drop_from_windows(id);
         CandidateOutcome::Decided(None, commit)
@@ -203,7 +203,7 @@ impl State {
             tracing::debug!(
                 execution = %execution.id,
                 queue = queue(&execution).name(),
-                "a window named a wrong candidate"
+                "skipped a stale entry of the ready queue"
             );
         }
     }

@@ -34,7 +34,7 @@ pub(crate) async fn read_current_rounds(
         let mut after = None;
         for _ in 0..PRIORITIES_MAX {
             let page = env.read_order.queues.pass(env.backend.scan_ready(partition, group, after, 1)).await;
-            let page = page.inspect_err(|error| tracing::debug!(%partition, %error, "a fair queue was not read"));
+            let page = page.inspect_err(|error| tracing::debug!(%partition, %error, "could not read a fair queue"));
             let Some(first) = page.ok().and_then(|mut page| page.pop()) else { break };
             if let Some(round) = first.round().filter(|_| !first.is_aged()) {
                 dispatcher.rounds(partition, |rounds| rounds.inherit(&first, round));
@@ -97,7 +97,11 @@ impl State {
                     if round != new.round()
                         && let Err(error) = Arc::make_mut(new).set_round(round)
                     {
-                        tracing::error!(execution = %new.id, %error, "an execution gets no fair turn");
+                        tracing::error!(
+                            execution = %new.id,
+                            %error,
+                            "could not assign an execution its place in the fair queue"
+                        );
                     }
                 }
                 self.count_rounds(rounds, before, new);

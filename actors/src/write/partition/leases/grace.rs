@@ -23,7 +23,9 @@ impl State {
         match self.decide_at(&grant.into_command(), now, 0.0) {
             Tried::Missing => return false,
             Tried::Decided(Ok(_), _) => {}
-            Tried::Decided(Err(error), _) => tracing::error!(execution = %id, %error, "a lease got no grace"),
+            Tried::Decided(Err(error), _) => {
+                tracing::error!(execution = %id, %error, "could not give a lease its grace period");
+            }
         }
         true
     }

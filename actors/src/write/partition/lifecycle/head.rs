@@ -191,7 +191,13 @@ impl Head {
             }
             Err(error) if may_pass(&error) => return Err(error),
             // Another partition in the joint read may have caused the error.
-            Err(error) => tracing::debug!(partition = %self.partition, %error, "a partition is read alone"),
+            Err(error) => {
+                tracing::debug!(
+                    partition = %self.partition,
+                    %error,
+                    "a batched read failed; reading the partition separately"
+                );
+            }
         }
         self.try_joint_read = false;
         Ok(())

@@ -79,7 +79,7 @@ impl State {
             }
 
             if myself.cast(PartitionMsg::Recovered { result, generation }).is_err() {
-                tracing::debug!(%partition, "a partition was loaded after its actor had gone");
+                tracing::debug!(%partition, "a partition was loaded after its actor had stopped");
             }
         });
     }

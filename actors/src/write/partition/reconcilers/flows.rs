@@ -56,11 +56,14 @@ impl State {
             Tried::Decided(Ok(_), _) if self.generation.flows.has_changed => {}
             Tried::Decided(Ok(_), _) => {
                 // A step that changes nothing would repeat forever. The next recovery finds any remaining work.
-                tracing::warn!(%flow_id, "the records of a flow disagree; its partition may have another owner");
+                tracing::warn!(
+                    %flow_id,
+                    "a flow's records are inconsistent; another node may have taken over its partition"
+                );
                 self.generation.flows.give_up(flow_id);
             }
             Tried::Decided(Err(error), _) => {
-                tracing::error!(%flow_id, %error, "what a flow has left to do could not go on");
+                tracing::error!(%flow_id, %error, "could not apply the pending updates of a flow");
                 self.generation.flows.give_up(flow_id);
             }
             Tried::Missing => {

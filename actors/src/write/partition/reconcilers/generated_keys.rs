@@ -56,7 +56,14 @@ impl GeneratedKeys {
             keys.iter().map(|known| Arc::new(CleanupMarker::at_once(Reminded::Key(known.key.clone())))).collect();
         // Dismissing a key's cleanup marker is what deletes the key. The marker itself need not be stored.
         let command = StoredCommand::of(&DismissReminders { partition, reminders })
-            .inspect_err(|error| tracing::error!(%partition, %error, "generated keys stay as long as their executions"))
+            .inspect_err(|error| {
+                tracing::error!(
+                    %partition,
+                    %error,
+                    "could not schedule the cleanup of generated idempotency keys; they are removed with their \
+                     executions"
+                );
+            })
             .ok()?;
 
         let name = [&b"keys"[..], &last.execution_id.uuid().as_bytes()[..]].concat();

@@ -186,7 +186,12 @@ impl State {
         let partition = self.partition;
         if !error.is_retryable() && self.reconcilers.warned_at.is_none_or(|at| at + WARN_EVERY <= now) {
             self.reconcilers.warned_at = Some(now);
-            tracing::warn!(%partition, step, %error, "a limit, an intent or a timer fails; its work waits");
+            tracing::warn!(
+                %partition,
+                step,
+                %error,
+                "background work for a quota, budget, timer or deferred command is failing, which delays executions"
+            );
         }
     }
 }

@@ -88,7 +88,7 @@ impl State {
             }
             (Tried::Decided(Ok(_), _), _) => {}
             (Tried::Decided(Err(error), _), _) => {
-                tracing::error!(execution = %id, %error, "timers could not follow a step of the clock");
+                tracing::error!(execution = %id, %error, "could not adjust an execution's timers after a clock jump");
             }
         }
         true

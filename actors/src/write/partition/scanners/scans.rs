@@ -48,7 +48,9 @@ async fn first_scan(
         let key = (group.clone(), asked);
         match env.read_order.joint_queues.ask(&env.tasks, &key, partition, &CancellationToken::new(), read).await {
             // Another partition in the joint read may have caused the error.
-            Err(error) if !may_pass(&error) => tracing::debug!(%partition, %error, "a queue is read alone"),
+            Err(error) if !may_pass(&error) => {
+                tracing::debug!(%partition, %error, "a batched read failed; reading the queue separately");
+            }
             result => return result,
         }
     }

@@ -115,7 +115,7 @@ impl State {
                 }
                 Tried::Decided(Ok(_), _) => {}
                 Tried::Decided(Err(error), _) => {
-                    tracing::error!(execution = %id, %error, "what is due could not be settled");
+                    tracing::error!(execution = %id, %error, "could not process an execution's due timer");
                 }
             }
             self.generation.timers.end_settling(id);
@@ -155,7 +155,7 @@ impl State {
             self.generation.tasks.hold(Role::Alarm, async move {
                 sleep.await;
                 if myself.cast(PartitionMsg::Tick).is_err() {
-                    tracing::debug!(%partition, "an alarm rang after its partition's actor had gone");
+                    tracing::debug!(%partition, "a timer fired after the partition's actor had stopped");
                 }
             })
         });
