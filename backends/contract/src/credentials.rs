@@ -109,8 +109,8 @@ fn one_line(parameter: &str, text: &str) -> Result<String, Obstacle> {
     let line = text.trim_matches(['\r', '\n']);
     if line.is_empty() || line.contains(['\r', '\n', '\0']) {
         return Err(Obstacle::new(
-            format!("The store's {parameter} does not yield exactly one line"),
-            "Let it yield the password and nothing else",
+            format!("The store's {parameter} does not provide exactly one line"),
+            "Make it provide only the password",
         ));
     }
     Ok(line.to_owned())
@@ -125,7 +125,7 @@ async fn run(script: &str) -> Result<String, Obstacle> {
     command.args(["-c", script]).stdin(Stdio::null()).kill_on_drop(true);
     let output = tokio::time::timeout(COMMAND_MAX, command.output())
         .await
-        .map_err(|_| failed(format!("did not end within {COMMAND_MAX:?}")))?
+        .map_err(|_| failed(format!("did not finish within {COMMAND_MAX:?}")))?
         .map_err(|error| failed(format!("cannot be started: {error}")))?;
 
     if !output.status.success() {

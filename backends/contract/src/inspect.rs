@@ -30,10 +30,10 @@ impl Obstacle {
     pub fn newer_schema(place: impl fmt::Display, version: u32, known: u32) -> Self {
         Self::new(
             format!(
-                "{place} has schema version {version} and this program knows versions up to {known}: a newer version \
-                 has worked on it, and the store does not admit this one"
+                "{place} has schema version {version}, but this binary supports versions up to {known}: a newer \
+                 version of Leasehold has upgraded it, and the store does not admit this one"
             ),
-            "Run that one, or go back to a backup from before",
+            "Run the newer version, or restore a backup from before the upgrade",
         )
     }
 
@@ -51,12 +51,12 @@ impl Obstacle {
         };
         Self::new(
             format!(
-                "{place} was set up with {} flow, budget and quota partitions, and the configuration asks for {}; the \
-                 counts are part of every id and fixed for the life of a store",
+                "{place} was set up with {} flow, budget and quota partitions, but the configuration asks for {}; the \
+                 counts are part of every id and cannot be changed",
                 counts(stored),
                 counts(asked)
             ),
-            format!("Configure the stored ones, or use another {another}"),
+            format!("Configure the store's partition counts, or use another {another}"),
         )
     }
 }
@@ -148,7 +148,7 @@ mod tests {
         let asked = PartitionConfig { num_flow_partitions: 4, ..PartitionConfig::default() };
         let told = Obstacle::other_partitions("The file", PartitionConfig::default(), asked, "file").to_string();
         assert!(told.contains("256/32/32") && told.contains("asks for 4/32/32") && !told.contains('\n'), "{told}");
-        assert!(told.ends_with("Configure the stored ones, or use another file."), "{told}");
+        assert!(told.ends_with("Configure the store's partition counts, or use another file."), "{told}");
         let told = StoreError::from(Obstacle::newer_schema("The file", 9, 2)).to_string();
         assert!(told.starts_with("The file has schema version 9") && told.contains("up to 2: "), "{told}");
     }

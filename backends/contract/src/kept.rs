@@ -17,7 +17,7 @@ use std::ops::Range;
 ///
 /// [`StoreError::Permanent`] for a record that has columns of its own.
 pub fn kept_name(key: &RecordKey) -> StoreResult<(RecordKind, Vec<u8>)> {
-    key.kept().ok_or_else(|| StoreError::permanent(format!("{key:?} is not kept under a name")))
+    key.kept().ok_or_else(|| StoreError::permanent(format!("{key:?} is not the key of a named record")))
 }
 
 /// The name under which a record is kept, and its bytes.
@@ -31,7 +31,7 @@ pub fn kept_row(record: &Record) -> StoreResult<(Vec<u8>, Vec<u8>)> {
     match record.kept_bytes() {
         Some(Ok(bytes)) => Ok((name, bytes)),
         Some(Err(error)) => Err(StoreError::permanent(error.to_string())),
-        None => Err(StoreError::permanent(format!("{:?} has no bytes of its own", record.key()))),
+        None => Err(StoreError::permanent(format!("{:?} cannot be encoded as a named record", record.key()))),
     }
 }
 
@@ -55,7 +55,7 @@ pub fn kept_record(partition: Partition, kind: RecordKind, name: &[u8], bytes: &
 /// [`StoreError::Permanent`] if the kind does not support scans, or the key is outside the range.
 pub fn kept_bounds(range: RecordRange, after: Option<&RecordKey>) -> StoreResult<Range<Vec<u8>>> {
     if !range.kind.is_listed() {
-        return Err(StoreError::permanent(format!("records of the kind {:?} are not listed", range.kind)));
+        return Err(StoreError::permanent(format!("records of the kind {:?} cannot be listed", range.kind)));
     }
 
     let mut start = range.prefix();

@@ -362,7 +362,7 @@ pub trait Audits {
     /// This needs no owner: commits only append and trim events, and a row is replaced only while it is as it was read.
     /// An event that is blank or trimmed is left alone.
     async fn blank_event(&self, _partition: Partition, _id: EventId) -> StoreResult<()> {
-        Err(StoreError::permanent("this store cannot blank an event, so it cannot finish an erasure"))
+        Err(StoreError::permanent("this store does not support erasing events, so the erasure cannot finish"))
     }
 }
 

@@ -65,7 +65,7 @@ pub fn unpack(bytes: &[u8]) -> Result<Vec<LogEntry>, EngineError> {
 
     let mut events = Vec::new();
     while !rest.is_empty() {
-        let cut = || EngineError::corruption("event", "record", "the events of a row are cut short");
+        let cut = || EngineError::corruption("event", "record", "the events of a row are truncated");
         let (length, tail) = rest.split_first_chunk().ok_or_else(cut)?;
         let (event, tail) = tail.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or_else(cut)?;
         events.push(codec::decode(event)?);
@@ -78,7 +78,8 @@ pub fn unpack(bytes: &[u8]) -> Result<Vec<LogEntry>, EngineError> {
 pub fn numbered(last: EventId, bytes: &[u8]) -> Result<impl Iterator<Item = LoggedEvent> + use<>, EngineError> {
     let events = unpack(bytes)?;
     let first = (last.number + 1).checked_sub(events.len() as u64);
-    let first = first.ok_or_else(|| EngineError::corruption("event", "number", "lower than the count of its row"))?;
+    let first = first
+        .ok_or_else(|| EngineError::corruption("event", "number", "lower than the number of events in its row"))?;
     Ok((first..).zip(events).map(move |(number, event)| LoggedEvent { id: EventId { number, ..last }, event }))
 }
 
@@ -102,7 +103,7 @@ pub fn blanked(row: impl IntoIterator<Item = LoggedEvent>, id: EventId) -> Resul
 
 /// Returns the error after the last of the [`BLANK_TRIES`].
 pub fn contended() -> StoreError {
-    StoreError::busy("other erasures keep changing a row of the log")
+    StoreError::busy("concurrent erasures keep changing a row of the event log; try again")
 }
 
 #[cfg(test)]

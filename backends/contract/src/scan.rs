@@ -146,6 +146,6 @@ pub fn split_key_cursor(cursor: Option<&[u8]>) -> StoreResult<(&str, &str)> {
     let mut parts = cursor.unwrap_or(&[u8::MAX]).split(|byte| *byte == u8::MAX).map(std::str::from_utf8);
     match (parts.next(), parts.next()) {
         (Some(Ok(namespace)), Some(Ok(key))) => Ok((namespace, key)),
-        _ => Err(StoreError::permanent("the cursor is of no scan of keys")),
+        _ => Err(StoreError::permanent("the cursor does not belong to a scan of idempotency keys")),
     }
 }

@@ -145,7 +145,7 @@ impl MemoryBackend {
                             answers.next_if(|_| fault == PartFault::Lost);
                             return Ok(PartOutcome::Failed(fault.error()));
                         }
-                        answers.next().ok_or_else(|| StoreError::permanent("an answer is missing"))
+                        answers.next().ok_or_else(|| StoreError::permanent("a response is missing"))
                     };
                     batch.parts.iter().map(&mut answer).collect()
                 })

@@ -233,7 +233,7 @@ impl Data {
         config.validate().map_err(|error| StoreError::refused(error.to_string()))?;
         match &self.config {
             Some(stored) if *stored != config => Err(StoreError::refused(format!(
-                "the store was made for {stored:?} and cannot be used with {config:?}"
+                "the store was created for {stored:?} and cannot be used with {config:?}"
             ))),
             _ => {
                 self.config = Some(config);

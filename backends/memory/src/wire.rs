@@ -173,7 +173,7 @@ impl Wire {
             return Err(StoreError::busy("canceling statement due to statement timeout"));
         }
         let error = if wanted == Pool::Commits { StoreError::unknown } else { StoreError::busy };
-        Err(error("no answer in time"))
+        Err(error("the call timed out"))
     }
 
     /// Takes an idle connection, or opens one. Returns the pool that it belongs to.
@@ -194,7 +194,7 @@ impl Wire {
             state.costs
         };
         let is_open = self.travel(Size::default(), costs.login, self.clock.monotonic() + costs.timeout).await;
-        if is_open { Ok((pool, permit)) } else { Err(StoreError::busy("no connection in time")) }
+        if is_open { Ok((pool, permit)) } else { Err(StoreError::busy("connecting timed out")) }
     }
 
     /// Counts a message, and waits for its time and for the end of a stall. Returns false if the deadline comes first.

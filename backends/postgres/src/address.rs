@@ -45,7 +45,7 @@ impl Address {
     pub(crate) fn parse(url: &str) -> StoreResult<Self> {
         let is_ours = |scheme: &str| ["postgres", "postgresql"].iter().any(|ours| scheme.eq_ignore_ascii_case(ours));
         let Some((_, rest)) = url.trim().split_once("://").filter(|(scheme, _)| is_ours(scheme)) else {
-            return Err(Obstacle::new("The store's URL is none of a PostgreSQL server", FORM).into());
+            return Err(Obstacle::new("The store's URL is not a PostgreSQL URL", FORM).into());
         };
         let shown = without_password(url);
         let rest = rest.split('#').next().unwrap_or_default();
@@ -112,8 +112,8 @@ impl Address {
     pub(crate) fn risk(&self) -> Option<Obstacle> {
         self.options(0).is_ok_and(|options| matches!(options.get_ssl_mode(), PgSslMode::Require)).then(|| {
             Obstacle::new(
-                "sslmode=require encrypts and does not verify the server",
-                "use sslmode=verify-full, with sslrootcert for a private authority",
+                "sslmode=require encrypts the connection but does not verify the server",
+                "use sslmode=verify-full, with sslrootcert for a private CA",
             )
         })
     }

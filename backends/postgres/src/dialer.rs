@@ -79,7 +79,9 @@ impl Dialer {
     /// Stops relying on sessions for the rest of the store's life.
     pub(crate) fn note_pooler(&self) {
         if !self.pooler.swap(true, SeqCst) {
-            tracing::info!("a pooler stands before the PostgreSQL server; each call runs in a transaction of its own");
+            tracing::info!(
+                "detected a connection pooler in front of PostgreSQL; each call runs in its own transaction"
+            );
             self.retire_all();
         }
     }
@@ -109,7 +111,7 @@ impl Dialer {
             }
             Err(StoreError::Refused { message }) => {
                 if self.address.credentials.set_refused(true) {
-                    tracing::error!(cause = message, "the store cannot make new connections");
+                    tracing::error!(cause = message, "cannot open new connections to the store");
                 }
                 Err(StoreError::busy(message))
             }

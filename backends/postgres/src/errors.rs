@@ -53,7 +53,7 @@ pub(crate) enum Session {
 }
 
 /// Describes a server in recovery.
-pub(crate) const STANDBY: &str = "the server is a standby and takes no writes";
+pub(crate) const STANDBY: &str = "the server is a standby and does not accept writes";
 
 /// The kind of failure that the server reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

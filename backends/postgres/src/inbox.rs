@@ -107,7 +107,10 @@ pub async fn create(
     }
     let count: Option<i64> = row.try_get(1).map_err(failed)?;
     let count = count.unwrap_or(0);
-    Err(EngineError::invalid_input(format!("execution_id: no partition {}, there are {count}", id.partition())))
+    Err(EngineError::invalid_input(format!(
+        "execution_id: partition {} does not exist; the store has {count} flow partitions",
+        id.partition()
+    )))
 }
 
 /// Tells the nodes that the inbox has something new. In a transaction they

@@ -72,15 +72,15 @@ impl Server {
     pub fn obstacle(&self) -> Option<Obstacle> {
         if self.version_number < SERVER_VERSION_MIN {
             return Some(Obstacle::new(
-                format!("The PostgreSQL server has version {}, and the store needs 14 or newer", self.version),
+                format!("The PostgreSQL server has version {}, but Leasehold needs 14 or newer", self.version),
                 "Upgrade the server, or use another one",
             ));
         }
         if self.read_only {
             return Some(Obstacle::new(
-                "The PostgreSQL server takes no writes: it is a standby, or the role or the database is set to read \
-                 only",
-                "Name the primary in the store's URL, or lift the setting",
+                "The PostgreSQL server does not accept writes: it is a standby, or the role or the database is set \
+                 to read only",
+                "Point the store's URL at the primary, or turn default_transaction_read_only off",
             ));
         }
         None
@@ -91,17 +91,17 @@ impl Server {
         let settings = [
             (
                 self.fsync,
-                "fsync is off: after a loss of power the whole database may be unreadable",
+                "fsync is off: after a power failure the whole database may be unreadable",
                 "set fsync = on in postgresql.conf and reload the server",
             ),
             (
                 self.full_page_writes,
-                "full_page_writes is off: a page that was half written at a loss of power stays damaged",
-                "set full_page_writes = on, unless the file system writes pages as a whole",
+                "full_page_writes is off: a power failure can leave a partly written page corrupt",
+                "set full_page_writes = on, unless the file system writes pages atomically",
             ),
             (
                 self.synchronous_commit != "off",
-                "synchronous_commit is off: what was acknowledged in the last moments before a crash may be gone",
+                "synchronous_commit is off: a crash can lose the most recent acknowledged commits",
                 "set synchronous_commit = on for the server, the database and the role",
             ),
         ];
@@ -143,8 +143,8 @@ impl Contents {
         let place = format!("The schema {schema}");
         match self {
             Self::Foreign => Some(Obstacle::new(
-                format!("{place} of the database holds things of another program"),
-                "Give the engine a schema of its own, in the store's option `schema`",
+                format!("{place} of the database contains objects of another program"),
+                "Give Leasehold its own schema with the store option `schema`",
             )),
             Self::Newer(version) => Some(Obstacle::newer_schema(place, *version, MIGRATIONS.len() as u32)),
             Self::Store { partitions, .. } if partitions != config => {
@@ -285,7 +285,7 @@ async fn look_at_server(store: &PostgresBackend, transaction: &mut Transaction<'
     let mut binds = Binds::default();
     binds.text(schema);
     let rows = transaction.run(store.texts().get(KIND), binds).await?;
-    let Some(row) = rows.first() else { return Err(corrupt("server", schema, "kind", "no answer")) };
+    let Some(row) = rows.first() else { return Err(corrupt("server", schema, "kind", "the query returned no rows")) };
     let column = Column::of(row, "server", &schema);
     let server = Server {
         version_number: column.small_int(0, "server_version_num")?,
@@ -346,7 +346,9 @@ async fn admits_this_program(store: &PostgresBackend, transaction: &mut Transact
 pub(crate) async fn version(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<u32> {
     let schema = store.texts().schema();
     let rows = transaction.run(store.texts().get(VERSION), Binds::default()).await?;
-    let Some(row) = rows.first() else { return Err(corrupt("migrations", schema, "version", "no answer")) };
+    let Some(row) = rows.first() else {
+        return Err(corrupt("migrations", schema, "version", "the query returned no rows"));
+    };
     let version = Column::of(row, "migrations", &schema).small_int(0, "version")?;
     u32::try_from(version).map_err(|error| corrupt("migrations", schema, "version", error))
 }
@@ -408,7 +410,7 @@ mod tests {
     fn a_server_before_14_is_too_old() {
         for (version, number) in [("13.14", 130_014), ("9.6.24", 90_624), ("13.99", 130_099)] {
             let obstacle = server(version, number).obstacle().unwrap();
-            assert!(obstacle.what.contains(&format!("version {version}, and the store needs 14")), "{obstacle}");
+            assert!(obstacle.what.contains(&format!("version {version}, but Leasehold needs 14")), "{obstacle}");
         }
         for (version, number) in [("14.0", 140_000), ("15.18", 150_018), ("18.1", 180_001)] {
             assert_eq!(server(version, number).obstacle(), None);

@@ -99,7 +99,7 @@ pub(crate) async fn send(
         Box::pin(async move { renew(store, &spare, statement, node, ttl_ms).await })
     };
     let answer = pools.dialer.heartbeats.send(lease, Box::pin(first), further).await;
-    answer.unwrap_or_else(|| Err(StoreError::busy(format!("no answer to a heartbeat within {ttl_ms} ms"))))
+    answer.unwrap_or_else(|| Err(StoreError::busy(format!("no response to a heartbeat within {ttl_ms} ms"))))
 }
 
 async fn renew(
@@ -122,7 +122,7 @@ async fn renew(
     let Some(row) = rows.first() else { return Ok(None) };
     let column = Column::of(row, "leases", &node);
     if store.restart_detector().is_lost(node, column.int(1, "started")?) {
-        tracing::warn!(%node, "the store may have less than it had; the node begins anew");
+        tracing::warn!(%node, "the store may have lost commits in a restart or failover; restarting the node's engine");
         bury(store, pool, node, true).await?;
         return Ok(None);
     }
@@ -140,6 +140,6 @@ pub(crate) async fn bury(store: &PostgresBackend, pool: &Pool, node: NodeId, pro
         binds
     });
     let rows = rows.await?;
-    let Some(row) = rows.first() else { return Err(corrupt("nodes", node, "dead", "no answer")) };
+    let Some(row) = rows.first() else { return Err(corrupt("nodes", node, "dead", "the query returned no rows")) };
     Column::of(row, "nodes", &node).bool(0, "dead")
 }

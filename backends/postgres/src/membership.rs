@@ -62,7 +62,7 @@ impl Membership for PostgresBackend {
             binds
         });
         let rows = rows.await?;
-        let first = rows.first().ok_or_else(|| corrupt("leases", "roster", "now", "no answer"))?;
+        let first = rows.first().ok_or_else(|| corrupt("leases", "roster", "now", "the query returned no rows"))?;
         roster(TimestampMs(Column::of(first, "leases", &"roster").int(0, "now")?), &rows)
     }
 

@@ -61,7 +61,7 @@ pub(crate) async fn now(store: &PostgresBackend) -> StoreResult<TimestampMs> {
             binds
         })
         .await?;
-    time_of(&rows)?.ok_or_else(|| corrupt("server", "clock", "now", "no answer"))
+    time_of(&rows)?.ok_or_else(|| corrupt("server", "clock", "now", "the query returned no rows"))
 }
 
 fn time_of(rows: &[Row]) -> StoreResult<Option<TimestampMs>> {

@@ -39,7 +39,7 @@ pub(crate) async fn prepare(
     config: &PartitionConfig,
     new: Option<NewStore<'_>>,
 ) -> StoreResult<StoreIdentity> {
-    config.validate().map_err(|error| StoreError::refused(format!("The partition counts are unusable: {error}.")))?;
+    config.validate().map_err(|error| StoreError::refused(format!("The partition counts are invalid: {error}.")))?;
     let mut transaction = store.ownership_transaction().await?;
     let mut binds = Binds::default();
     binds.text(store.texts().schema());
@@ -80,7 +80,9 @@ pub(crate) async fn prepare(
 
 async fn born_format(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<u32> {
     let rows = transaction.run(store.texts().get(BORN), Binds::default()).await?;
-    let Some(row) = rows.first() else { return Err(corrupt("migrations", "first", "version", "no answer")) };
+    let Some(row) = rows.first() else {
+        return Err(corrupt("migrations", "first", "version", "the query returned no rows"));
+    };
     Column::of(row, "migrations", &"first").small_int(0, "version").map(format_of)
 }
 
@@ -127,6 +129,8 @@ async fn set_up(
     binds.small_int(config.num_budget_partitions.into());
     binds.small_int(config.num_quota_partitions.into());
     let rows = transaction.run(store.texts().get(SET_UP), binds).await?;
-    let Some(row) = rows.first() else { return Err(corrupt("meta", "store", "store_id", "no answer")) };
+    let Some(row) = rows.first() else {
+        return Err(corrupt("meta", "store", "store_id", "the query returned no rows"));
+    };
     Column::of(row, "meta", &"store").uuid(0, "store_id")
 }

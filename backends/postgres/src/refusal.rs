@@ -69,19 +69,19 @@ impl Cause {
                 "The login succeeded, so a pooler probably has no free connection: raise its pool size \
                  (default_pool_size of PgBouncer), or use transaction mode"
             }
-            Self::NoPrimary => "Name the primary in the store's URL, or list all hosts there",
-            Self::Settings => "Remove `options` from the store's URL and unset PGOPTIONS: the pooler refuses them",
+            Self::NoPrimary => "Point the store's URL at the primary, or list all hosts in it",
+            Self::Settings => "Remove `options` from the store's URL and unset PGOPTIONS: the pooler rejects them",
             Self::Login => {
                 "Check the role, its password and the server's pg_hba.conf; for a password that changes, use \
                  password_file or password_command in the URL"
             }
-            Self::Database => "Make the database first, or name another one",
+            Self::Database => "Create the database first, or use another one",
             Self::Tls => {
-                "Check sslmode and the host name; name a private authority with sslrootcert, a client certificate \
-                 with sslcert and sslkey"
+                "Check sslmode and the host name; set sslrootcert for a private CA, and sslcert and sslkey for a \
+                 client certificate"
             }
             Self::Other => {
-                "Check the URL's parameters and the role's rights; behind a pooler, set the store's option `pooler`"
+                "Check the URL's parameters and the role's privileges; behind a pooler, set the store's option `pooler`"
             }
         }
     }

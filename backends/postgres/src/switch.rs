@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Reads the store's format and notes its layout. Also returns true if it has `heads` and `claims`.
 pub(crate) async fn look(store: &PostgresBackend) -> StoreResult<(u32, bool)> {
     let rows = store.own_again(inspect::VERSION, Binds::default).await?;
-    let row = rows.first().ok_or_else(|| corrupt("migrations", "newest", "version", "no answer"))?;
+    let row = rows.first().ok_or_else(|| corrupt("migrations", "newest", "version", "the query returned no rows"))?;
     let version = Column::of(row, "migrations", &"newest").small_int(0, "version")?;
     let has_heads = version >= WITH_HEADS.cast_signed();
     store.has_heads.store(has_heads, Relaxed);
@@ -42,7 +42,7 @@ pub(crate) async fn switch(store: &PostgresBackend, gone: &[NodeRow]) -> StoreRe
             match transaction.run_plain(&store.texts().get(LOCK)).await {
                 Err(StoreError::Busy { message: cause }) => {
                     drop(transaction);
-                    tracing::warn!(cause, "the switch waits for a slow transaction on the table `nodes`");
+                    tracing::warn!(cause, "the format upgrade is waiting for a slow transaction on the table `nodes`");
                     SystemClock::default().sleep(PAUSE).await;
                     continue;
                 }

@@ -28,7 +28,7 @@ impl Texts {
         if schema.len() > 63 || !starts_well || !schema.bytes().all(plain) || schema.starts_with("pg_") {
             return Err(StoreError::refused(format!(
                 "The schema name {schema:?} cannot be used. It must be 1 to 63 lower-case letters, digits and \
-                 underscores, begin with no digit and not with pg_."
+                 underscores, and must not start with a digit or pg_."
             )));
         }
         Ok(Self { schema: schema.to_owned(), made: Mutex::default() })

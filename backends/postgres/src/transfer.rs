@@ -113,8 +113,8 @@ fn parse_standby(row: &Row) -> StoreResult<Replica> {
     let name = column.text(0, "application_name")?.to_owned();
     if column.maybe_int(1, "flush_lsn")?.is_none() {
         return Err(StoreError::refused(format!(
-            "PostgreSQL does not show this role how far the standby {name} has got, so a failover could undo the \
-             move. Grant pg_read_all_stats to the role, or stop the standby."
+            "This role cannot see the replication progress of the standby {name}, so a failover could undo the move. \
+             Grant pg_read_all_stats to the role, or stop the standby."
         )));
     }
     Ok(Replica { name, position: column.count(1, "flush_lsn")?, primary_position: column.count(2, "primary")? })

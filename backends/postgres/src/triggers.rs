@@ -39,7 +39,9 @@ pub(crate) async fn broken(
         binds.text(name);
         binds.text(pattern);
         let rows = transaction.run(store.texts().get(FIRING), binds).await?;
-        let Some(row) = rows.first() else { return Err(corrupt("pg_trigger", name, "count", "no answer")) };
+        let Some(row) = rows.first() else {
+            return Err(corrupt("pg_trigger", name, "count", "the query returned no rows"));
+        };
         if Column::of(row, "pg_trigger", &name).int(0, "count")? == 0 {
             broken.push(name);
         }

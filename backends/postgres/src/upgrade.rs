@@ -126,7 +126,10 @@ impl PostgresBackend {
             transaction.run_plain(&self.texts().get(LOCK_VERSION)).await?;
             match transaction.run_plain(&self.texts().get(LOCK_NODES)).await {
                 Err(StoreError::Busy { message: cause }) => {
-                    tracing::warn!(cause, "the upgrade waits for the table `nodes`; a running backup may hold it");
+                    tracing::warn!(
+                        cause,
+                        "the upgrade is waiting for a lock on the table `nodes`; a running backup may hold it"
+                    );
                 }
                 locked => return locked.map(|_| transaction),
             }

@@ -130,10 +130,10 @@ async fn keep_listening(context: ListenerContext, shared: Arc<Shared>) {
         let mut stood = false;
         let Err(error) = listen(&context, &shared, &mut stood).await;
         if stood {
-            tracing::warn!(%error, "the connection that listens was lost");
+            tracing::warn!(%error, "lost the LISTEN connection to PostgreSQL; reconnecting");
             pause = BACKOFF;
         } else {
-            tracing::debug!(%error, ?pause, "nobody listens for word from outside writers; trying again");
+            tracing::debug!(%error, ?pause, "could not LISTEN for inbox notifications; retrying");
             context.clock.sleep(pause).await;
             pause = (pause * 2).min(BACKOFF_MAX);
         }

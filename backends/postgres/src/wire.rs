@@ -179,7 +179,7 @@ pub(crate) async fn within<T>(
     answer: impl Future<Output = Result<T, sqlx::Error>>,
 ) -> Result<T, sqlx::Error> {
     tokio::time::timeout(limit, answer).await.unwrap_or_else(|_| {
-        let text = format!("no answer within {} ms", limit.as_millis());
+        let text = format!("no response within {} ms", limit.as_millis());
         Err(sqlx::Error::Io(std::io::Error::new(std::io::ErrorKind::TimedOut, text)))
     })
 }

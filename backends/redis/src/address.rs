@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-const FORM: &str = "It is written redis://[user:password@]host:port, or rediss:// for TLS, with special characters of \
-    the password percent-encoded";
+const FORM: &str = "It must look like redis://[user:password@]host:port, or rediss:// for TLS, with special \
+                    characters of the password percent-encoded";
 
 /// Parameters that the `redis` crate reads itself.
 const PASSED_ON: [&str; 4] = ["protocol", "db", "user", "pass"];
@@ -45,13 +45,15 @@ impl Address {
         let client = match (take("cert"), take("key")) {
             (Some(certificate), Some(key)) => Some((certificate.into(), key.into())),
             (None, None) => None,
-            _ => return Err(Obstacle::new("The store's address has only one of cert and key", "Name both files")),
+            _ => {
+                return Err(Obstacle::new("The store's address has only one of cert and key", "Set both cert and key"));
+            }
         };
         let certificates = Arc::new(Certificates { authority: take("cacert").map(PathBuf::from), client });
         let wants_tls = certificates.authority.is_some() || certificates.client.is_some();
         if wants_tls && !infos.iter().all(|info| matches!(info.addr(), ConnectionAddr::TcpTls { .. })) {
             return Err(Obstacle::new(
-                "The store's address names certificates and does not use TLS",
+                "The store's address specifies certificates but does not use TLS",
                 "Begin each address with rediss://",
             ));
         }
@@ -78,7 +80,7 @@ fn servers(urls: &[String], parameters: &mut BTreeMap<String, String>) -> Result
         let whole = redis::parse_redis_url(url).filter(|url| !url.cannot_be_a_base());
         let is_bare = whole.is_none() && !url.contains("://");
         let url = whole.or_else(|| redis::parse_redis_url(&format!("{}://{url}", scheme.filter(|_| is_bare)?)));
-        let url = url.ok_or_else(|| unreadable("it is not a URL of Redis"))?;
+        let url = url.ok_or_else(|| unreadable("it is not a Redis URL"))?;
         for (name, value) in url.query_pairs().into_owned() {
             parameters.entry(name).or_insert(value);
         }

@@ -60,8 +60,8 @@ impl Functions {
         (self.own == Own::Altered).then(|| {
             Obstacle::new(
                 format!(
-                    "{} holds a function library {name} that is not this program's: another program uses the name, or \
-                     it was edited",
+                    "{} has a function library {name} that differs from Leasehold's: another program uses the name, \
+                     or the library was edited",
                     self.address
                 ),
                 format!("Remove it with `FUNCTION DELETE {name}` when nothing else uses it"),
@@ -98,7 +98,7 @@ impl Contents {
         match self {
             Self::Foreign(why) => Some(Obstacle::new(
                 format!("The keys that begin with `{prefix}:` belong to another program ({why})"),
-                "Give the engine a prefix of its own, in the store's option `prefix`",
+                "Give Leasehold its own key prefix with the store option `prefix`",
             )),
             Self::Newer(version) => Some(Obstacle::newer_schema(origin, *version, SCHEMA_VERSION)),
             Self::Store { partitions, .. } if partitions != config => {
@@ -281,7 +281,7 @@ pub(crate) async fn contents(store: &RedisBackend, config: &PartitionConfig) -> 
     let Some(key) = stray(store, config).await? else { return Ok(Contents::Empty) };
     // Another node may have set the store up meanwhile.
     Ok(match description(store).await? {
-        Contents::Empty => Contents::Foreign(format!("{key} exists, and the store's description does not")),
+        Contents::Empty => Contents::Foreign(format!("{key} exists, but Leasehold's metadata key does not")),
         found => found,
     })
 }
@@ -297,14 +297,14 @@ async fn description(store: &RedisBackend) -> StoreResult<Contents> {
         Err(other) => return Err(other),
     };
     let origin = Origin::new("meta", &store.options.prefix);
-    let [values, exists] =
-        <[Value; 2]>::try_from(values).map_err(|values| origin.corrupt("meta", format!("{} answers", values.len())))?;
+    let [values, exists] = <[Value; 2]>::try_from(values)
+        .map_err(|values| origin.corrupt("meta", format!("expected 2 replies, but got {}", values.len())))?;
     let [schema, store_id, flow, budget, quota, oldest] = <[Value; 6]>::try_from(origin.list(values)?)
-        .map_err(|values| origin.corrupt("meta", format!("{} fields", values.len())))?;
+        .map_err(|values| origin.corrupt("meta", format!("expected 6 fields, but got {}", values.len())))?;
     let Some(version) = origin.maybe_number::<u32>("schema", &schema)? else {
         return Ok(match origin.int(&exists)? {
             0 => Contents::Empty,
-            _ => Contents::Foreign(format!("{} is no description of a store", String::from_utf8_lossy(&key))),
+            _ => Contents::Foreign(format!("{} does not contain Leasehold's metadata", String::from_utf8_lossy(&key))),
         });
     };
     if version > SCHEMA_VERSION && origin.maybe_number(OLDEST_PROGRAM, &oldest)?.unwrap_or(version) > SCHEMA_VERSION {

@@ -396,7 +396,7 @@ pub(crate) fn idempotency_field(key: &IdempotencyKey) -> Vec<u8> {
 /// The kind of a kept record, and its name, which is its field and, where the
 /// kind is listed, its member. A name may end in text of any length.
 pub(crate) fn kept(key: &RecordKey) -> StoreResult<(RecordKind, Vec<u8>)> {
-    key.kept().ok_or_else(|| StoreError::permanent(format!("{key:?} has no name to be kept under")))
+    key.kept().ok_or_else(|| StoreError::permanent(format!("{key:?} is not the key of a named record")))
 }
 
 #[cfg(test)]

@@ -74,24 +74,24 @@ impl Name {
     const fn content(self) -> &'static str {
         match self {
             Self::Meta => "schema, identity and partition counts",
-            Self::Nodes => "node to the end of its lease",
+            Self::Nodes => "node to lease expiry",
             Self::Cards => "node to its address and versions",
             Self::Settings => "name to value that all nodes share",
             Self::Of(Kind::Head) => "owner, epoch, nonce, seq and time of a partition",
             Self::Of(Kind::Execution) => "uuid to execution",
             Self::Of(Kind::Ids) => "uuids of all executions",
-            Self::Of(Kind::Index) => "what is ready, active or due",
+            Self::Of(Kind::Index) => "ready, active or due executions",
             Self::Of(Kind::Blob) => "uuid and kind to payload or result",
             Self::Of(Kind::Event) => "events of one commit",
             Self::Of(Kind::Blanked) => "events of one commit, after an erasure",
-            Self::Of(Kind::Attempt) => "uuid and index to attempt that another followed",
-            Self::Of(Kind::Attempts) => "uuids and indexes of those",
-            Self::Of(Kind::Idempotency) => "namespace and key to what it stands for",
+            Self::Of(Kind::Attempt) => "uuid and index to earlier attempt",
+            Self::Of(Kind::Attempts) => "uuids and indexes of earlier attempts",
+            Self::Of(Kind::Idempotency) => "namespace and idempotency key to execution",
             Self::Of(Kind::Lane) => "name to lane",
             Self::Of(Kind::Lanes) => "names of lanes",
             Self::Of(Kind::Kept) => "kind and name to record of a suspension or a flow",
-            Self::Of(Kind::Ended) => "time and uuid of an ended execution",
-            Self::Of(Kind::Listed) => "kinds and names of those that are listed",
+            Self::Of(Kind::Ended) => "time and uuid of a finished execution",
+            Self::Of(Kind::Listed) => "kinds and names of listable records",
         }
     }
 

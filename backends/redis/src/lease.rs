@@ -43,7 +43,7 @@ pub(crate) async fn send(store: &RedisBackend, mut call: Cmd, node: NodeId, ttl_
         _ = timeout(lease / 6, checks).await;
     }
     if store.wire.runs().have_changed() {
-        tracing::warn!(%node, "the store may have less than it had; the node begins anew");
+        tracing::warn!(%node, "the store may have lost commits in a restart or failover; restarting the node's engine");
         within(store, lease, burial(store, node, true), store.wait()).await?;
         return Ok(None);
     }
@@ -66,13 +66,13 @@ async fn within(store: &RedisBackend, lease: Duration, command: Cmd, wait: Optio
     let abandon = || store.wire.topology().of(slot).into_iter().for_each(|primary| primary.abandon_heartbeats());
     let further = || async {
         if must_be_durable {
-            return Err(StoreError::busy("only the first try waits for the disk or for replicas"));
+            return Err(StoreError::busy("a heartbeat that waits for the disk or for replicas cannot be sent twice"));
         }
         Box::pin(store.wire.call_apart(slot, &command)).await.inspect(|_| abandon())
     };
     let Some(answer) = store.wire.heartbeats().send(lease, Box::pin(first), further).await else {
         abandon();
-        return Err(StoreError::unknown(format!("no answer to a heartbeat within {} ms", lease.as_millis())));
+        return Err(StoreError::unknown(format!("no response to a heartbeat within {} ms", lease.as_millis())));
     };
     Ok(answer?.pop().unwrap_or(Value::Nil))
 }

@@ -129,8 +129,8 @@ impl RedisBackend {
     async fn open_as(role: Role, options: RedisOptions) -> StoreResult<Self> {
         if options.prefix.is_empty() || options.prefix.contains(['{', '}']) {
             return Err(StoreError::refused(format!(
-                "The key prefix {:?} is unusable: it must not be empty, and braces would change where a Cluster keeps \
-                 the keys.",
+                "The key prefix {:?} is invalid: it must not be empty or contain braces, which a Cluster treats \
+                 as a hash tag.",
                 options.prefix
             )));
         }

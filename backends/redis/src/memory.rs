@@ -21,13 +21,13 @@ impl Memory {
 
     pub(crate) fn set_full(&self) {
         if !self.full.swap(true, Relaxed) {
-            tracing::warn!("the store's memory is full; creates are refused until some is free");
+            tracing::warn!("the store's memory is full; new submissions are rejected until memory is freed");
         }
     }
 
     fn set_room(&self) {
         if self.full.swap(false, Relaxed) {
-            tracing::info!("the store has memory again");
+            tracing::info!("the store has free memory again");
         }
     }
 }
@@ -42,7 +42,7 @@ pub(crate) async fn look_again(wire: &Wire, memory: &Memory) {
     match capacities(wire).await {
         Ok(servers) if servers.iter().all(|one| has_room(one.used_bytes, one.max_bytes)) => memory.set_room(),
         Ok(_) => {}
-        Err(error) => tracing::warn!(%error, "a full server does not answer"),
+        Err(error) => tracing::warn!(%error, "could not check whether the store's memory is still full"),
     }
 }
 
@@ -52,7 +52,7 @@ pub(crate) async fn capacities(wire: &Wire) -> StoreResult<Vec<Capacity>> {
     for primary in &wire.topology().primaries {
         let failed = |cause: &str| StoreError::busy(format!("{}: {cause}", primary.address));
         let values = primary.send(Channel::Ownership, [&info]).await.map_err(|cut| failed(cut.text()))?;
-        let text = values.first().and_then(crate::values::text).ok_or_else(|| failed("INFO is refused"))?;
+        let text = values.first().and_then(crate::values::text).ok_or_else(|| failed("the server rejected INFO"))?;
         let number = |name| field(&text, name).and_then(|value| value.parse::<u64>().ok());
         if let (Some(used), Some(most @ 1..)) = (number("used_memory"), number("maxmemory")) {
             found.push(Capacity::new(primary.address.clone(), used, most));

@@ -231,7 +231,7 @@ pub(crate) async fn take_free(
             None => 0,
             Some(epoch) => epoch
                 .checked_add(1)
-                .ok_or_else(|| Origin::new("head", &seen.partition).corrupt("epoch", "it cannot grow"))?,
+                .ok_or_else(|| Origin::new("head", &seen.partition).corrupt("epoch", "the counter would overflow"))?,
         };
         let epoch = next.max(epoch_floor);
         let mut call = Function::Take.call(&[&store.keys.of(seen.partition, Kind::Head)]);

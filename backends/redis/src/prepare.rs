@@ -32,7 +32,7 @@ pub(crate) async fn prepare(
     config: &PartitionConfig,
     new: Option<NewStore<'_>>,
 ) -> StoreResult<StoreIdentity> {
-    config.validate().map_err(|error| StoreError::refused(format!("The partition counts are unusable: {error}.")))?;
+    config.validate().map_err(|error| StoreError::refused(format!("The partition counts are invalid: {error}.")))?;
 
     // Check every primary and the stored metadata, without writing anything.
     let primaries = store.wire.topology().primaries.clone();
@@ -118,5 +118,5 @@ async fn set_up(store: &RedisBackend, config: &PartitionConfig, new: Option<NewS
     store.wire.call(&how, Call::new(SYSTEM_TAG, vec![call])).await.read()?;
 
     // Read the metadata back, because another node may have initialized the store first.
-    read_metadata(store, config).await?.ok_or_else(|| StoreError::busy("the store's description is not there yet"))
+    read_metadata(store, config).await?.ok_or_else(|| StoreError::busy("the store's metadata has not been written yet"))
 }

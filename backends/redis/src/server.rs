@@ -89,25 +89,22 @@ impl Server {
             let (major, minor) = self.least();
             obstacles.push(Obstacle::new(
                 format!(
-                    "{address} runs {product} {version}, and the engine needs {product} {major}.{minor} or newer, \
-                     since it keeps its functions in the server"
+                    "{address} runs {product} {version}, but Leasehold needs {product} {major}.{minor} or newer for \
+                     server-side functions"
                 ),
                 "Upgrade the server (Redis 7.0, Valkey 7.2), or use another one",
             ));
         }
         if self.is_replica {
             obstacles.push(Obstacle::new(
-                format!("{address} is a replica and takes no writes"),
-                "Name the primary in the store's address",
+                format!("{address} is a replica and does not accept writes"),
+                "Point the store's address at the primary",
             ));
         }
         // The `volatile-*` policies evict only keys that expire, and no key of the store does.
         if self.policy != "noeviction" && !self.policy.starts_with("volatile-") {
             obstacles.push(Obstacle::new(
-                format!(
-                    "{address} has maxmemory-policy {}, under which it deletes records when memory is short",
-                    self.policy
-                ),
+                format!("{address} has maxmemory-policy {}, so it evicts records when memory runs low", self.policy),
                 "Set `maxmemory-policy` to `noeviction` or a `volatile-*` policy, in the server's configuration file \
                  or the service's parameter group",
             ));
@@ -135,7 +132,7 @@ impl Server {
         let Self { address, replicas, .. } = self;
         (*replicas < wanted).then(|| {
             Obstacle::new(
-                format!("The durability class `replicated` waits for {wanted} replicas, and {address} has {replicas}"),
+                format!("The durability class `replicated` waits for {wanted} replicas, but {address} has {replicas}"),
                 "Attach replicas, lower `store.redis.replicas`, or choose another class",
             )
         })
@@ -145,7 +142,7 @@ impl Server {
         let Self { address, product, version, .. } = self;
         if !self.aof {
             return Some(Obstacle::new(
-                format!("{address} has no append-only file, and the durability class `fsynced` was asked for"),
+                format!("{address} has no append-only file, but the durability class `fsynced` requires one"),
                 "Set `appendonly yes`, or choose the class `acknowledged`",
             ));
         }
@@ -159,17 +156,18 @@ impl Server {
             return never.then(|| {
                 Obstacle::new(
                     format!(
-                        "The durability class `fsynced` was asked for, and {address} has appendfsync no, so that it \
-                         never syncs its append-only file"
+                        "The durability class `fsynced` is configured, but {address} has appendfsync no, so it never \
+                         syncs its append-only file"
                     ),
                     "Set `appendfsync everysec` or `always`, or choose the class `acknowledged`",
                 )
             });
         }
-        let found = self.appendfsync.as_deref().unwrap_or("unknown, since the server does not tell its configuration");
+        let found =
+            self.appendfsync.as_deref().unwrap_or("unknown, because the server does not report its configuration");
         Some(Obstacle::new(
             format!(
-                "The durability class `fsynced` was asked for, and {address} runs {product} {version}, which cannot \
+                "The durability class `fsynced` is configured, but {address} runs {product} {version}, which cannot \
                  wait for its append-only file (Redis 7.2 and Valkey can); its appendfsync is {found}"
             ),
             "Set `appendfsync always`, upgrade the server, or choose the class `acknowledged`",
@@ -206,7 +204,7 @@ pub(crate) async fn ask(primary: &Primary) -> StoreResult<Server> {
     }
     Server::read(&primary.address, &info, appendfsync).ok_or_else(|| {
         StoreError::refused(format!(
-            "{} does not answer INFO as Redis and Valkey do. Check the address.",
+            "{} did not respond to INFO like a Redis or Valkey server. Check the address.",
             primary.address
         ))
     })
@@ -218,7 +216,7 @@ pub(crate) fn of_cut(cut: &PipelineError) -> StoreError {
         PipelineError::Denied(text) => StoreError::refused(text),
         PipelineError::Crowded(text) => StoreError::busy(text),
         PipelineError::Replica(text) => {
-            StoreError::busy(format!("{text}. Name the primary in the store's address, or list all servers there."))
+            StoreError::busy(format!("{text}. Point the store's address at the primary, or list all servers in it."))
         }
         PipelineError::Unreached(text) | PipelineError::Lost(text) => StoreError::busy(format!(
             "The store cannot be reached: {text}. Check the store's address, that the server runs and is below its \
@@ -232,16 +230,16 @@ pub(crate) fn refusal(address: &str, error: &redis::ServerError) -> StoreError {
     let text = errors::text(error);
     match error.code() {
         "NOAUTH" | "WRONGPASS" => StoreError::refused(format!(
-            "{address} refused the credentials: {text}. Check user and password in the store's address."
+            "{address} rejected the credentials: {text}. Check the user and password in the store's address."
         )),
         "NOPERM" => StoreError::refused(format!(
-            "{address} does not let this user do what the engine has to: {text}. Give the user the permission."
+            "{address} denied a command that Leasehold needs: {text}. Grant the permission in the user's ACL."
         )),
         "LOADING" | "BUSY" | "MASTERDOWN" | "CLUSTERDOWN" | "TRYAGAIN" | "MISCONF" | "NOREPLICAS" | "READONLY" => {
             StoreError::busy(format!("{address} is not ready: {text}"))
         }
         "OOM" => StoreError::busy(format!("{address} has no memory left ({text}). Raise its maxmemory.")),
-        _ => StoreError::refused(format!("{address} refused a command the engine cannot do without: {text}.")),
+        _ => StoreError::refused(format!("{address} rejected a command that Leasehold needs: {text}.")),
     }
 }
 
@@ -257,7 +255,7 @@ pub(crate) async fn try_wait(primary: &Primary, server: &Server, durability: Dur
     let Some(error) = answers.iter().find_map(error_of) else { return Ok(()) };
     Err(match refusal(&primary.address, error) {
         StoreError::Refused { .. } => StoreError::refused(format!(
-            "{} refuses {name}, which the durability class needs: {}. Allow the command, or choose another class.",
+            "{} rejects {name}, which the durability class needs: {}. Allow the command, or choose another class.",
             primary.address,
             errors::text(error)
         )),
@@ -325,7 +323,7 @@ mod tests {
             (&bare, Durability::Fsynced, "no append-only file"),
             (&good, Durability::Fsynced, "appendfsync is everysec"),
             (&lazy, Durability::Fsynced, "never syncs"),
-            (&followed, Durability::Replicated(2), "2 replicas, and a:1 has 1"),
+            (&followed, Durability::Replicated(2), "2 replicas, but a:1 has 1"),
         ] {
             let obstacle = server.obstacle(durability).unwrap();
             assert!(obstacle.what.contains(told), "{obstacle}");

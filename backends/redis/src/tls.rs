@@ -50,7 +50,7 @@ impl Certificates {
             let cause = found.errors.first().map(|error| format!(" ({error})")).unwrap_or_default();
             return Err(Obstacle::new(
                 format!("This system has no certificate authorities to verify the store with{cause}"),
-                "Install the package ca-certificates, or name a private authority with cacert",
+                "Install the package ca-certificates, or set cacert to use a private CA",
             ));
         }
         Ok(roots)

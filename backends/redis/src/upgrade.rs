@@ -153,7 +153,9 @@ impl RedisBackend {
         }
         // Another run of a server has other cursors, and may lack earlier turns.
         if self.wire.runs().have_changed() {
-            return Err(StoreError::busy("a server was restarted or replaced during the upgrade; start again"));
+            return Err(StoreError::busy(
+                "a server was restarted or replaced during the upgrade; run the upgrade again",
+            ));
         }
         let calls = partitions.iter().map(|&partition| {
             let keys = WRITTEN.map(|kind| self.keys.of(partition, kind));

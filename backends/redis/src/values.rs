@@ -110,7 +110,7 @@ pub(crate) fn execution(partition: Partition, id: Uuid, bytes: &[u8]) -> StoreRe
     let origin = Origin::new("execution", &id);
     let execution: Execution = origin.decode(bytes)?;
     if execution.id != id {
-        return Err(origin.corrupt("record", format!("it is about {}", execution.id)));
+        return Err(origin.corrupt("record", format!("the record belongs to {}", execution.id)));
     }
     Ok(Arc::new(execution))
 }

@@ -74,10 +74,13 @@ impl Backups {
     pub(crate) async fn save(&self, target: &Path) -> StoreResult<()> {
         let log = beside(target, "-wal");
         if target.symlink_metadata().is_ok() {
-            return Err(failed(format!("{} exists; name a new file", target.display())));
+            return Err(failed(format!("{} already exists; choose a new file name", target.display())));
         }
         if log.metadata().is_ok_and(|log| log.len() > 0) {
-            return Err(failed(format!("{} would be applied to the copy; name another file", log.display())));
+            return Err(failed(format!(
+                "{} exists, and SQLite would apply it to the backup; choose another file name",
+                log.display()
+            )));
         }
         let copy = self.copy(Some(folder_of(target).to_owned())).await?;
         let path = target.to_owned();
@@ -103,7 +106,7 @@ impl Backups {
             match sqlx::query("VACUUM INTO ?").bind(paths::uri(copy.path())).execute(&mut *connection).await {
                 Ok(_) => {}
                 Err(error) if errors::is_uncompiled(&error) => {
-                    tracing::debug!(%error, "the backup copies pages");
+                    tracing::debug!(%error, "the backup is copying raw database pages");
                     drop(copy);
                     let empty = partial(sqlx::query_scalar(ALL_BYTES).fetch_one(&mut *connection).await)?;
                     copy = copy_pages(connection, Arc::clone(files), empty).await?;
@@ -130,7 +133,7 @@ impl Backups {
 fn scratch(database: &Path, bytes: u64) -> StoreResult<NamedTempFile> {
     partial_in(folder_of(database), bytes, Some(database)).or_else(|first| {
         let second = partial_in(&std::env::temp_dir(), bytes, None);
-        second.map_err(|second| failed(format!("{first}; {second}; make room in one of them")))
+        second.map_err(|second| failed(format!("{first}; {second}; free disk space in one of these folders")))
     })
 }
 
@@ -140,7 +143,7 @@ fn partial_in(folder: &Path, bytes: u64, named_after: Option<&Path>) -> Result<N
     let needed = bytes + bytes / 4 + disk_space::FULL_BYTES;
     if let Some(free) = disk_space::free_bytes(folder).filter(|free| *free < needed) {
         let (free, needed) = (free >> 20, needed.div_ceil(1 << 20));
-        return Err(format!("{} has {free} MiB free and the copy needs {needed} MiB", folder.display()));
+        return Err(format!("{} has {free} MiB free, but the copy needs {needed} MiB", folder.display()));
     }
     let random = || tempfile::Builder::new().prefix("leasehold-").suffix(PARTIAL).tempfile_in(folder);
     let named = |name| tempfile::Builder::new().prefix(name).rand_bytes(0).suffix(PARTIAL).tempfile_in(folder);
@@ -149,7 +152,7 @@ fn partial_in(folder: &Path, bytes: u64, named_after: Option<&Path>) -> Result<N
         Some(made) => made,
         None => random(),
     };
-    made.map_err(|error| format!("no file can be created in {}: {}", folder.display(), error.kind()))
+    made.map_err(|error| format!("cannot create a file in {}: {}", folder.display(), error.kind()))
 }
 
 async fn copy_pages(
@@ -200,7 +203,7 @@ async fn check(connection: &mut SqliteConnection, argument: &str) -> Result<Opti
 }
 
 fn failed(cause: impl Display) -> StoreError {
-    StoreError::refused(format!("no backup was made: {cause}"))
+    StoreError::refused(format!("the backup failed: {cause}"))
 }
 
 #[cfg(test)]
@@ -211,6 +214,6 @@ mod tests {
     fn a_copy_that_fits_nowhere_is_refused_with_the_free_space() {
         let folder = tempfile::tempdir().unwrap();
         let told = scratch(&folder.path().join("a.db"), 1 << 62).unwrap_err().to_string();
-        assert_eq!(told.matches("MiB free and the copy needs").count(), 2, "{told}");
+        assert_eq!(told.matches("MiB free, but the copy needs").count(), 2, "{told}");
     }
 }

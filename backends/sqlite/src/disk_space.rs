@@ -50,13 +50,15 @@ fn probe(database: &Path) -> io::Result<()> {
 
 fn describe(lack: ErrorKind, free_bytes: Option<u64>) -> Option<String> {
     let (cause, remedy) = match lack {
-        ErrorKind::StorageFull => ("no room on the disk of the SQLite file", "free some space or enlarge the disk"),
+        ErrorKind::StorageFull => {
+            ("no space left on the disk of the SQLite file", "free some space or enlarge the disk")
+        }
         ErrorKind::QuotaExceeded => ("the disk quota for the SQLite file is used up", "raise the quota"),
-        ErrorKind::FileTooLarge => ("the SQLite log has reached the limit on file sizes", "raise `ulimit -f`"),
+        ErrorKind::FileTooLarge => ("the SQLite write-ahead log has reached the file size limit", "raise `ulimit -f`"),
         _ => return None,
     };
     let free = free_bytes.map(|free| format!(" ({} MiB free)", free >> 20)).unwrap_or_default();
-    Some(format!("{cause}{free}; {remedy}, and work goes on by itself"))
+    Some(format!("{cause}{free}; {remedy}, and work resumes automatically"))
 }
 
 #[cfg(test)]
@@ -68,7 +70,7 @@ mod tests {
     fn a_quota_is_a_lack_of_room_and_a_broken_disk_is_not() {
         let told = |errno: Errno| describe(errno.kind(), Some(7 << 20));
         assert!(told(Errno::DQUOT).unwrap().contains("quota for the SQLite file is used up (7 MiB free)"));
-        assert!(told(Errno::NOSPC).unwrap().contains("no room on the disk"));
+        assert!(told(Errno::NOSPC).unwrap().contains("no space left on the disk"));
         assert_eq!(told(Errno::IO), None);
     }
 

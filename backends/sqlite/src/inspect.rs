@@ -91,8 +91,8 @@ impl FileReport {
 
 /// A file that is no store.
 pub(crate) fn foreign(path: &Path) -> Obstacle {
-    let what = format!("{} is no store of the engine: another program has made it", path.display());
-    Obstacle::new(what, "Give the engine a file of its own")
+    let what = format!("{} is not a Leasehold store: another program created it", path.display());
+    Obstacle::new(what, "Give Leasehold its own file")
 }
 
 /// Looks at a store's file. Nothing is made or changed, so that it may be done
@@ -118,7 +118,7 @@ pub async fn inspect(path: &Path) -> StoreResult<FileReport> {
             return obstacle.into();
         }
         StoreError::refused(format!(
-            "The file {} cannot be looked at: {error}. Let the server's user read and write it.",
+            "The file {} cannot be read: {error}. Give the server's user read and write permission.",
             path.display()
         ))
     };

@@ -220,7 +220,10 @@ impl SqliteBackend {
 
     async fn empty_log(&self, writer: &mut Writer) {
         if !self.wal.empty(writer).await {
-            tracing::warn!(path = ?self.path, "the -wal file belongs to the former database; start no other file beside it");
+            tracing::warn!(
+                path = ?self.path,
+                "could not empty the -wal file of the former database; do not put another database at this path"
+            );
         }
     }
 

@@ -16,11 +16,11 @@ pub(crate) fn obstacle(path: &Path) -> Option<Obstacle> {
     let folder = folder_of(path);
     if matches!(folder.try_exists(), Ok(false)) || folder.is_file() {
         let what = format!("The folder {} of the SQLite database is missing", folder.display());
-        return Some(Obstacle::new(what, "Make it, or name another file"));
+        return Some(Obstacle::new(what, "Create the folder, or choose another path"));
     }
     if path.is_dir() {
         let what = format!("{} is a folder, not a SQLite database", path.display());
-        return Some(Obstacle::new(what, "Name a file in it"));
+        return Some(Obstacle::new(what, "Use the path of a file inside it"));
     }
     let unwritable = ["", "-wal", "-shm", ".lock"].into_iter().find_map(|ending| {
         let file = beside(path, ending);
@@ -34,15 +34,16 @@ fn unwritable(noun: &str, path: &Path) -> Option<Obstacle> {
     // Other errors come from sandboxes that do not know the call.
     matches!(error, Errno::ACCESS | Errno::ROFS).then(|| {
         let what = format!("The {noun} {} cannot be written: {error}", path.display());
-        Obstacle::new(what, "Let the server's user write to it, or name another file")
+        Obstacle::new(what, "Give the server's user write permission, or choose another path")
     })
 }
 
 /// Returns the risks of running a store at this path.
 pub(crate) fn warnings(path: &Path) -> Vec<Obstacle> {
     let linked = path.metadata().is_ok_and(|found| found.nlink() > 1).then(|| {
-        let what = format!("{} has several hard links, and each name has a log of its own", path.display());
-        Obstacle::new(what, "Remove the other names: after a crash they lack the last commits")
+        let what =
+            format!("{} has several hard links, and SQLite keeps a separate write-ahead log for each", path.display());
+        Obstacle::new(what, "Remove the other links: after a crash they would miss the latest commits")
     });
     FileSystem::of(path).risk(path).into_iter().chain(linked).collect()
 }
@@ -83,8 +84,10 @@ pub(crate) fn replaced(path: &Path) -> Option<Obstacle> {
     // `inspect` reports a lock that cannot be read.
     let owner = Owner::of(path).ok()??;
     let same = path.metadata().is_ok_and(|found| owner.inode.is_none_or(|inode| inode == found.ino()));
-    let what = format!("{} was deleted, moved or replaced under its server ({})", path.display(), owner.text);
-    let mend = "Save the data with `leasehold backup FILE` before you stop that server, then start on the copy";
+    let what =
+        format!("{} was deleted, moved or replaced while a server was using it ({})", path.display(), owner.text);
+    let mend =
+        "Save the data with `leasehold backup FILE` before you stop that server, then restart it with the backup";
     (!same).then(|| Obstacle::new(what, mend))
 }
 

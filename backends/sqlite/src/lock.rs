@@ -72,7 +72,7 @@ impl FileLock {
         let text = format!("pid {}\n{more}{INODE}{}\n", std::process::id(), self.database.inode());
         let written = self.file.write_all_at(text.as_bytes(), 0).and_then(|()| self.file.set_len(text.len() as u64));
         if let Err(error) = written {
-            tracing::warn!(%error, "the lock is held, but its file does not name this process");
+            tracing::warn!(%error, "locked the database, but could not write this process's id to the lock file");
         }
     }
 }
@@ -127,8 +127,8 @@ impl Owner {
 
 fn taken(database: &Path, owner: &str) -> StoreError {
     StoreError::refused(format!(
-        "The database {} is in use ({owner}). One process at a time works on a SQLite store: stop the other one, \
-         or give this one a file of its own.",
+        "The database {} is in use ({owner}). Only one process can use a SQLite store at a time: stop the other \
+         process, or use another file.",
         database.display()
     ))
 }

@@ -75,7 +75,7 @@ pub(crate) async fn open(options: &SqliteOptions, counters: &Arc<Counters>) -> S
     let version: String = sqlx::query_scalar("SELECT sqlite_version()").fetch_one(&readers).await.map_err(cannot)?;
     let copying = wal::may_copy_beside(&version).then(|| copying(options, &path));
     if copying.is_none() {
-        tracing::warn!(version, "commits will pause while the log is copied; link SQLite 3.51.3 or newer");
+        tracing::warn!(version, "commits will pause during WAL checkpoints; link SQLite 3.51.3 or newer");
     }
     Ok(Opened { path, lock, writer, readers, served, for_backups, files, copying })
 }
@@ -105,8 +105,8 @@ async fn reserve(options: &SqliteOptions, path: &Path) {
     let database = path.to_owned();
     match tokio::task::spawn_blocking(move || wal::reserve(&database, bytes)).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::warn!(%error, bytes, "no room was set aside for the log"),
-        Err(error) => tracing::warn!(%error, "setting room aside for the log broke off"),
+        Ok(Err(error)) => tracing::warn!(%error, bytes, "could not preallocate disk space for the WAL"),
+        Err(error) => tracing::warn!(%error, "preallocating disk space for the WAL was interrupted"),
     }
 }
 

@@ -194,7 +194,7 @@ fn free(row: &Row, node: NodeId, epoch_floor: u64) -> StoreResult<Option<Taken>>
         return Ok(None);
     }
     let next = epoch.checked_add(1).filter(|next| i64::try_from(*next).is_ok());
-    let next = next.ok_or_else(|| corrupt("partitions", partition, "epoch", "it cannot grow"))?;
+    let next = next.ok_or_else(|| corrupt("partitions", partition, "epoch", "the counter would overflow"))?;
     // Time is kept with the node that writes; every owner passes it on here.
     let written = column.maybe_int(5, "time")?.unwrap_or_default();
     Ok(Some(Taken {

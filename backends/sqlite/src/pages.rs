@@ -31,7 +31,7 @@ pub(crate) fn copy(database: &File, log: &File, target: &File) -> io::Result<()>
             return target.write_all_at(&[1, 1], 18);
         }
     }
-    Err(io::Error::other("the write-ahead log started over again and again"))
+    Err(io::Error::other("the write-ahead log was reset too often during the backup; try again"))
 }
 
 /// Fills the buffer. Returns false at the end of the file.

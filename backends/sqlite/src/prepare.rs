@@ -27,7 +27,7 @@ pub(crate) async fn prepare(
     config: &PartitionConfig,
     new: Option<NewStore<'_>>,
 ) -> StoreResult<StoreIdentity> {
-    config.validate().map_err(|error| StoreError::refused(format!("The partition counts are unusable: {error}.")))?;
+    config.validate().map_err(|error| StoreError::refused(format!("The partition counts are invalid: {error}.")))?;
     let mut writer = store.writer().await?;
     let prepared = prepare_in(store, &mut writer, config, new).await;
     if prepared.is_err() {
@@ -97,7 +97,7 @@ async fn apply(writer: &mut Writer, from: usize, to: usize) -> StoreResult<()> {
 async fn schema_version(writer: &mut Writer, path: &str) -> StoreResult<usize> {
     let answers = writer.run_plain(KIND).await?;
     let Some(row) = answers.first().and_then(|answer| answer.rows.first()) else {
-        return Err(corrupt("pragma", path, "user_version", "no answer"));
+        return Err(corrupt("pragma", path, "user_version", "the query returned no rows"));
     };
     let Some(version) = version_of(&Column::of(row, "pragma", &"kind"))? else {
         return Err(inspect::foreign(Path::new(path)).into());

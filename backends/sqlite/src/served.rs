@@ -30,7 +30,7 @@ impl From<Changed> for StoreError {
         match changed {
             Changed::Name(file) => Self::refused(format!(
                 "{file} was deleted, moved or replaced while in use, so nothing more is written; save the data with \
-                 `leasehold backup FILE` before you stop the server, then start on the copy"
+                 `leasehold backup FILE` before you stop the server, then restart it with the backup"
             )),
             Changed::Contents => Self::refused(
                 "the SQLite file was overwritten while in use, so nothing more is written; stop the server, remove \

@@ -158,7 +158,7 @@ impl Wal {
                     let (copier, stage) = (Arc::clone(copier), Arc::clone(&self.stage));
                     tokio::spawn(async move {
                         if let Err(error) = copier.run().await {
-                            tracing::warn!(%error, "the log could not be copied beside the commits");
+                            tracing::warn!(%error, "a background WAL checkpoint failed");
                         }
                         stage.store(REST, Relaxed);
                     });
@@ -186,7 +186,11 @@ impl Wal {
         }
         let copied = self.copy(writer, COPY).await;
         if !copied && !self.is_over() {
-            tracing::warn!(bytes = self.bytes(), limit = self.limit_bytes, "the log stays over its limit");
+            tracing::warn!(
+                bytes = self.bytes(),
+                limit = self.limit_bytes,
+                "the WAL is still over its size limit after a checkpoint"
+            );
         }
         self.over.store(!copied, Relaxed);
     }
@@ -201,7 +205,7 @@ impl Wal {
             if counted.is_ok_and(|(frames, copied)| frames - copied > QUIET_PAGES)
                 && let Err(error) = copier.run().await
             {
-                tracing::debug!(%error, "the writer copies the log instead");
+                tracing::debug!(%error, "a background WAL checkpoint failed; the writer runs it instead");
             }
         }
         let mut writer = writer.lock().await;
@@ -225,7 +229,7 @@ impl Wal {
     async fn copy(&self, writer: &mut Writer, sql: &'static str) -> bool {
         let answer = writer.checkpoint(sql).await;
         if let (false, Err(error)) = (self.failing.swap(answer.is_err(), Relaxed), &answer) {
-            tracing::warn!(%error, "the log could not be copied");
+            tracing::warn!(%error, "a WAL checkpoint failed");
         }
         answer.is_ok_and(|row| copied_all(&row))
     }
@@ -245,7 +249,7 @@ impl Wal {
             && let Some(connection) = copier.connection.lock().await.take()
             && let Err(error) = connection.close().await
         {
-            tracing::warn!(%error, "closing the copying connection failed");
+            tracing::warn!(%error, "closing the checkpoint connection failed");
         }
     }
 }
@@ -297,8 +301,8 @@ impl Copier {
             let flusher = Arc::clone(&self.flusher);
             match tokio::task::spawn_blocking(move || flusher.flush(pieces)).await {
                 Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::warn!(%error, "the database could not be written out in pieces"),
-                Err(error) => tracing::warn!(%error, "writing the database out in pieces broke off"),
+                Ok(Err(error)) => tracing::warn!(%error, "an incremental flush of the database file failed"),
+                Err(error) => tracing::warn!(%error, "an incremental flush of the database file was interrupted"),
             }
             // How much has come during a pass is seen by what the next one finds.
             if copied - before <= REST_PAGES {

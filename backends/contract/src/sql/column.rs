@@ -87,7 +87,8 @@ impl<'r> Column<'r> {
     }
 
     pub fn numbered(&self, number: i64, column: &str) -> StoreResult<Partition> {
-        Partition::from_number(number).ok_or_else(|| self.corrupt(column, format!("{number} is no partition")))
+        Partition::from_number(number)
+            .ok_or_else(|| self.corrupt(column, format!("{number} is not a valid partition number")))
     }
 
     /// Reads an index within a family of partitions, or their count.

@@ -23,7 +23,7 @@ pub fn execution(row: &impl Cells, partition: Partition) -> StoreResult<Arc<Exec
     let column = Column::of(row, "executions", &id);
     let execution: Execution = column.decode(1, "record")?;
     if execution.id != id {
-        return Err(column.corrupt("record", format!("it is about {}", execution.id)));
+        return Err(column.corrupt("record", format!("the record belongs to {}", execution.id)));
     }
     Ok(Arc::new(execution))
 }

@@ -47,7 +47,7 @@ pub(super) async fn convert(store: &dyn Backend, partition: Partition, rows: &[R
     let mut moves = Vec::new();
     for (name, bytes) in rows {
         let records = successors(name, bytes, &owners).unwrap_or_else(|error| {
-            tracing::warn!(%partition, waitpoint = ?waitpoint_of(name), %error, "a damaged record stays as it is");
+            tracing::warn!(%partition, waitpoint = ?waitpoint_of(name), %error, "the upgrade skipped a damaged record");
             Vec::new()
         });
         for record in records.into_iter().map(Record::Wait) {
@@ -99,6 +99,6 @@ fn successors(name: &[u8], bytes: &[u8], owners: &Owners) -> Result<Vec<WaitReco
             let execution_id = owner(key.waitpoint_id)?;
             vec![WaitRecord::SignalDedup(Arc::new(SignalDedup { key, signal_id, expires_at, execution_id }))]
         }
-        _ => return Err(EngineError::corruption("kept", "name", "of a kind that does not move")),
+        _ => return Err(EngineError::corruption("kept", "name", "this record type cannot be converted")),
     })
 }

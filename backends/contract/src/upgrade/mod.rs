@@ -120,7 +120,7 @@ pub async fn switch_if_below(least: u32, store: &dyn Backend, clock: &dyn Clock)
         let nodes = store.switch_format(&older.gone).await?;
         if nodes.is_empty() {
             let format = store.format().await?;
-            tracing::info!(format, "the store is switched");
+            tracing::info!(format, "the store's format was upgraded");
             return Ok(());
         }
         older.wait(nodes, store, clock).await?;
@@ -151,12 +151,12 @@ pub async fn run(store: &dyn Upgrade, config: &PartitionConfig, clock: &dyn Cloc
                 let moves = format_1::convert(store, partition, &batch.rows).await?;
                 if !moves.is_empty() {
                     store.apply_moves(partition, &moves).await?;
-                    tracing::debug!(%partition, records = batch.rows.len(), "a turn of the upgrade is stored");
+                    tracing::debug!(%partition, records = batch.rows.len(), "stored a batch of upgraded records");
                 }
 
                 records += batch.rows.len();
                 if clock.monotonic() >= reported_at + REPORT_EVERY {
-                    tracing::info!(partitions = done, of = partitions.len(), records, "converted so far");
+                    tracing::info!(partitions = done, of = partitions.len(), records, "store upgrade in progress");
                     reported_at = clock.monotonic();
                 }
 

@@ -30,7 +30,10 @@ impl OlderNodes {
         (self.gone, living) = nodes.into_iter().partition(is_gone);
 
         for row in living.iter().filter(|row| !self.warned.contains(&row.node)) {
-            tracing::warn!(node = %row.node, "the upgrade of the store waits for a node of an older program; stop it");
+            tracing::warn!(
+                node = %row.node,
+                "the store upgrade is waiting for a node that runs an older version; stop that node"
+            );
         }
         self.warned = living.iter().map(|row| row.node).collect();
 

@@ -57,7 +57,7 @@ const QUEUES: &str = concat!(
 fn index_in(length: usize, row: &Row, at: usize) -> StoreResult<usize> {
     let column = Column::of(row, "partitions", &"?");
     let index = (column.count(at, "place")? as usize).checked_sub(1).filter(|index| *index < length);
-    index.ok_or_else(|| column.corrupt("place", "it was not asked for"))
+    index.ok_or_else(|| column.corrupt("place", "the query returned a row that was not requested"))
 }
 
 #[async_impl]

@@ -250,7 +250,7 @@ impl Lists for PostgresBackend {
             })
             .await?;
         if rows.len() > 1 {
-            let why = "it stands among those that have ended and those that have not";
+            let why = "it is stored as both finished and open";
             return Err(corrupt("executions", execution, "queue", why));
         }
         rows.first().map(|row| parse::stored_index(row, execution)).transpose()

@@ -185,7 +185,7 @@ impl Loads for PostgresBackend {
         }
         let count = keys.places.len();
         if count > KEYS_MAX {
-            return Err(StoreError::permanent(format!("{count} keys in one load, at most {KEYS_MAX} are possible")));
+            return Err(StoreError::permanent(format!("{count} keys in one load exceed the limit of {KEYS_MAX}")));
         }
         let kinds = || Kind::ALL.into_iter().filter(|kind| keys.count(*kind) > 0);
         let used: u32 = kinds().map(Kind::bit).sum();
@@ -200,7 +200,8 @@ impl Loads for PostgresBackend {
         for row in &self.read_made(("load", used), |_| template(used), binds).await? {
             let column = Column::of(row, "load", &"?");
             let place = keys.places.get(column.small_int(1, "position")? as usize);
-            let &(partition, load, index) = place.ok_or_else(|| column.corrupt("position", "it was not asked for"))?;
+            let &(partition, load, index) =
+                place.ok_or_else(|| column.corrupt("position", "the query returned a row that was not requested"))?;
             if column.small_int(0, "kind")? == Kind::Blob as i32 {
                 loaded[load].blobs[index] = Some(column.bytes(2, "bytes")?.to_vec().into());
             } else {

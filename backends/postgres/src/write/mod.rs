@@ -152,7 +152,7 @@ impl Commits for PostgresBackend {
                 return Err(if is_lost { Prerequisite::lost() } else { error });
             }
         }
-        Err(StoreError::busy("the partitions of the batch are being taken over all the time"))
+        Err(StoreError::busy("the ownership of the batch's partitions keeps changing"))
     }
 
     async fn landed(&self, batch: &Batch) -> StoreResult<Vec<bool>> {

@@ -99,7 +99,7 @@ impl ByAge {
             }
             for (node, due) in due {
                 if let Err(error) = self.unpack(node, &due, &pool).await {
-                    tracing::debug!(%error, "claims stay in their packs until the next try");
+                    tracing::debug!(%error, "could not unpack batched claims; will retry");
                 }
             }
         }

@@ -201,7 +201,7 @@ async fn a_server_that_takes_no_writes_is_refused() {
     let separator = if options.url.contains('?') { '&' } else { '?' };
     options.url = format!("{}{separator}options=-c%20default_transaction_read_only=on", options.url);
     let store = PostgresBackend::open(options).await.unwrap();
-    assert!(refusal(store.prepare(&PartitionConfig::default()).await).contains("no writes"));
+    assert!(refusal(store.prepare(&PartitionConfig::default()).await).contains("does not accept writes"));
 }
 
 #[tokio::test]
@@ -226,7 +226,7 @@ async fn what_cannot_be_entered_is_refused_without_showing_the_password() {
         (format!("postgres://nobody_here:geheim@{host}"), "role"),
         (format!("postgres://nobody_here:geheim@{server}/nowhere"), "cannot be used"),
         ("postgres://me:geheim@127.0.0.1:notaport/db".to_owned(), "cannot be read"),
-        ("mysql://me:geheim@127.0.0.1/db".to_owned(), "none of a PostgreSQL server"),
+        ("mysql://me:geheim@127.0.0.1/db".to_owned(), "not a PostgreSQL URL"),
     ] {
         let message = refusal(PostgresBackend::open(PostgresOptions::new(url)).await);
         assert!(message.contains(part) && !message.contains("geheim"), "{message}");

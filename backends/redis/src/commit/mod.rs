@@ -142,7 +142,11 @@ fn outcome(answer: Answer, part: &Part, operations: &Operations) -> StoreResult<
             Some(Value::Int(1)) => return Ok(PartOutcome::Applied),
             Some(Value::Int(0)) => return Ok(PartOutcome::Refused),
             Some(Value::ServerError(error)) => error.clone(),
-            other => return Err(StoreError::unknown(format!("the commit function answered {other:?}"))),
+            other => {
+                return Err(StoreError::unknown(format!(
+                    "the commit function returned the unexpected value {other:?}"
+                )));
+            }
         },
         other => return other.write().map(|_| PartOutcome::Refused),
     };
@@ -158,12 +162,14 @@ fn of_part(error: &ServerError, part: &Part, operations: &Operations) -> StoreEr
         id.map_or_else(|| errors::text(error), |id| ExecutionId::from_parts(partition.index, *id).to_string())
     };
     match error.code() {
-        "EXISTS" => StoreError::permanent(format!("execution {} is created and exists", named(&operations.created))),
+        "EXISTS" => {
+            StoreError::permanent(format!("cannot create execution {}: it already exists", named(&operations.created)))
+        }
         "MISSING" => errors::corrupt(
             "execution",
             named(&operations.known),
             "record",
-            "known to the engine and missing in the store",
+            "known to the engine but missing in the store",
         ),
         "LOST" => Prerequisite::lost(),
         "BROKEN" | "HALFDONE" => errors::half_written(partition, &errors::text(error)),

@@ -40,7 +40,7 @@ impl Operations {
     pub(super) fn of(part: &Part, groups: &mut Groups) -> StoreResult<Self> {
         let changes = &part.changes.changes;
         if !part.changes.inbox.is_empty() {
-            return Err(StoreError::permanent("this store has no inbox, and the change set deletes from it"));
+            return Err(StoreError::permanent("this store has no inbox, but the change set deletes from it"));
         }
         if let Some(key) = twice(changes) {
             return Err(StoreError::permanent(format!("{key:?} is changed twice in one part")));
@@ -281,7 +281,7 @@ fn encode_record(record: &Record) -> StoreResult<Vec<u8>> {
         Record::Lane(lane) => encode(&**lane),
         Record::Wait(_) | Record::Flow(_) | Record::Named(_) => match record.kept_bytes() {
             Some(bytes) => bytes.map_err(|error| StoreError::permanent(error.to_string())),
-            None => Err(StoreError::permanent(format!("{:?} has no bytes to be kept", record.key()))),
+            None => Err(StoreError::permanent(format!("{:?} cannot be encoded as a named record", record.key()))),
         },
     }
 }

@@ -30,7 +30,9 @@ pub(super) async fn list(store: &RedisBackend, after: Option<Ended>, limit: usiz
             let origin = Origin::new("ended", &partition);
             let members = origin.bytes_list(guarded_answer(partition, answer)?)?;
             for member in &members {
-                found.push(entry(partition, member).ok_or_else(|| origin.corrupt("entry", "no time and id"))?);
+                found.push(
+                    entry(partition, member).ok_or_else(|| origin.corrupt("entry", "expected a time and an id"))?,
+                );
             }
             if members.len() == share {
                 open.push((partition, found.last().copied()));

@@ -29,7 +29,7 @@ impl Loads for RedisBackend {
         let mut loaded = Loaded { records: vec![None; record_keys.len()], blobs: vec![None; blobs.len()] };
         let count = record_keys.len() + blobs.len();
         if count > KEYS_MAX {
-            return Err(StoreError::permanent(format!("{count} keys in one load, at most {KEYS_MAX} are possible")));
+            return Err(StoreError::permanent(format!("{count} keys in one load exceed the limit of {KEYS_MAX}")));
         }
         if count == 0 {
             return Ok(loaded);
@@ -98,7 +98,7 @@ fn record(partition: Partition, key: &RecordKey, bytes: &[u8]) -> StoreResult<Re
         }
     };
     if record.key() != *key {
-        return Err(origin.corrupt("record", format!("it is about {:?}", record.key())));
+        return Err(origin.corrupt("record", format!("the record belongs to {:?}", record.key())));
     }
     Ok(record)
 }

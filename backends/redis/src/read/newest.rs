@@ -111,7 +111,7 @@ fn places(ended: bool, partition: Partition, mut answer: Value) -> StoreResult<B
         answer = lists.pop().unwrap_or(Value::Nil);
     }
     for member in origin.bytes_list(answer)? {
-        let entry = entry(partition, &member).ok_or_else(|| origin.corrupt("entry", "no time and id"))?;
+        let entry = entry(partition, &member).ok_or_else(|| origin.corrupt("entry", "expected a time and an id"))?;
         found.insert((entry.completed_at, entry.execution_id));
     }
     Ok(found)

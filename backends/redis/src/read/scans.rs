@@ -61,7 +61,7 @@ impl Scans for RedisBackend {
             .iter()
             .map(|member| match keys::entry(member) {
                 Some(Entry::Due { at, id }) => Ok(DueEntry { due_at: at, execution: id }),
-                _ => Err(origin.corrupt("entry", "a member that is no timer")),
+                _ => Err(origin.corrupt("entry", "a member that is not a timer")),
             })
             .collect()
     }
@@ -140,7 +140,7 @@ impl Queues for RedisBackend {
         groups(self, partition, &Window::groups(after), page(limit), 0)
             .await?
             .iter()
-            .map(|name| keys::group_of(name).ok_or_else(|| origin.corrupt("group", "a name that is no group's")))
+            .map(|name| keys::group_of(name).ok_or_else(|| origin.corrupt("group", "an invalid group name")))
             .collect()
     }
 

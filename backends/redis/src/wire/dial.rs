@@ -52,14 +52,14 @@ pub(super) async fn dial(
     let tls = match endpoint.socket() {
         ConnectionAddr::TcpTls { insecure: true, .. } => {
             return Err(denied(Obstacle::new(
-                "The store's address ends in #insecure, and the store always verifies its server",
-                "Name a private authority with cacert",
+                "The store's address ends in #insecure, but Leasehold always verifies the server's certificate",
+                "Remove #insecure, and set cacert to use a private CA",
             )));
         }
         ConnectionAddr::TcpTls { host, .. } => {
             let name = ServerName::try_from(host.clone());
             let name =
-                name.map_err(|error| PipelineError::Denied(format!("TLS to {address} is impossible: {error}.")))?;
+                name.map_err(|error| PipelineError::Denied(format!("Cannot set up TLS to {address}: {error}.")))?;
             Some((TlsConnector::from(Arc::new(endpoint.certificates.config().await.map_err(denied)?)), name))
         }
         _ => None,

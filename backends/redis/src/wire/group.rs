@@ -47,7 +47,7 @@ pub(super) fn group(
     for &at in open {
         let call = &mut calls[at];
         let Some(primary) = topology.of(call.slot) else {
-            answers[at] = Some(Answer::Unreached(format!("nobody serves slot {}", call.slot)));
+            answers[at] = Some(Answer::Unreached(format!("no server has the slot {}", call.slot)));
             continue;
         };
         let commands = std::mem::take(&mut call.commands);

@@ -90,7 +90,7 @@ impl Link {
             Ok(values) if values.len() == count => Ok(values),
             Ok(values) => {
                 self.drop_connection(made).await;
-                Err(PipelineError::Lost(format!("{} answers to {count} commands", values.len())))
+                Err(PipelineError::Lost(format!("got {} replies to {count} commands", values.len())))
             }
             Err(error) => {
                 self.drop_connection(made).await;
@@ -154,7 +154,7 @@ impl Link {
         }
         let replication = info("replication").await.map_err(failed)?;
         if self.role == Role::Primary && mode != Some("cluster") && field(&replication, "role") == Some("slave") {
-            return Err(PipelineError::Replica(format!("{address} is a replica and takes no writes")));
+            return Err(PipelineError::Replica(format!("{address} is a replica and does not accept writes")));
         }
         if let Some(run) = Run::read(&server, &replication) {
             self.runs.meet(&address, run);
@@ -168,7 +168,7 @@ impl Link {
         match failure {
             None if credentials.set_refused(false) => tracing::info!("the store accepts new connections again"),
             Some(PipelineError::Denied(cause)) if self.runs.any_met() && credentials.set_refused(true) => {
-                tracing::error!(cause, "the store cannot make new connections");
+                tracing::error!(cause, "cannot open new connections to the store");
             }
             _ => {}
         }

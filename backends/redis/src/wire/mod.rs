@@ -96,8 +96,8 @@ impl Wait {
         };
         match got {
             Some(got) if got >= i64::from(self.wanted) => None,
-            Some(got) => Some(format!("{got} of {} acknowledgements in time", self.wanted)),
-            None => Some(format!("the wait for durability answered {answer:?}")),
+            Some(got) => Some(format!("only {got} of {} acknowledgements arrived in time", self.wanted)),
+            None => Some(format!("the wait for durability returned the unexpected value {answer:?}")),
         }
     }
 }

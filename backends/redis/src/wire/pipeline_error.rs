@@ -25,16 +25,16 @@ impl PipelineError {
             || matches!(error.code(), Some("NOAUTH" | "WRONGPASS" | "NOPERM"))
         {
             return Self::Denied(format!(
-                "The store refused the credentials: {text}. Check user and password in the store's address; for a \
-                 password that changes, use password_file or password_command."
+                "The store rejected the credentials: {text}. Check the user and password in the store's address; for \
+                 a password that changes, use password_file or password_command."
             ));
         }
         // The errors of rustls come as errors of input and output.
         let of_tls = ["peer certificate", "fatal alert", "corrupt message"].iter().any(|part| text.contains(part));
         if of_tls || error.kind() == ErrorKind::InvalidClientConfig {
             return Self::Denied(format!(
-                "TLS to the store failed: {text}. Check the host name; name a private authority with cacert, a client \
-                 certificate with cert and key."
+                "TLS to the store failed: {text}. Check the host name; set cacert for a private CA, and cert and key \
+                 for a client certificate."
             ));
         }
         if text.contains("switch database") {

@@ -51,7 +51,7 @@ impl Runs {
     pub(crate) fn meet(&self, address: &str, run: Run) {
         let mut met = self.met.lock().unwrap_or_else(PoisonError::into_inner);
         if met.get(address).is_some_and(|before| !run.continues(before)) {
-            tracing::warn!(address, "the server was started again or has failed over");
+            tracing::warn!(address, "the store's server has restarted or failed over");
             self.changed.store(true, Relaxed);
             self.retire_connections();
         }
@@ -65,7 +65,7 @@ impl Runs {
 
     /// Notes that another server serves what one served before.
     pub(crate) fn replaced(&self) {
-        tracing::warn!("another server took over");
+        tracing::warn!("the store has failed over to another server");
         self.changed.store(true, Relaxed);
     }
 

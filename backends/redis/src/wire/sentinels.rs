@@ -37,7 +37,7 @@ impl Sentinels {
         topology_builder: &TopologyBuilder,
         before: &Topology,
     ) -> Result<Arc<Primary>, PipelineError> {
-        let mut failure = PipelineError::Unreached("no Sentinel answers".to_owned());
+        let mut failure = PipelineError::Unreached("no Sentinel responded".to_owned());
         for _ in &self.links {
             // Advances first, so that a caller that gives up does not begin with a silent Sentinel again.
             let at = self.next.fetch_add(1, Relaxed) % self.links.len();
@@ -67,15 +67,16 @@ impl Sentinels {
         let answer = match answers {
             Err(PipelineError::Denied(text)) => {
                 return Err(PipelineError::Denied(format!(
-                    "{text} A Sentinel's own password goes into sentinel_password."
+                    "{text} Set sentinel_password if the Sentinel has its own password."
                 )));
             }
             other => other?.pop().unwrap_or(Value::Nil),
         };
         host_and_port(&answer).ok_or_else(|| {
-            let why = error_of(&answer).map_or_else(|| "it monitors none of that name".to_owned(), errors::text);
+            let why = error_of(&answer).map_or_else(|| "it does not monitor that name".to_owned(), errors::text);
             PipelineError::Denied(format!(
-                "A Sentinel names no primary {name:?}: {why}. Set `sentinel` to a name that `SENTINEL MASTERS` lists."
+                "A Sentinel could not find the primary {name:?}: {why}. Set `sentinel` to a name that `SENTINEL \
+                 MASTERS` lists."
             ))
         })
     }

@@ -98,7 +98,7 @@ impl Loads for SqliteBackend {
         let mut loaded = Loaded { records: vec![None; keys.len()], blobs: vec![None; blobs.len()] };
         if keys.len() + blobs.len() > KEYS_MAX {
             return Err(leasehold_backend::StoreError::permanent(format!(
-                "{} keys in one load, at most {KEYS_MAX} are possible",
+                "{} keys in one load exceed the limit of {KEYS_MAX}",
                 keys.len() + blobs.len()
             )));
         }

@@ -137,7 +137,7 @@ async fn run_exactly(writer: &mut Writer, step: Step) -> StoreResult<()> {
     match expected {
         Some(expected) if changed != expected => {
             writer.roll_back().await;
-            Err(corrupt(name, "batch", "rows", format!("{changed} rows found, {expected} known to the engine")))
+            Err(corrupt(name, "batch", "rows", format!("{changed} rows found, but the engine expected {expected}")))
         }
         _ => Ok(()),
     }

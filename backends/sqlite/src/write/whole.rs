@@ -39,7 +39,10 @@ pub(super) async fn commit(writer: &mut Writer, batch: &Batch, rows: &mut Option
             Ok(sql) => sql,
             Err(error) => {
                 // If the store is at fault, the trips say so.
-                tracing::debug!(%error, "a small batch goes without a program of its own");
+                tracing::debug!(
+                    %error,
+                    "could not prepare a single statement for a small batch; using separate statements"
+                );
                 return Ok(false);
             }
         },

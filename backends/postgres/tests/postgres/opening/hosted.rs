@@ -168,7 +168,7 @@ async fn a_changed_password_is_read_from_its_file_or_command() {
 #[tokio::test]
 async fn a_server_that_is_down_may_come_and_a_missing_database_does_not() {
     let server = Postgres::start(&PostgresConfig::default()).unwrap();
-    assert!(refusal(prepare_at(server.url_of("nowhere")).await).contains("Make the database"));
+    assert!(refusal(prepare_at(server.url_of("nowhere")).await).contains("Create the database"));
     server.sql("CREATE ROLE crowded LOGIN CONNECTION LIMIT 0").unwrap();
     assert!(busy(prepare_at(server.url().replace("//postgres", "//crowded")).await).contains("connection limit"));
 

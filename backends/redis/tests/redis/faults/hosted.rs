@@ -143,7 +143,10 @@ async fn sentinels_are_followed_while_the_former_primary_still_takes_writes() {
         let watching = RedisConfig { flavour, sentinel_of: Some(first.port()), ..RedisConfig::default() };
         let (mut lost, sentinel) = (Redis::start(&watching).unwrap(), Redis::start(&watching).unwrap());
         assert_refused(prepare(options(&sentinel.url())).await, "?sentinel=");
-        assert_refused(prepare(options(&format!("{}?sentinel=other", sentinel.url()))).await, "no primary \"other\"");
+        assert_refused(
+            prepare(options(&format!("{}?sentinel=other", sentinel.url()))).await,
+            "could not find the primary \"other\"",
+        );
         assert_refused(prepare(options(&format!("{}?sentinel=main", first.url()))).await, "not a Sentinel");
 
         let mut engine =
@@ -186,8 +189,8 @@ async fn a_changed_password_is_read_from_its_file_or_command() {
         let store = RedisBackend::open(RedisOptions { readers: 1, ..options(&url) }).await.unwrap();
         send(&server, "ACL SETUSER app resetpass >second");
         // The first call needs a new connection; the second has an old one.
-        assert_refused(store.prepare(&PartitionConfig::default()).await, "refused the credentials");
-        assert_busy(store.ping().await, "refused the credentials");
+        assert_refused(store.prepare(&PartitionConfig::default()).await, "rejected the credentials");
+        assert_busy(store.ping().await, "rejected the credentials");
         fs::write(&file, "second\r\n").unwrap();
         store.ping().await.unwrap();
         store.prepare(&PartitionConfig::default()).await.unwrap();

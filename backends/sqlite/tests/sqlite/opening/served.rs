@@ -78,7 +78,7 @@ async fn a_moved_file_is_complete_and_its_log_does_not_touch_the_replacement() {
     engine.created([1; 50]).await;
     fs::rename(&path, &moved).unwrap();
     fs::rename(&older, &path).unwrap();
-    assert!(refusal(inspect(&path).await).contains("replaced under its server"));
+    assert!(refusal(inspect(&path).await).contains("replaced while a server was using it"));
     engine.store.close().await;
     assert_eq!((executions(&path).await, executions(&moved).await), (2, 52));
 }
@@ -151,7 +151,7 @@ async fn a_backup_is_private_overwrites_nothing_and_leaves_nothing() {
     store.backup(&folder.path().join("copy.db")).await.unwrap();
     assert_eq!(folder.path().join("copy.db").metadata().unwrap().permissions().mode() & 0o077, 0);
     for (name, cause) in
-        [("copy.db", "exists"), ("store.db", "exists"), ("old.db", "applied"), ("no/a.db", "no file can")]
+        [("copy.db", "exists"), ("store.db", "exists"), ("old.db", "would apply"), ("no/a.db", "cannot create")]
     {
         assert!(refusal(store.backup(&folder.path().join(name)).await).contains(cause), "{name}");
     }
@@ -162,9 +162,9 @@ async fn a_backup_is_private_overwrites_nothing_and_leaves_nothing() {
 }
 
 /// Makes a table whose index calls a function that no connection of the store has.
-const WITH_FUNCTION: &str = "CREATE TABLE own (x); CREATE INDEX folded ON own (lower(x)); INSERT INTO own VALUES ('A'); \
-    PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, 'lower', 'fold') WHERE name = 'folded'; \
-    CREATE TABLE filler (x)";
+const WITH_FUNCTION: &str = "CREATE TABLE own (x); CREATE INDEX folded ON own (lower(x)); INSERT INTO own VALUES \
+                             ('A'); PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, 'lower', \
+                             'fold') WHERE name = 'folded'; CREATE TABLE filler (x)";
 
 const WITH_COLLATION: &str =
     "CREATE TABLE own (x TEXT COLLATE fold UNIQUE); INSERT INTO own VALUES ('A'); CREATE TABLE filler (x)";
