@@ -39,7 +39,9 @@ impl Answers {
             match message::read_chunk(body).await.map_err(Failure::broken)? {
                 Some(chunk) => self.unread.extend_from_slice(&chunk),
                 None if self.unread.is_empty() => return Ok(None),
-                None => return Err(Failure::Broken("the other node ended its stream inside an answer".into())),
+                None => {
+                    return Err(Failure::Broken("the other node closed the stream in the middle of a response".into()));
+                }
             }
         }
     }

@@ -10,7 +10,7 @@ pub enum Failure {
     #[error("{0}")]
     Unsent(String),
     /// The channel had no room in time. The request was not sent.
-    #[error("too many calls to the other node are unanswered; try again later")]
+    #[error("too many calls to the other node are pending; try again later")]
     Crowded,
     /// The handler answered with this error, or the request is over the size limit.
     #[error("{0}")]
@@ -31,9 +31,9 @@ impl Failure {
 
     pub(crate) fn broken(error: h2::Error) -> Self {
         Self::Broken(if error.is_reset() {
-            format!("the other node dropped the request before the end of its answer ({error})")
+            format!("the other node dropped the request before its response was complete ({error})")
         } else {
-            format!("the connection to the other node ended before the end of the answer ({error})")
+            format!("the connection to the other node closed before the response was complete ({error})")
         })
     }
 

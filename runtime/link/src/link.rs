@@ -169,7 +169,9 @@ fn request(route: &str, accept: &'static str) -> Result<Request<()>, Failure> {
         .header(CONTENT_TYPE, HeaderValue::from_static(MSGPACK))
         .header(ACCEPT, HeaderValue::from_static(accept))
         .body(())
-        .map_err(|_| Failure::Unsent(format!("the route {route:?} is no path; use letters, digits and underscores")))
+        .map_err(|_| {
+            Failure::Unsent(format!("the route {route:?} is not a valid path; use letters, digits and underscores"))
+        })
 }
 
 async fn read_outcome(response: Response<RecvStream>) -> Result<Bytes, Failure> {

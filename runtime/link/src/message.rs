@@ -64,7 +64,7 @@ impl Kind {
 
 /// Describes a request or an answer over [`MESSAGE_BYTES_MAX`].
 pub(crate) fn too_large(what: &str) -> String {
-    format!("the {what} is larger than the {} MiB that nodes exchange at once; split it", MESSAGE_BYTES_MAX >> 20)
+    format!("the {what} exceeds the limit of {} MiB for messages between nodes; split it", MESSAGE_BYTES_MAX >> 20)
 }
 
 /// Reads the next piece of a body and returns its window to the sender. It is cancel-safe.

@@ -39,23 +39,24 @@ const OTHER_SECRET: u8 = 4;
 /// The cause of a failed connection, with its remedy. "It" is the other end.
 #[derive(Debug, Error)]
 pub(crate) enum Refusal {
-    #[error("it has another secret; give all nodes the same cluster.secret")]
+    #[error("it has a different secret; give all nodes the same cluster.secret")]
     Secret,
     #[error("it belongs to another store; check the store and the cluster address of both nodes")]
     Store,
     #[error("another node, {0}, listens there; wait for the restart to be noticed, or give each node its own address")]
     Node(NodeId),
     #[error(
-        "it calls node {0}, which is not this one; that ends by itself after a restart, unless nodes share an address"
+        "it tried to reach node {0}, not this node; this is temporary after a restart, but otherwise check that each \
+         node has its own address"
     )]
     Callee(NodeId),
     #[error("it uses TLS and this node does not; set cluster.tls_* on all nodes or on none")]
     Tls,
-    #[error("it does not speak the protocol between nodes; check that the address is a cluster listener's")]
+    #[error("it does not speak the cluster protocol; check that the address is that node's cluster.listen")]
     Protocol,
     #[error("the connection was not established within 2 s; check the network and the load of both nodes")]
     Silence,
-    #[error("too many connections wait for their proof; close the cluster's port to everything but its nodes")]
+    #[error("too many connections are waiting to authenticate; allow only the cluster's nodes to reach this port")]
     Evicted,
     #[error("{}", describe(.0))]
     Io(io::Error),
@@ -71,7 +72,7 @@ fn describe(error: &io::Error) -> String {
     match error.kind() {
         ErrorKind::ConnectionRefused => "nothing listens there; check that the node runs at that address".into(),
         ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
-            "it closed the connection before the proof; its log may name the cause".into()
+            "it closed the connection before authenticating; its log may name the cause".into()
         }
         // rustls reports with this kind.
         ErrorKind::InvalidData => format!("TLS failed ({error}); compare cluster.tls_* on both nodes"),

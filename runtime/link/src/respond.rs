@@ -40,7 +40,7 @@ pub(crate) async fn respond(
 ) -> Result<(), h2::Error> {
     let (head, body) = request.into_parts();
     let Some(route) = head.uri.path().strip_prefix(PATH_PREFIX).filter(|_| head.method == Method::POST) else {
-        return send_whole(reply, content(Err(format!("a call between nodes is POST {PATH_PREFIX}<route>"))));
+        return send_whole(reply, content(Err(format!("a call between nodes must be POST {PATH_PREFIX}<route>"))));
     };
     let Some(body) = message::read_body(body).await? else {
         return send_whole(reply, content(Err(message::too_large("request"))));
@@ -48,7 +48,10 @@ pub(crate) async fn respond(
     let standing = head.headers.get(ACCEPT).is_some_and(|accept| accept == ITEMS);
     let answer = handler(caller, route, body);
     if !standing && matches!(answer, Answer::Many(_)) {
-        return send_whole(reply, (Kind::Fault, format!("the route {route} has many answers; open it").into()));
+        return send_whole(
+            reply,
+            (Kind::Fault, format!("the route {route} streams its responses; use `open` instead of `call`").into()),
+        );
     }
     // The head would pin the connection's read buffer for as long as the answer takes.
     drop(head);

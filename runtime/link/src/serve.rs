@@ -80,7 +80,7 @@ impl Server {
                 tracing::debug!(%caller, %error, "a connection from another node ended");
             }
         } else if let Some(unlogged) = self.may_log(Some(mem::discriminant(&refusal))) {
-            tracing::warn!(unlogged, "refused a connection to the cluster listener: {refusal}");
+            tracing::warn!(unlogged, "rejected a connection to the cluster listener: {refusal}");
         }
     }
 

@@ -47,8 +47,8 @@ pub(crate) async fn complete(mut options: ClusterOptions, store_url: Option<Stri
         let find = move || route_to(store_url.as_deref().and_then(host_of)?, bound);
         let Ok(Some(ip)) = tokio::task::spawn_blocking(find).await else {
             return Err(StoreError::refused(format!(
-                "The node listens for other nodes on {bound}, and no route to the store shows its own address. Set \
-                 cluster.advertise to the address that other nodes call."
+                "The node listens for other nodes on {bound}, but could not detect its own IP address. Set \
+                 cluster.advertise to the address that other nodes should connect to."
             )));
         };
         let address = SocketAddr::new(ip, bound.port()).to_string();

@@ -207,7 +207,7 @@ pub struct Token(pub String);
 impl<'de> Deserialize<'de> for Token {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         // The usual message would quote a secret made of digits.
-        String::deserialize(deserializer).map(Self).map_err(|_| serde::de::Error::custom("expected text in quotes"))
+        String::deserialize(deserializer).map(Self).map_err(|_| serde::de::Error::custom("expected a quoted string"))
     }
 }
 
@@ -435,12 +435,13 @@ impl Config {
     fn check(&self) -> Result<(), String> {
         if self.node.heartbeat_ms.get() > self.node.lease_ms.get() / 2 {
             return Err(format!(
-                "node.heartbeat_ms: {} is more than half of node.lease_ms, {}; one late heartbeat would cost the lease",
+                "node.heartbeat_ms: {} is more than half of node.lease_ms ({}), so one late heartbeat would let the \
+                 lease expire; lower it, or raise node.lease_ms",
                 self.node.heartbeat_ms, self.node.lease_ms
             ));
         }
         if self.store.kind == StoreKind::Sqlite && self.store.path.as_os_str().is_empty() {
-            return Err("store.path: empty".to_owned());
+            return Err("store.path: must not be empty; set it to the path of the SQLite file".to_owned());
         }
         self.cluster.check(self)?;
         self.waitpoints.check()

@@ -15,7 +15,7 @@ pub async fn run(args: DashboardArgs) -> ExitCode {
 #[cfg(not(feature = "dashboard"))]
 #[expect(clippy::unused_async, reason = "it has the signature of the function for the other build")]
 async fn serve(_: DashboardArgs) -> Result<ExitCode, String> {
-    Err("this program has no dashboard; build it with the feature `dashboard`".to_owned())
+    Err("this binary was built without the dashboard; build it with the feature `dashboard`".to_owned())
 }
 
 #[cfg(feature = "dashboard")]
@@ -40,7 +40,7 @@ async fn serve(mut args: DashboardArgs) -> Result<ExitCode, String> {
     if args.read_only || me.read_only {
         caller = caller.read_only();
     }
-    let mut stop = Stop::new().map_err(|error| format!("signals cannot be received: {error}"))?;
+    let mut stop = Stop::new().map_err(|error| format!("cannot install signal handlers: {error}"))?;
     let (listener, address) = crate::dev::listen(args.port).await?;
     let (home, url) = (options.prefix.clone(), format!("http://{address}{}", options.prefix));
     let mut router = leasehold_dashboard::router_with(Access::fixed(Arc::new(engine), caller), options);
@@ -52,14 +52,17 @@ async fn serve(mut args: DashboardArgs) -> Result<ExitCode, String> {
     } else {
         output::data(&url);
     }
-    output::note(&output::printable(&format!("leasehold: every user of this machine acts there as {}", me.name)));
+    output::note(&output::printable(&format!(
+        "leasehold: every user of this machine can use this dashboard as {}",
+        me.name
+    )));
     if args.open {
         leasehold_cli::open_browser(&url);
     }
     // Nothing is lost with an open page, so its requests are not waited for.
     tokio::select! {
         Err(error) = leasehold_http::serve(listener, router, std::future::pending()) => {
-            Err(format!("the server has ended: {error}"))
+            Err(format!("the HTTP server stopped: {error}"))
         }
         _ = stop.next() => Ok(ExitCode::SUCCESS),
     }

@@ -205,7 +205,11 @@ impl NodeBuilder {
         #[cfg(feature = "sqlite")]
         let mut sqlite = None;
         let (backend, label) = match self.store {
-            None => return Err(EngineError::invalid_input("store: choose sqlite, memory or a backend")),
+            None => {
+                return Err(EngineError::invalid_input(
+                    "store: none was chosen; call sqlite(), postgres(), redis(), memory() or backend() on the builder",
+                ));
+            }
             #[cfg(feature = "sqlite")]
             Some(Store::Sqlite(options)) => {
                 let opened = leasehold_sqlite::SqliteBackend::open(options, clock.clone()).await;
@@ -267,7 +271,7 @@ async fn start(
         address = Some(cluster.address.clone());
         env = env.clustered(cluster);
     }
-    let no_thread = |error| StoreError::refused(format!("The thread of the heartbeats cannot be started: {error}."));
+    let no_thread = |error| StoreError::refused(format!("The heartbeat thread cannot be started: {error}."));
     let thread = if beats_apart { Some(HeartbeatThread::start().await.map_err(no_thread)?) } else { None };
     env.heartbeat_runtime = thread.as_ref().map(|thread| thread.runtime.clone());
     let engine = EngineHandle::start(env).await?;
@@ -278,7 +282,7 @@ async fn start(
     if offset_ms.unsigned_abs() > CLOCK_OFF_MS {
         tracing::warn!(
             "this machine's clock is {} s {} the store's. Leases, delays and deadlines follow the store's clock, so \
-             work is safe, but the times in this log differ from them. Let both machines follow the same time",
+             work is safe, but the times in this log differ from them. Synchronise both machines, for example with NTP",
             (offset_ms.unsigned_abs() + 500) / 1000,
             if offset_ms > 0 { "behind" } else { "ahead of" }
         );
@@ -396,7 +400,7 @@ impl Node {
     fn sqlite(&self) -> EngineResult<&leasehold_sqlite::SqliteBackend> {
         self.sqlite.as_deref().ok_or_else(|| {
             EngineError::invalid_input(
-                "backup: this node has not opened a SQLite file; use pg_dump for PostgreSQL and an RDB snapshot for \
+                "backup: this node does not use a SQLite store; use pg_dump for PostgreSQL and an RDB snapshot for \
                  Redis or Valkey (docs/backup.md)",
             )
         })

@@ -66,9 +66,9 @@ async fn check(engine: &EngineHandle) -> Result<(), String> {
     if let Some(cause) = engine.store_trouble() {
         return Err(cause);
     }
-    let Some(status) = engine.status().await else { return Err("the node has ended".to_owned()) };
+    let Some(status) = engine.status().await else { return Err("the node has stopped".to_owned()) };
     if !status.lease_holds {
-        return Err("the node's lease does not hold".to_owned());
+        return Err("the node does not hold a valid lease".to_owned());
     }
     if let Some(report) = engine.cluster_report() {
         if report.free > 0 {
@@ -82,7 +82,9 @@ async fn check(engine: &EngineHandle) -> Result<(), String> {
     }
     let unwell = |fleet: &leasehold_actors::fleet::FleetHandle| fleet.status().health == FleetHealth::Unhealthy;
     match engine.fleets().iter().find(|fleet| unwell(fleet)) {
-        Some(fleet) => Err(format!("fleet {} has failed too often and claims nothing", fleet.options().worker_id)),
+        Some(fleet) => {
+            Err(format!("fleet {} has failed too often and has stopped claiming tasks", fleet.options().worker_id))
+        }
         None => Ok(()),
     }
 }

@@ -95,7 +95,7 @@ fn directive(text: &str) -> Result<String, String> {
     if word.parse::<LevelFilter>().is_ok() || word.contains(['_', ':', '[', ']']) || TARGETS.contains(&word) {
         return Ok(word.to_owned());
     }
-    Err(format!("log.filter: {text:?} is no level; write error, warn, info, debug, trace, off, or target=level"))
+    Err(format!("log.filter: {text:?} is not a log level; use error, warn, info, debug, trace, off, or target=level"))
 }
 
 /// Translates the level names of other programs.
@@ -127,6 +127,6 @@ mod tests {
         ] {
             assert_eq!(filter(given).unwrap().to_string(), meant);
         }
-        assert!(filter("inof").unwrap_err().contains("\"inof\" is no level"));
+        assert!(filter("inof").unwrap_err().contains("\"inof\" is not a log level"));
     }
 }

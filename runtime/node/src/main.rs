@@ -28,7 +28,7 @@ fn main() -> ExitCode {
     let runtime = match leasehold::runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
-            output::note(&format!("error: no threads can be started: {error}"));
+            output::note(&format!("error: cannot start threads: {error}"));
             return ExitCode::FAILURE;
         }
     };

@@ -70,7 +70,7 @@ impl Step {
         match from {
             None => format!("{what}: {done} set up with version {to}"),
             Some(from) if from == to => format!("{what}: version {to}, up to date"),
-            Some(from) => format!("{what}: {done} brought from version {from} to {to}"),
+            Some(from) => format!("{what}: {done} upgraded from version {from} to {to}"),
         }
     }
 
@@ -119,7 +119,7 @@ fn tell(args: &MigrateArgs, Plan { steps, triggers, upgrade, .. }: &Plan) {
         }
         output::json(&told);
     } else if steps.is_empty() {
-        output::data("the store is in memory and made anew at each start");
+        output::data("the store is in memory, so there is nothing to migrate");
     } else {
         for step in steps {
             output::data(&step.told(args.dry_run));
@@ -133,9 +133,12 @@ fn tell(args: &MigrateArgs, Plan { steps, triggers, upgrade, .. }: &Plan) {
                 output::data(&format!("partitions whose records {were} converted: {partitions}"));
             }
             for row in nodes.iter().filter(|_| args.dry_run) {
-                output::data(&format!("the upgrade would wait until node {} of an older program stops", row.node));
+                output::data(&format!(
+                    "the upgrade would wait until node {}, which runs an older version, stops",
+                    row.node
+                ));
             }
-            output::data(&format!("the store {was} switched to format {FORMAT}, which older programs cannot use"));
+            output::data(&format!("the store {was} upgraded to format {FORMAT}, which older versions cannot use"));
         }
     }
 }
@@ -143,7 +146,7 @@ fn tell(args: &MigrateArgs, Plan { steps, triggers, upgrade, .. }: &Plan) {
 async fn migrate(args: &MigrateArgs, config: &Config) -> Result<Plan, MigrateError> {
     let counts = partitions(config);
     let Some(target) = Target::of(config)? else { return Ok(Plan::default()) };
-    let if_in_use = "Stop that process first; it brings its file up to date by itself when it starts";
+    let if_in_use = "Stop that process first; a server also upgrades its SQLite file automatically when it starts";
     let plan = target.look(&counts, if_in_use).await?;
     if let Some(obstacle) = plan.obstacle.clone().or_else(|| plan.mark.as_ref().map(Mark::obstacle)) {
         return Err(StoreError::from(obstacle).into());
@@ -176,7 +179,8 @@ async fn update(store: &dyn Backend, counts: &PartitionConfig, older: &[NodeRow]
             let described = |info: NodeInfo| format!("{} at {}, version {}", info.label, info.address, info.version);
             let info = member.card.as_deref().and_then(NodeInfo::decode);
             output::note(&output::printable(&format!(
-                "the switch to format {FORMAT} waits for node {} ({}) of an older program; replace or stop it",
+                "the upgrade to format {FORMAT} is waiting for node {} ({}), which runs an older version; replace or \
+                 stop that node",
                 member.row.node,
                 info.map_or_else(|| "outside the cluster".to_owned(), described)
             )));
@@ -246,7 +250,10 @@ impl Target {
 
     async fn open(self) -> StoreResult<Box<dyn Transfer>> {
         if matches!(&self, Self::Sqlite(options) if leasehold_sqlite::is_backup(&options.path)) {
-            output::note("warning: this is a backup, in which revoked keys work again; see `leasehold api-key list`");
+            output::note(
+                "warning: this store is a backup, so API keys revoked since the backup work again; see `leasehold \
+                 api-key list`",
+            );
         }
         Ok(match self {
             Self::Sqlite(options) => Box::new(SqliteBackend::open(options, Arc::new(SystemClock::default())).await?),
@@ -308,8 +315,8 @@ mod tests {
         for (from, dry_run, told) in [
             (None, false, "schema s: was set up with version 2"),
             (None, true, "schema s: would be set up with version 2"),
-            (Some(1), false, "schema s: was brought from version 1 to 2"),
-            (Some(1), true, "schema s: would be brought from version 1 to 2"),
+            (Some(1), false, "schema s: was upgraded from version 1 to 2"),
+            (Some(1), true, "schema s: would be upgraded from version 1 to 2"),
             (Some(2), false, "schema s: version 2, up to date"),
             (Some(2), true, "schema s: version 2, up to date"),
         ] {

@@ -17,7 +17,7 @@ use thiserror::Error;
 
 /// A store on a server whose address is not configured.
 #[derive(Debug, Error)]
-#[error("store.{store}.url: empty, while store.kind is \"{store}\"; set it to the server's address, as {example}")]
+#[error("store.{store}.url: not set, but store.kind is \"{store}\"; set it to the server's address, such as {example}")]
 pub struct NoAddress {
     store: &'static str,
     example: &'static str,
@@ -79,7 +79,7 @@ pub fn builder(config: &Config) -> Result<NodeBuilder, NoAddress> {
         StoreKind::Postgres => builder.postgres(postgres_options(config)?),
         StoreKind::Redis => builder.redis(redis_options(config)?),
         StoreKind::Memory => {
-            tracing::warn!("the store is in memory: nothing outlives this process");
+            tracing::warn!("the store is in memory: all data is lost when this process stops");
             builder.memory()
         }
     })

@@ -49,11 +49,11 @@ enum ServeError {
     Engine(#[from] EngineError),
     #[error("the store was not ready within {0} ms (store.wait_ms): {1}")]
     NotReady(u32, String),
-    #[error("signals cannot be received: {0}")]
+    #[error("cannot install signal handlers: {0}")]
     Signals(io::Error),
-    #[error("the server has ended: {0}")]
+    #[error("the HTTP server stopped: {0}")]
     Http(io::Error),
-    #[error("told twice to stop, and stopped before everything under way had ended")]
+    #[error("received a second stop signal, and exited before the graceful shutdown had finished")]
     Impatient,
 }
 
@@ -211,7 +211,10 @@ fn log_start(config: &Config, listen: SocketAddr, cluster: Option<&str>, file_ha
         tracing::warn!(%listen, "other machines can reach this server and no token is set");
     }
     if !token_required && std::env::var_os("LEASEHOLD_TOKEN").is_some_and(|token| !token.is_empty()) {
-        tracing::warn!("no token is required: commands read LEASEHOLD_TOKEN, the server reads LEASEHOLD_HTTP__TOKEN");
+        tracing::warn!(
+            "no token is required, because LEASEHOLD_TOKEN applies only to clients; set LEASEHOLD_HTTP__TOKEN to \
+             protect the server"
+        );
     }
 }
 
@@ -239,7 +242,7 @@ fn tell(args: &ServeArgs, url: &str, dashboard: Option<String>, cluster: Option<
 /// Lets what is under way end, and ends the node.
 async fn end(node: &Node, grace: Duration) {
     if let Err(error) = node.engine().shutdown_prepare(grace).await {
-        tracing::warn!(%error, "not everything under way has ended");
+        tracing::warn!(%error, "the graceful shutdown did not finish all work in progress");
     }
     node.shutdown().await;
     tracing::info!("stopped");

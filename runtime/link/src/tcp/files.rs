@@ -42,20 +42,23 @@ pub(super) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
         return Err(format!("the key file {} is encrypted; save the key without a password", path.display()));
     }
     PrivateKeyDer::from_pem_slice(&text).or_else(|_| PrivateKeyDer::try_from(bytes)).map_err(|_| {
-        format!("the key file {} holds no private key; it needs PEM text with BEGIN PRIVATE KEY", path.display())
+        format!("the key file {} contains no private key; it needs PEM text with BEGIN PRIVATE KEY", path.display())
     })
 }
 
 fn no_certificate(role: &str, path: &Path) -> String {
-    format!("the {role} file {} holds no valid certificate; it needs PEM text with BEGIN CERTIFICATE", path.display())
+    format!(
+        "the {role} file {} contains no valid certificate; it needs PEM text with BEGIN CERTIFICATE",
+        path.display()
+    )
 }
 
 fn read(role: &str, path: &Path) -> Result<Vec<u8>, String> {
     std::fs::read(path).map_err(|error| {
         let cause = match error.kind() {
             ErrorKind::NotFound => "does not exist".into(),
-            ErrorKind::PermissionDenied => "may not be read by this user".into(),
-            ErrorKind::IsADirectory => "is a folder; name the file in it".into(),
+            ErrorKind::PermissionDenied => "is not readable by this user".into(),
+            ErrorKind::IsADirectory => "is a folder; use the path of the file inside it".into(),
             _ => format!("cannot be read: {error}"),
         };
         format!("the {role} file {} {cause}", path.display())

@@ -32,7 +32,7 @@ impl<T: Clone + Send + 'static, const N: usize> Reloading<T, N> {
     pub async fn refresh(self: &Arc<Self>) {
         let this = self.clone();
         if let Err(error) = tokio::task::spawn_blocking(move || this.reload()).await {
-            tracing::warn!(%error, "the certificate's files were not looked at");
+            tracing::warn!(%error, "could not check the certificate files for changes");
         }
     }
 
@@ -47,7 +47,9 @@ impl<T: Clone + Send + 'static, const N: usize> Reloading<T, N> {
                 *lock(&self.current) = settings;
                 tracing::info!(file = %self.paths[0].display(), "loaded a new certificate");
             }
-            Err(error) => tracing::warn!(%error, "the certificate's files have changed; the old certificate stays"),
+            Err(error) => {
+                tracing::warn!(%error, "could not load the changed certificate files; still using the old certificate");
+            }
         }
     }
 }

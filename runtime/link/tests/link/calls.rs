@@ -38,7 +38,7 @@ async fn a_request_over_the_limit_is_refused_and_such_an_answer_is_broken() {
 async fn a_wrong_route_or_a_panic_fails_only_its_own_call() {
     let pair = Pair::new();
     let held = pair.spawn("held", HELLO);
-    assert_unsent(ended(pair.spawn("no path", HELLO)).await, "is no path");
+    assert_unsent(ended(pair.spawn("no path", HELLO)).await, "is not a valid path");
     assert_broken(ended(pair.spawn("once", HELLO)).await);
     assert_broken(ended(pair.spawn("panic", HELLO)).await);
     pair.seen.release.add_permits(1);

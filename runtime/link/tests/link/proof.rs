@@ -26,7 +26,7 @@ async fn the_caller_learns_why_it_is_refused() {
     let pair = Pair::new();
     let a = || pair.a.clone();
     for (caller, peer, address, words) in [
-        (Endpoint { secret: b"other".as_slice().into(), ..a() }, B, "b", "another secret"),
+        (Endpoint { secret: b"other".as_slice().into(), ..a() }, B, "b", "a different secret"),
         (Endpoint { store: Uuid::from_u128(2), ..a() }, B, "b", "another store"),
         (a(), A, "b", &format!("another node, {B},")),
         (a(), B, "c", "nothing listens"),
@@ -40,7 +40,7 @@ async fn the_caller_learns_why_it_is_refused() {
 async fn a_server_without_the_secret_gets_no_request() {
     let pair = Pair::new();
     mock_without_secret(&pair);
-    assert_unsent(link(pair.a.clone(), B, "c").call(Channel::Data, "echo", HELLO).await, "another secret");
+    assert_unsent(link(pair.a.clone(), B, "c").call(Channel::Data, "echo", HELLO).await, "a different secret");
 }
 
 #[tokio::test(start_paused = true)]
@@ -50,7 +50,7 @@ async fn a_server_of_another_protocol_is_named() {
     let (outcome, ()) = tokio::join!(link.call(Channel::Data, "echo", HELLO), async {
         network.accept().await.unwrap().await.unwrap().write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.unwrap();
     });
-    assert_unsent(outcome, "does not speak the protocol");
+    assert_unsent(outcome, "does not speak the cluster protocol");
 }
 
 #[tokio::test(start_paused = true)]

@@ -136,12 +136,12 @@ fn a_wrong_file_is_named_with_its_cause() {
     fs::write(&locked, fs::read_to_string(&key).unwrap().replace("PRIVATE", "ENCRYPTED PRIVATE")).unwrap();
     let cases: [(usize, &Path, &str); 8] = [
         (0, &missing, "does not exist"),
-        (0, &key, "holds no valid certificate"),
-        (1, &cert, "holds no private key"),
-        (1, &empty, "holds no private key"),
+        (0, &key, "contains no valid certificate"),
+        (1, &cert, "contains no private key"),
+        (1, &empty, "contains no private key"),
         (1, &locked, "is encrypted"),
         (1, &authority.client_key(), "does not belong"),
-        (2, &empty, "holds no valid certificate"),
+        (2, &empty, "contains no valid certificate"),
         (2, folder.path(), "is a folder"),
     ];
     for (index, wrong, words) in cases {

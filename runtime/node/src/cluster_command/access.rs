@@ -37,19 +37,19 @@ pub struct Access {
 
 /// Bounds calls to the store.
 pub async fn in_time<T, E: Into<CommandError>>(calls: impl Future<Output = Result<T, E>>) -> Result<T, CommandError> {
-    let late = |_| StoreError::busy(format!("the store has not answered within {} s", FAR_STORE_MAX.as_secs()));
+    let late = |_| StoreError::busy(format!("the store did not respond within {} s", FAR_STORE_MAX.as_secs()));
     timeout(FAR_STORE_MAX, calls).await.map_err(late)?.map_err(Into::into)
 }
 
 fn unusable(obstacle: Option<Obstacle>) -> CommandError {
-    let missing = "the configured store is not set up, so it has no cluster; give this command the settings of a node";
+    let missing =
+        "the configured store is not set up, so it has no cluster; run this command with a node's configuration";
     obstacle.map_or_else(|| CommandError::Refused(missing.to_owned()), |obstacle| StoreError::from(obstacle).into())
 }
 
 fn outdated() -> CommandError {
     CommandError::Refused(
-        "the store is older than this program, and this command upgrades nothing; use the nodes' program, or run \
-         `leasehold migrate`"
+        "the store has an older format than this binary; use the same version as the nodes, or run `leasehold migrate`"
             .to_owned(),
     )
 }
@@ -91,8 +91,8 @@ impl Access {
             }
             StoreKind::Sqlite | StoreKind::Memory => {
                 return Err(CommandError::Refused(
-                    "store.kind: only \"postgres\" and \"redis\" have a cluster; give this command the settings of a \
-                     node, with --config or its variables"
+                    "store.kind: only \"postgres\" and \"redis\" support a cluster; pass a node's configuration with \
+                     --config or environment variables"
                         .to_owned(),
                 ));
             }

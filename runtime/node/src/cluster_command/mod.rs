@@ -87,7 +87,9 @@ async fn carry_out(args: &ClusterArgs) -> Result<(), CommandError> {
         ClusterCommand::Nodes => Some((Asking::Rates, show::nodes)),
         ClusterCommand::Partitions => Some((Asking::Nobody, show::partitions)),
         ClusterCommand::Why => Some((Asking::Reports, why::why)),
-        _ if args.watch => return Err(CommandError::Usage("--watch goes with nodes, partitions and why")),
+        _ if args.watch => {
+            return Err(CommandError::Usage("--watch works only with the subcommands nodes, partitions and why"));
+        }
         _ => None,
     };
     let config = Config::load(args.config.as_deref(), std::env::vars_os())?;

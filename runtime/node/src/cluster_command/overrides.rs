@@ -34,10 +34,10 @@ pub(super) async fn store(access: &Access, command: &ClusterCommand) -> Result<S
         ClusterCommand::Hold { reason } => {
             let hold = hold(reason)?;
             let overrides = change(access, &view, |overrides| overrides.hold = Some(hold.clone())).await?;
-            (overrides, "balancing is held until `leasehold cluster release`".to_owned())
+            (overrides, "balancing is on hold until you run `leasehold cluster release`".to_owned())
         }
         ClusterCommand::Release => {
-            (change(access, &view, |overrides| overrides.hold = None).await?, "balancing is not held".to_owned())
+            (change(access, &view, |overrides| overrides.hold = None).await?, "balancing is not on hold".to_owned())
         }
         ClusterCommand::Move { partition, node } => {
             let (number, label) = (number(&view, *partition)?, label_for_pin(&view, node)?);
@@ -80,7 +80,7 @@ async fn change(
 fn hold(reason: &str) -> Result<Hold, CommandError> {
     let reason = reason.trim().to_owned();
     if !(1..=REASON_CHARS_MAX).contains(&reason.chars().count()) {
-        return Err(CommandError::Refused(format!("the reason needs 1 to {REASON_CHARS_MAX} characters")));
+        return Err(CommandError::Refused(format!("the reason must be 1 to {REASON_CHARS_MAX} characters long")));
     }
     let mut names = ["SUDO_USER", "USER", "LOGNAME"].into_iter().filter_map(|name| std::env::var(name).ok());
     Ok(Hold { by: names.find(|name| !name.is_empty()).unwrap_or_else(|| "an operator".to_owned()), reason })
@@ -97,9 +97,10 @@ fn label_for_pin<'a>(view: &'a View, node: &str) -> Result<&'a str, CommandError
     let namesakes =
         view.members.iter().filter_map(Member::live_info).filter(|it| it.label == info.label && !it.leaving);
     let cause = if !view.is_sharing(member.node) {
-        format!("is {} and takes no partition", view.state(member))
+        format!("is {} and cannot take partitions", view.state(member))
     } else if namesakes.count() > 1 {
-        "shares its label with another node, and a pin names a label; give each node its own cluster.label".to_owned()
+        "shares its label with another node, but a pin needs a unique label; give each node its own cluster.label"
+            .to_owned()
     } else {
         return Ok(&info.label);
     };

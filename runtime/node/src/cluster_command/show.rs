@@ -45,18 +45,19 @@ pub(super) fn nodes(view: &View) -> Shown {
 
     let mut summary = vec![format!("partitions  {total}: {served} served, {moving} moving, {free} free")];
     summary.push(format!("links  {up} of {links}"));
-    summary.extend(record.map(|version| format!("all read record version {version}")));
-    let mut lines = vec![if view.members.is_empty() { "no node runs".to_owned() } else { table.to_string() }];
+    summary.extend(record.map(|version| format!("all nodes read record version {version}")));
+    let mut lines = vec![if view.members.is_empty() { "no node is running".to_owned() } else { table.to_string() }];
     lines.push(summary.join("    "));
     lines.extend(view.wishes.hold.iter().map(|hold| printable(&format!("held by {}: \"{}\"", hold.by, hold.reason))));
     if view.format < FORMAT {
         lines.push(format!(
-            "the store has format {} and waits for its switch to {FORMAT}; run `leasehold migrate` once all nodes are new",
+            "the store has format {} and has not been upgraded to format {FORMAT}; run `leasehold migrate` once all \
+             nodes run the new version",
             view.format
         ));
     }
     if !super::troubles(view).is_empty() {
-        lines.push("something is wrong; `leasehold cluster why` names it".to_owned());
+        lines.push("the cluster has a problem; run `leasehold cluster why` for details".to_owned());
     }
     let json = json!({
         "nodes": view.members.iter().map(|member| fields(view, member)).collect::<Vec<_>>(),

@@ -181,7 +181,10 @@ impl View {
             ))),
             _ => {
                 let ids: Vec<_> = found.iter().map(|(one, _)| short(one.node)).collect();
-                Err(CommandError::Refused(format!("{name:?} names several nodes; give one id: {}", ids.join(", "))))
+                Err(CommandError::Refused(format!(
+                    "{name:?} matches several nodes; use one of these ids: {}",
+                    ids.join(", ")
+                )))
             }
         }
     }

@@ -17,9 +17,9 @@ pub fn troubles(view: &View) -> Vec<Reason> {
     let free = view.table.free().count();
     if free > 0 {
         let next = if view.members.iter().any(|member| view.is_sharing(member.node)) {
-            "live nodes take them within 2 s"
+            "live nodes will take them over within 2 s"
         } else if view.has_lapsed() {
-            "no node has renewed its lease. If the nodes run, the store is slow, paused or out of their reach; their \
+            "no node has renewed its lease. If the nodes are running, the store is slow, paused or unreachable; their \
              /healthz and logs name the cause. Otherwise start them"
         } else {
             "no node can take them; start one with cluster.listen and a weight above 0, or undo a drain"
@@ -29,13 +29,14 @@ pub fn troubles(view: &View) -> Vec<Reason> {
     for member in &view.members {
         let name = member.name();
         if member.lease_ms == 0 {
-            reasons.push(("lapsed", format!("the lease of {name} has lapsed: it has crashed or lost the store")));
+            reasons
+                .push(("lapsed", format!("the lease of {name} has expired: it has crashed or cannot reach the store")));
         } else if member.card.is_none() {
-            let cause = "it has no cluster.listen, or an older program. Others cannot reach its partitions";
+            let cause = "it has no cluster.listen, or runs an older version. Other nodes cannot reach its partitions";
             reasons.push(("outside", format!("{name} is outside the cluster: {cause}")));
         }
         let silence = member.silence.iter();
-        reasons.extend(silence.map(|cause| ("silent", format!("{name} does not answer this command: {cause}"))));
+        reasons.extend(silence.map(|cause| ("silent", format!("{name} does not respond to this command: {cause}"))));
         for link in member.report.iter().flat_map(|report| &report.links) {
             if let Some((peer, cause)) = view.member(link.node).zip(link.trouble.as_ref()) {
                 reasons.push(("link", format!("{name} cannot reach {}: {cause}", peer.name())));
@@ -51,8 +52,8 @@ fn losses(view: &View) -> Vec<Reason> {
     let lost: BTreeMap<_, _> = lost.map(|one| (one.node, one)).collect();
     let reason = |one: &LostNode| {
         let (id, label, address, ago) = (short(one.node), &one.label, &one.address, one.ago_ms / 1000);
-        let cause = "it crashed, froze or lost the store; see its /healthz and its log";
-        ("buried", format!("node {id} ({label}) at {address} was buried {ago} s ago without leaving: {cause}"))
+        let cause = "it crashed, froze or could not reach the store; see its /healthz and its log";
+        ("buried", format!("node {id} ({label}) at {address} was declared dead {ago} s ago: {cause}"))
     };
     lost.into_values().map(reason).collect()
 }
@@ -72,13 +73,19 @@ fn waits(view: &View) -> Vec<Reason> {
         let has_label = |member: &&Member| member.live_info().is_some_and(|info| info.label == *label);
         if !view.members.iter().filter(has_label).any(|member| view.is_sharing(member.node)) {
             let name = spelled(partition);
-            reasons.push(("pin", format!("the pin of {name} waits for a node with the label {label} and a share")));
+            reasons.push((
+                "pin",
+                format!("{name} is pinned to the label {label}, but no node with that label can take partitions"),
+            ));
         }
     }
     let settles_in_ms = view.reports().map(|report| report.settles_in_ms).max().unwrap_or(0);
     if settles_in_ms > 0 && !view.table.is_balanced() {
         let time = tenths(settles_in_ms, "s");
-        reasons.push(("settling", format!("settling for {time}: a node came or went (cluster.settle_ms)")));
+        reasons.push((
+            "settling",
+            format!("rebalancing starts in {time}, because a node recently joined or left (cluster.settle_ms)"),
+        ));
     }
     let moving: usize = view.reports().map(|report| report.moving_out).sum();
     if moving > 0 {
@@ -91,7 +98,7 @@ pub(super) fn why(view: &View) -> Shown {
     let is_balanced = view.table.is_balanced() && view.table.free().next().is_none();
     let mut reasons = [troubles(view), waits(view)].concat();
     if reasons.is_empty() && !is_balanced {
-        reasons.push(("moving", "nothing is in the way; moves begin with the next heartbeat".to_owned()));
+        reasons.push(("moving", "nothing blocks rebalancing; it starts with the next heartbeat".to_owned()));
     }
     reasons.extend(losses(view));
     let mut lines = vec![if is_balanced { "balanced" } else { "not balanced" }.to_owned()];

@@ -8,7 +8,8 @@ use std::path::Path;
 /// Reads `http.listen`.
 pub fn listen<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SocketAddr, D::Error> {
     let text = text(deserializer)?;
-    parse(&text).map_err(|why| serde::de::Error::custom(format!("{text:?} {why}; write host:port, as 127.0.0.1:7420")))
+    parse(&text)
+        .map_err(|why| serde::de::Error::custom(format!("{text:?} {why}; use host:port, such as 127.0.0.1:7420")))
 }
 
 /// Reads an address as text. A bare port is a number in the file.

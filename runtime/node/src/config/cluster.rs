@@ -47,7 +47,7 @@ impl Default for Cluster {
 
 fn read_listen<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<SocketAddr>, D::Error> {
     let text = address::text(deserializer)?;
-    let refused = |why| serde::de::Error::custom(format!("{text:?} {why}; write host:port, as 0.0.0.0:7421"));
+    let refused = |why| serde::de::Error::custom(format!("{text:?} {why}; use host:port, such as 0.0.0.0:7421"));
     (!text.trim().is_empty()).then(|| address::parse(&text)).transpose().map_err(refused)
 }
 
@@ -61,7 +61,10 @@ impl Cluster {
     pub fn advertised(&self, port: u16) -> Result<Option<String>, String> {
         let text = self.advertise.trim();
         let refused = |why| {
-            format!("cluster.advertise: {text:?} {why}; write the address that other nodes call, as 10.1.0.4:7421")
+            format!(
+                "cluster.advertise: {text:?} {why}; use the address that other nodes connect to, such as \
+                 10.1.0.4:7421"
+            )
         };
         if text.is_empty() {
             return Ok(None);
@@ -79,7 +82,7 @@ impl Cluster {
         let is_name = host.contains(|c: char| c.is_ascii_alphabetic())
             && host.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_'));
         match ip_of(host) {
-            Some(ip) if ip.is_unspecified() || ip.is_multicast() => Err(refused("names no single machine")),
+            Some(ip) if ip.is_unspecified() || ip.is_multicast() => Err(refused("does not identify a single machine")),
             Some(ip) => Ok(Some(SocketAddr::new(ip, port).to_string())),
             None if is_name => Ok(Some(format!("{host}:{port}"))),
             None => Err(refused("has neither a host name nor an IP address")),
@@ -91,29 +94,32 @@ impl Cluster {
         if let Some((key, _)) = files.iter().find(|(_, file)| file.is_empty())
             && files.iter().any(|(_, file)| !file.is_empty())
         {
-            return Err(format!("cluster.{key}: empty; TLS between nodes needs all of tls_cert, tls_key and tls_ca"));
+            return Err(format!("cluster.{key}: not set; TLS between nodes needs all of tls_cert, tls_key and tls_ca"));
         }
         if (1..SECRET_BYTES_MIN).contains(&self.secret.0.len()) {
             return Err(format!(
-                "cluster.secret: shorter than {SECRET_BYTES_MIN} characters; make one with `openssl rand -hex 32`, or \
-                 leave it empty to use the store's"
+                "cluster.secret: shorter than {SECRET_BYTES_MIN} characters; generate one with `openssl rand -hex \
+                 32`, or leave it empty to use the secret kept in the store"
             ));
         }
         if !(0.0..=1000.0).contains(&self.weight) {
-            return Err(format!("cluster.weight: {} is not from 0 to 1000", self.weight));
+            return Err(format!("cluster.weight: must be from 0 to 1000, but is {}", self.weight));
         }
         let Some(listen) = self.listen else { return Ok(()) };
         if matches!(config.store.kind, StoreKind::Sqlite | StoreKind::Memory) {
-            let store = if config.store.kind == StoreKind::Sqlite { "a SQLite file" } else { "a store in memory" };
+            let store = if config.store.kind == StoreKind::Sqlite { "a SQLite file" } else { "an in-memory store" };
             return Err(format!(
-                "cluster.listen: a cluster needs a store that its nodes share, and {store} serves one node; set \
-                 store.kind to \"postgres\" or \"redis\", or leave cluster.listen empty"
+                "cluster.listen: a cluster needs a shared store, but {store} supports only one node; set store.kind \
+                 to \"postgres\" or \"redis\", or leave cluster.listen empty"
             ));
         }
         let http = config.http.listen;
         let overlaps = listen.ip() == http.ip() || listen.ip().is_unspecified() || http.ip().is_unspecified();
         if overlaps && listen.port() == http.port() && listen.port() != 0 {
-            return Err(format!("cluster.listen: port {} is that of http.listen; nodes need their own", http.port()));
+            return Err(format!(
+                "cluster.listen: port {} is already used by http.listen; choose another port",
+                http.port()
+            ));
         }
         self.advertised(listen.port()).map(drop)
     }
@@ -174,14 +180,14 @@ mod tests {
     #[test]
     fn settings_that_cannot_work_are_refused() {
         for (key, value, words) in [
-            ("STORE__KIND", "sqlite", "a SQLite file serves one node"),
-            ("STORE__KIND", "memory", "in memory serves one node"),
-            ("CLUSTER__TLS_CERT", "a.pem", "cluster.tls_key: empty"),
+            ("STORE__KIND", "sqlite", "a SQLite file supports only one node"),
+            ("STORE__KIND", "memory", "in-memory store supports only one node"),
+            ("CLUSTER__TLS_CERT", "a.pem", "cluster.tls_key: not set"),
             ("CLUSTER__SECRET", "hunter2", "shorter than 16"),
             ("CLUSTER__WEIGHT", "nan", "from 0 to 1000"),
             ("CLUSTER__WEIGHT", "0,5", "not a number"),
-            ("CLUSTER__LISTEN", ":7420", "that of http.listen"),
-            ("CLUSTER__ADVERTISE", "0.0.0.0:7421", "no single machine"),
+            ("CLUSTER__LISTEN", ":7420", "already used by http.listen"),
+            ("CLUSTER__ADVERTISE", "0.0.0.0:7421", "not identify a single machine"),
             ("CLUSTER__ADVERTISE", "http://a:1", "is a URL"),
             ("CLUSTER__ADVERTISE", "a:0", "no port"),
             ("CLUSTER__ADVERTISE", "7421", "neither a host name"),

@@ -211,7 +211,7 @@ fn a_token_never_turns_into_none() {
     let error = with("", b"hunter\xe4").unwrap_err().to_string();
     assert!(error.contains("not UTF-8") && !error.contains("hunter"), "{error}");
     for (file, value) in [("", " \r"), ("", "\"\""), ("http.token = 't'", "")] {
-        assert!(with(file, value.as_bytes()).unwrap_err().to_string().contains("leave the server open"));
+        assert!(with(file, value.as_bytes()).unwrap_err().to_string().contains("disable authentication"));
     }
     assert_eq!(with("", b""), Ok(Config::default()));
 }

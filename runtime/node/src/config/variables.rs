@@ -61,13 +61,16 @@ pub fn apply(
         }
         let text = value.to_str().ok_or_else(|| refused("the value is not UTF-8; save it as UTF-8".to_owned()))?;
         if key == "http.token" && text.is_empty() && !(given.is_empty() && config.http.token.0.is_empty()) {
-            return Err(refused("blank, which would leave the server open; set a token or remove the variable".into()));
+            return Err(refused(
+                "the value is blank, which would disable authentication; set a token, or unset the environment variable"
+                    .into(),
+            ));
         }
         // Either spelling may be the prefix of an existing store.
         if key == "store.redis.prefix" && value != given {
             let raw = given.to_string_lossy();
             return Err(refused(format!(
-                "{raw:?} has blanks or quotes; remove them, or set such a prefix in the file"
+                "{raw:?} has whitespace or quotes around it; remove them, or set this prefix in the configuration file"
             )));
         }
         let value = read_as(key, &settings[key], text).map_err(refused)?;
@@ -169,7 +172,7 @@ fn store_path(given: &OsStr) -> Result<PathBuf, String> {
     let quotes = ['"', '\'', '“', '”'];
     let unseen = |c: char| c.is_control() || matches!(c, '\u{a0}' | '\u{200b}' | '\u{feff}');
     if (text.contains(unseen) || text.contains(" #") || text.trim_matches(quotes) != text) && !path.exists() {
-        return Err(format!("{text:?} holds a stray quote, a comment or an invisible character; remove it"));
+        return Err(format!("{text:?} contains a stray quote, a comment or an invisible character; remove it"));
     }
     Ok(path.to_owned())
 }
@@ -179,7 +182,7 @@ fn read_as(key: &str, default: &Value, text: &str) -> Result<Value, String> {
     let lower = text.to_ascii_lowercase();
     Ok(match default {
         Value::Integer(_) => Value::Integer(text.parse().map_err(|_| format!("{text:?} is not a whole number"))?),
-        Value::Float(_) => Value::Float(text.parse().map_err(|_| format!("{text:?} is not a number, as 0.5"))?),
+        Value::Float(_) => Value::Float(text.parse().map_err(|_| format!("{text:?} is not a number such as 0.5"))?),
         Value::Boolean(_) => Value::Boolean(lower.parse().map_err(|_| format!("{text:?} is neither true nor false"))?),
         // A list may also be written as in the file.
         Value::Array(_) => text.parse().ok().filter(Value::is_array).unwrap_or_else(|| {
@@ -198,6 +201,6 @@ fn set(table: &mut Table, key: &str, value: Value) -> Result<(), String> {
     };
     match table.entry(section).or_insert_with(|| Value::Table(Table::new())) {
         Value::Table(table) => set(table, rest, value),
-        _ => Err("the file has a value where a section belongs".to_owned()),
+        _ => Err("the configuration file has a value where a section is expected".to_owned()),
     }
 }

@@ -14,7 +14,7 @@ pub(super) fn problems(story: &Story) -> Vec<String> {
         }
     };
     let state = story.state();
-    must(execution.vector().is_terminal(), format!("has not ended, it is {state}"));
+    must(execution.vector().is_terminal(), format!("has not finished, it is {state}"));
 
     // One completion event, and one more for every replay.
     let (endings, runs) = (story.endings.len(), execution.replay_count as usize + 1);
@@ -42,18 +42,21 @@ pub(super) fn problems(story: &Story) -> Vec<String> {
     must(reclaims == told, format!("{told} reclaims in the event log, {reclaims} attempts are listed"));
 
     let Some(kind) = workload::find(&execution.spec.kind) else {
-        must(false, "nobody submits this kind".to_owned());
+        must(false, "the demo does not submit this kind".to_owned());
         return found;
     };
     must(*kind.lane == *execution.lane_id.as_str(), format!("it is in the lane {}", execution.lane_id));
     must(state == kind.ends, format!("it is {state} and should be {}", kind.ends));
     let retries = story.attempts_of(AttemptType::Retry);
     let wanted = u64::from(*kind.retries.start())..=u64::from(*kind.retries.end());
-    must(wanted.contains(&retries), format!("{retries} retries, {wanted:?} were due"));
-    must(reclaims >= u64::from(kind.reclaims_min), format!("{reclaims} reclaims, at least {}", kind.reclaims_min));
+    must(wanted.contains(&retries), format!("{retries} retries, expected {wanted:?}"));
+    must(
+        reclaims >= u64::from(kind.reclaims_min),
+        format!("{reclaims} reclaims, expected at least {}", kind.reclaims_min),
+    );
     let replays = story.attempts_of(AttemptType::Replay);
-    must(replays == u64::from(kind.replays), format!("{replays} replays, {} were due", kind.replays));
-    must(!kind.never_starts || listed == 0, format!("{listed} attempts of what nobody could start"));
+    must(replays == u64::from(kind.replays), format!("{replays} replays, expected {}", kind.replays));
+    must(!kind.never_starts || listed == 0, format!("{listed} attempts, although no worker can run it"));
     must(state != PublicState::Completed || execution.result.is_some(), "it completed without a result".to_owned());
     if let Some(not_before) = execution.tags.get(NOT_BEFORE).and_then(|ms| ms.parse::<i64>().ok()) {
         let early = execution.started_at.map_or(0, |started| (not_before - started.0).max(0));

@@ -44,7 +44,9 @@ impl Endpoint {
         match connect(&self.url, None, self.ca_file.as_deref())?.server_time_ms().await {
             Err(error) if error.code() == "unauthorized" => Ok(()),
             Err(error) => Err(error.into()),
-            Ok(_) => Err(format!("{} leads to another server; let it forward to --listen", self.url).into()),
+            Ok(_) => {
+                Err(format!("{} reaches a different server; make it forward to the --listen address", self.url).into())
+            }
         }
     }
 

@@ -75,12 +75,12 @@ async fn perform(args: &DemoArgs) -> Result<ExitCode, Box<dyn Error>> {
     let failed = SearchExecutions { state: Some("failed".to_owned()), ..SearchExecutions::default() };
     let failed = node.client().search(failed).await;
     if let Err(error) = node.drain(GRACE).await {
-        output::note(&format!("the node did not come to rest: {error}"));
+        output::note(&format!("the node did not shut down gracefully: {error}"));
     }
     node.shutdown().await;
 
     let Some(played) = ended.take().transpose()? else {
-        output::note(&format!("\nstopped; what was under way stands in {}", file.display()));
+        output::note(&format!("\nstopped; the unfinished work is stored in {}", file.display()));
         return Ok(ExitCode::from(INTERRUPTED));
     };
     let acknowledged = played.acknowledged;
@@ -99,7 +99,7 @@ fn fresh_file(args: &DemoArgs) -> Result<PathBuf, String> {
     let name = || format!("leasehold-demo-{:08x}.db", SystemEntropy::default().next_u64() >> 32);
     let file = args.path.clone().unwrap_or_else(|| std::env::temp_dir().join(name()));
     if file.exists() {
-        return Err(format!("{} is there already; the demo needs a fresh file", file.display()));
+        return Err(format!("{} already exists; the demo needs a new file", file.display()));
     }
     Ok(file)
 }

@@ -24,7 +24,7 @@ pub(super) async fn perform(args: &DemoArgs) -> Result<ExitCode, Box<dyn Error>>
     if !args.listen.ip().to_canonical().is_loopback() {
         let listen = args.listen;
         return Err(format!(
-            "--listen {listen}: --open asks for no token; give a loopback address such as 127.0.0.1:0"
+            "--listen {listen}: --open serves without authentication, so use a loopback address such as 127.0.0.1:0"
         )
         .into());
     }
@@ -66,14 +66,14 @@ async fn prepare<'a>(
         format!("\n{}", report::table(&played.audit, played.acknowledged))
     });
     if !played.audit.problems.is_empty() {
-        return Err("the account of the demo has problems".into());
+        return Err("the demo's audit found problems".into());
     }
     let listener =
         TcpListener::bind(args.listen).await.map_err(|error| format!("--listen {}: {error}", args.listen))?;
     for fleet in node.engine().fleets() {
         fleet.drain(GRACE).await;
     }
-    output::note("Now an hour of a shop's work passes, in a few seconds.");
+    output::note("Simulating an hour of a shop's work. This takes a few seconds.");
     Ok((Shop::open(node).await?, listener))
 }
 
@@ -84,7 +84,8 @@ fn tell(args: &DemoArgs, url: &str, mut told: Value) {
         output::data(&told.to_string());
     } else {
         output::data(&format!(
-            "The dashboard is at {page}\nCommands reach the shop with LEASEHOLD_URL={url}. Ctrl-C ends it."
+            "The dashboard is at {page}\nTo run commands against the shop, set LEASEHOLD_URL={url}. Press \
+             Ctrl-C to stop."
         ));
     }
     let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());

@@ -62,7 +62,7 @@ impl<'a> Order<'a> {
         while self.client.steps(self.id).await?.is_empty() {
             self.pause(began, "has stored no step").await?;
         }
-        self.progress.say("the order has stored its step charge, and is inside its step label");
+        self.progress.say("the order has finished its step `charge`, and is running its step `label`");
         Ok(())
     }
 
@@ -73,7 +73,7 @@ impl<'a> Order<'a> {
             self.pause(began, "has not asked for its approval").await?;
         }
         endpoint.approve(self.id, ORDER.lane, RELEASE).await?;
-        self.progress.say("the order went on after charge, called a child and slept; an operator approves it");
+        self.progress.say("the order resumed after `charge`, called a child and slept; an operator approves it");
         self.progress.submitted(1);
         let entries = self.client.steps(self.id).await?;
         Ok(entries.iter().find_map(|entry| entry.child_id).ok_or("the order has no child")?)
@@ -86,7 +86,7 @@ impl<'a> Order<'a> {
         let (charge, label) =
             (format!("result charge \"{FIRST_WORKER}\""), format!("result label \"{SECOND_WORKER}\""));
         let due = [&*charge, &*label, "spawn pack", "sleep cool-off", "result release"];
-        Ok((found != due).then(|| format!("{} (order): its steps are {found:?}, {due:?} were due", self.id)))
+        Ok((found != due).then(|| format!("{} (order): its steps are {found:?}, expected {due:?}", self.id)))
     }
 
     async fn pause(&self, began: Duration, lack: &str) -> Result<(), String> {

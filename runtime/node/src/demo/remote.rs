@@ -32,7 +32,7 @@ pub async fn worker(args: DemoWorkerArgs) -> ExitCode {
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            output::note(&format!("the remote worker gives up: {error}"));
+            output::note(&format!("the remote worker failed: {error}"));
             ExitCode::FAILURE
         }
     }

@@ -69,7 +69,7 @@ fn write_table(text: &mut String, audit: &Audit, acknowledged: usize) -> std::fm
     )?;
     writeln!(text, "{completions} completion events: one for each, and one more for each of {replays} replayed")?;
     let lost = audit.lost_with_killed_worker;
-    writeln!(text, "{lost} leases that the killed worker had not let lapse on purpose were lost; each was reclaimed")?;
+    writeln!(text, "{lost} leases were lost when the worker was killed; each was reclaimed")?;
     let (cents, sum) =
         (audit.wallets.iter().map(u32::to_string).collect::<Vec<_>>(), audit.wallets.iter().sum::<u32>());
     writeln!(text, "the wallets hold {} = {sum} cents; they began with {}", cents.join(" + "), wallets::SUM)?;

@@ -90,7 +90,7 @@ pub(super) async fn play(node: &Node, args: &DemoArgs) -> Result<Played, Box<dyn
         played = acts => played?,
         followed = progress.follow(&client) => {
             followed?;
-            return Err("the node ended before the demo did".into());
+            return Err("the node stopped before the demo finished".into());
         }
     };
     progress.close();
@@ -142,7 +142,7 @@ async fn submit_all(
                 Ok(id) => acknowledged.push((id, kind.name)),
                 Err(error) => {
                     refused += 1;
-                    progress.say(&format!("a submission was refused: {error}"));
+                    progress.say(&format!("a submission was rejected: {error}"));
                 }
             }
         }
@@ -152,7 +152,7 @@ async fn submit_all(
         }
     }
     if refused > 0 {
-        return Err(format!("{refused} of {executions} submissions were refused").into());
+        return Err(format!("{refused} of {executions} submissions were rejected").into());
     }
     operate(endpoint, client, progress, &acknowledged).await?;
     Ok(acknowledged)
@@ -202,7 +202,7 @@ async fn replace_in_the_middle(
     };
     let in_the_middle = tokio::select! {
         so = busy => so?,
-        status = remote.ended() => return Err(format!("the remote worker ended by itself: {}", status?).into()),
+        status = remote.ended() => return Err(format!("the remote worker exited unexpectedly: {}", status?).into()),
     };
     remote.kill().await?;
     let (done, held) = progress.now(|live| (live.completed_by(instance), live.held_by(instance)));
@@ -231,7 +231,7 @@ async fn wait_for_all(client: &Client, progress: &Progress, acknowledged: &Ackno
         match client.engine().wait_terminal(*id, left).await {
             Ok(Some(_)) => {}
             Ok(None) => {
-                progress.say(&format!("{id} has not ended within {} s", PATIENCE.as_secs()));
+                progress.say(&format!("{id} did not finish within {} s", PATIENCE.as_secs()));
                 return;
             }
             Err(error) => progress.say(&format!("{id}: {error}")),

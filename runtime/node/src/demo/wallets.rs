@@ -108,7 +108,7 @@ impl<'a> Transfers<'a> {
             }
             self.progress.pause(LOOKS.0).await;
         }
-        Err(format!("the wallets hold {:?} cents, and {:?} were due", self.balances().await?, self.due).into())
+        Err(format!("the wallets hold {:?} cents, expected {:?}", self.balances().await?, self.due).into())
     }
 
     async fn credits(&self) -> Result<Vec<ExecutionId>, Box<dyn Error>> {

@@ -62,7 +62,7 @@ pub(super) static KINDS: [Kind; 12] = [
     Kind { retries: 1..=2, ..kind("sync", "mail", 120, PublicState::Completed, "fails once or twice") },
     Kind { retries: 1..=1, ..kind("crash", "media", 40, PublicState::Completed, "panics once") },
     Kind { retries: 2..=2, ..kind("webhook", "mail", 40, PublicState::Failed, "fails until retries are used up") },
-    kind("parse", "media", 40, PublicState::Failed, "fails for good"),
+    kind("parse", "media", 40, PublicState::Failed, "fails permanently"),
     kind("hang", "batch", 20, PublicState::Expired, "hangs until the attempt timeout"),
     Kind {
         never_starts: true,
@@ -71,7 +71,7 @@ pub(super) static KINDS: [Kind; 12] = [
     kind(REMOTE, REMOTE_LANE, 90, PublicState::Completed, "remote worker only; it is killed once"),
     Kind {
         reclaims_min: 1,
-        ..kind(STALL, REMOTE_LANE, 10, PublicState::Completed, "remote worker lets the lease lapse")
+        ..kind(STALL, REMOTE_LANE, 10, PublicState::Completed, "remote worker lets the lease expire")
     },
     Kind { never_starts: true, ..kind("recall", "batch", 5, PublicState::Cancelled, "cancelled by an operator") },
 ];
@@ -83,7 +83,7 @@ pub(super) static REPAIR: Kind =
 /// The kind with steps. The demo has one execution of it.
 pub(super) static ORDER: Kind = Kind {
     reclaims_min: 1,
-    ..kind("order", REMOTE_LANE, 0, PublicState::Completed, "steps, a child, a sleep, an approval; outlives the kill")
+    ..kind("order", REMOTE_LANE, 0, PublicState::Completed, "steps, a child, a sleep, an approval; survives the kill")
 };
 
 /// The kind of the order's child.
@@ -91,11 +91,11 @@ pub(super) static PACK: Kind = kind("pack", REMOTE_LANE, 0, PublicState::Complet
 
 /// The first message of a transfer.
 pub(super) static SEND: Kind =
-    kind("wallet.send", "bank", 0, PublicState::Completed, "a durable actor pays another; outlives the kill");
+    kind("wallet.send", "bank", 0, PublicState::Completed, "a durable actor pays another; survives the kill");
 
 /// The second message of a transfer.
 pub(super) static CREDIT: Kind =
-    kind("wallet.credit", "bank", 0, PublicState::Completed, "told in the commit of the debit");
+    kind("wallet.credit", "bank", 0, PublicState::Completed, "sent in the same commit as the debit");
 
 /// The number of transfers.
 pub(super) const TRANSFERS: u32 = 10;

@@ -22,7 +22,7 @@ impl Group {
         let (program, arguments) = words.split_first().ok_or("the command is empty")?;
         let mut guard = Command::new("/bin/sh");
         guard.args(["-c", GUARD]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
-        let guard = guard.spawn().map_err(|error| format!("a command needs /bin/sh, which does not start: {error}"))?;
+        let guard = guard.spawn().map_err(|error| format!("cannot start /bin/sh to run the command: {error}"))?;
         let mut command = Command::new(program);
         // Outside the terminal's group, a read from the terminal would stop the command.
         command.args(arguments).env("LEASEHOLD_URL", url).stdin(Stdio::null());
@@ -30,10 +30,15 @@ impl Group {
             let name = program.to_string_lossy();
             match error.kind() {
                 ErrorKind::NotFound if name.contains(' ') => {
-                    format!("the command {name:?} is not found; write its words after -- without quotes")
+                    format!(
+                        "the command {name:?} was not found; put the command and its arguments after -- \
+                         without quotes"
+                    )
                 }
-                ErrorKind::NotFound => format!("the command {name:?} is not found; install it, or give its path"),
-                _ => format!("the command {name:?} cannot be run: {error}; put its interpreter before a script"),
+                ErrorKind::NotFound => format!("the command {name:?} was not found; install it, or use its full path"),
+                _ => format!(
+                    "the command {name:?} cannot be run: {error}; if it is a script, run it through its interpreter"
+                ),
             }
         })?;
         Ok(Self { command, guard })
@@ -56,7 +61,7 @@ impl Group {
         if let Some(leader) = self.guard.id().and_then(|id| Pid::from_raw(id as i32))
             && let Err(error) = kill_process_group(leader, signal)
         {
-            tracing::debug!(%error, "the command's group has ended already");
+            tracing::debug!(%error, "the command's process group has already exited");
         }
     }
 }

@@ -20,7 +20,9 @@ impl Pattern {
     pub fn new(text: &str) -> Result<Self, String> {
         let names: Vec<_> = text.split('/').filter(|name| !matches!(*name, "" | ".")).collect();
         if names.is_empty() || text.starts_with('!') || text.contains(['?', '{']) {
-            return Err(format!("--ignore {text:?}: give a name or a path, whose only wildcards are * and **"));
+            return Err(format!(
+                "--ignore {text:?}: expected a name or a path; the only supported wildcards are * and **"
+            ));
         }
         let names = std::iter::once("**").chain(names).map(str::to_owned).collect();
         Ok(Self { names, is_absolute: text.starts_with('/') })
@@ -68,12 +70,14 @@ impl Outputs {
         self.found.extend(found.iter().copied().cloned());
         let Some(first) = found.first() else {
             let suspect = self.suspects.keys().next()?.display();
-            return Some(format!("this interrupts work; if a handler writes {suspect}, name it with --ignore"));
+            return Some(format!(
+                "this restart interrupts work; if a handler writes {suspect}, exclude it with --ignore"
+            ));
         };
         let others = if found.len() > 1 { format!(" and {} more", found.len() - 1) } else { String::new() };
         Some(format!(
-            "no longer watching {}{others}, which interrupted work {INTERRUPTIONS_MAX} times in a row; \
-             name the files that handlers write with --ignore",
+            "no longer watching {}{others}, which interrupted work {INTERRUPTIONS_MAX} times in a row; use --ignore \
+             to exclude files that handlers write",
             first.display()
         ))
     }

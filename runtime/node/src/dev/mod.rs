@@ -56,7 +56,7 @@ pub async fn run(args: DevArgs) -> ExitCode {
 async fn start(args: &DevArgs) -> Result<ExitCode, String> {
     crate::log::init(&Log { filter: "warn".to_owned(), ..Log::default() })?;
     raise_handle_limit();
-    let mut stop = Stop::new().map_err(|error| format!("signals cannot be received: {error}"))?;
+    let mut stop = Stop::new().map_err(|error| format!("cannot install signal handlers: {error}"))?;
     let watch = Watch::begin(args.watch.clone(), &args.ignore).await?;
     let config = config(args);
     let edge = edge(&config)?;
@@ -100,9 +100,9 @@ fn config(args: &DevArgs) -> Config {
 pub(crate) async fn listen(port: u16) -> Result<(TcpListener, SocketAddr), String> {
     let refused = |error: std::io::Error| match error.kind() {
         ErrorKind::AddrInUse => {
-            format!("port {port} is in use; stop the server that has it, or choose another by --port")
+            format!("port {port} is in use; stop the server that uses it, or choose another port with --port")
         }
-        _ => format!("port {port} cannot be used: {error}; choose another by --port"),
+        _ => format!("port {port} cannot be used: {error}; choose another port with --port"),
     };
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(refused)?;
     let address = listener.local_addr().map_err(refused)?;
@@ -118,7 +118,7 @@ fn store(args: &DevArgs) -> Result<(NodeBuilder, String), String> {
             let folder = Path::new(FOLDER);
             if !folder.is_dir() {
                 std::fs::create_dir(folder).and_then(|()| std::fs::write(folder.join(".gitignore"), "*\n")).map_err(
-                    |error| format!("the folder {FOLDER} cannot be made: {error}; use --db FILE or --memory"),
+                    |error| format!("the folder {FOLDER} cannot be created: {error}; use --db FILE or --memory"),
                 )?;
             }
             folder.join("dev.db")
@@ -150,7 +150,7 @@ pub(crate) async fn serve_during<T>(
     // The workers have ended by then, so open requests are not waited for.
     let ended = tokio::select! {
         Err(error) = serve_on(listener, tls, router, limits, pending(), no_linger) => {
-            Err(format!("the server has ended: {error}"))
+            Err(format!("the HTTP server stopped: {error}"))
         }
         ended = work => Ok(ended),
     };
@@ -192,12 +192,12 @@ async fn supervise(
                     return Ok(ExitCode::SUCCESS);
                 }
                 Some(status) = async { Some(group.as_mut()?.wait().await) } => {
-                    let status = status.map_err(|error| format!("the command cannot be waited for: {error}"))?;
+                    let status = status.map_err(|error| format!("cannot wait for the command to exit: {error}"))?;
                     if args.watch.is_empty() {
                         return Ok(exit_code(status));
                     }
                     group = None;
-                    output::note(&format!("leasehold: the command has ended ({status}); waiting for a change"));
+                    output::note(&format!("leasehold: the command exited ({status}); waiting for a change"));
                 }
                 changed = watch.changed() => break changed?,
             }
@@ -247,7 +247,9 @@ async fn leases(node: &Node) -> Option<Vec<Held>> {
 /// Revokes all leases, so that the next run need not wait for them. A lease does not name its process.
 async fn revoke_leases(node: &Node) {
     let Some(leases) = leases(node).await else {
-        return tracing::warn!("the server is busy, so the leases of the last run expire in their time");
+        return tracing::warn!(
+            "the server is too busy to revoke the previous run's leases; their tasks resume when the leases expire"
+        );
     };
     let revoked = leases.into_iter().map(|held| {
         node.engine().revoke_lease(RevokeLease {
@@ -260,7 +262,10 @@ async fn revoke_leases(node: &Node) {
     for error in futures::future::join_all(revoked).await.into_iter().filter_map(Result::err) {
         // The others have ended since the look.
         if !matches!(error, EngineError::State { .. } | EngineError::Contention { .. }) {
-            tracing::warn!(%error, "a lease of the last run is not revoked, and expires in its time");
+            tracing::warn!(
+                %error,
+                "could not revoke a lease of the previous run; its task resumes when the lease expires"
+            );
         }
     }
 }

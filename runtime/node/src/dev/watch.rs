@@ -44,7 +44,7 @@ impl Watch {
     pub async fn begin(roots: Vec<PathBuf>, ignore: &[String]) -> Result<Self, String> {
         for root in &roots {
             let opened = if root.is_file() { Ok(()) } else { fs::read_dir(root).map(drop) };
-            opened.map_err(|error| format!("--watch {}: {error}; name a folder that can be read", root.display()))?;
+            opened.map_err(|error| format!("--watch {}: {error}; choose a readable folder", root.display()))?;
         }
         let patterns = ignore.iter().map(|text| Pattern::new(text)).collect::<Result<_, _>>()?;
         let mut watch = Self { roots, patterns, outputs: Outputs::default(), known: Listing::new(), pause: PAUSE };
@@ -118,7 +118,7 @@ fn list(mut open: Vec<PathBuf>, patterns: &[Pattern]) -> Result<Listing, String>
             }
         }
         if listing.len() > FILES_MAX {
-            return Err(format!("--watch: more than {FILES_MAX} files; name only the folders with your sources"));
+            return Err(format!("--watch: more than {FILES_MAX} files; watch only the folders with your sources"));
         }
     }
     Ok(listing)

@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 pub fn listener(cluster: &Cluster, listen: SocketAddr) -> Finding {
     const CHECK: &str = "cluster listener";
     match cluster_tls(cluster) {
-        Err(error) => Finding::failure(CHECK, error, "mend it; the server refuses to start"),
+        Err(error) => Finding::failure(CHECK, error, "fix this setting, or the server will not start"),
         Ok(Some(_)) => Finding::ok(CHECK, format!("{listen}, with TLS")),
         Ok(None) if listen.ip().to_canonical().is_loopback() => Finding::ok(CHECK, format!("{listen}, on loopback")),
         Ok(None) => Finding::warning(
@@ -31,10 +31,10 @@ pub async fn members(config: &Config) -> Vec<Finding> {
     access.close().await;
     let Some(view) = view.ok().filter(|view| !view.members.is_empty()) else { return Vec::new() };
     let warning =
-        |(_, text)| Finding::warning(CHECK, text, "if it stays so, see `leasehold cluster` and the nodes' logs");
+        |(_, text)| Finding::warning(CHECK, text, "if this persists, see `leasehold cluster` and the nodes' logs");
     let mut findings: Vec<_> = troubles(&view).into_iter().map(warning).collect();
     if findings.is_empty() {
-        findings.push(Finding::ok(CHECK, format!("members: {}; all answer and no link is down", view.members.len())));
+        findings.push(Finding::ok(CHECK, format!("members: {}; all respond and no link is down", view.members.len())));
     }
 
     let reports = view.members.iter().filter_map(|member| Some((member.name(), member.report.as_ref()?)));

@@ -40,7 +40,7 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
             let from = if file.exists() { file.display().to_string() } else { "the defaults".to_owned() };
             findings.push(match edge(&config).and_then(|_| crate::log::filter(&config.log.filter)) {
                 Ok(_) => Finding::ok("config", from),
-                Err(error) => Finding::failure("config", error, "mend it; the server refuses to start"),
+                Err(error) => Finding::failure("config", error, "fix this setting, or the server will not start"),
             });
             findings.extend(unused_store_urls(&config).map(|url| Finding::warning("config", url.what, url.mend)));
             let limit = match config.store.kind {
@@ -70,7 +70,8 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
             }
         }
         Err(error) => {
-            let remedy = "mend it; cluster.toml of the distribution has every key with its default";
+            let remedy = "fix the configuration; the cluster.toml that comes with Leasehold lists every setting \
+                 with its default";
             findings.push(Finding::failure("config", error.to_string(), remedy));
         }
     }
@@ -89,8 +90,8 @@ async fn within(limit: Duration, mut look: impl Future<Output = Vec<Finding>> + 
     }
     note("still waiting for the store");
     timeout(limit.saturating_sub(NOTE_AFTER), look).await.unwrap_or_else(|_| {
-        let detail = format!("no answer within {} s", limit.as_secs());
-        vec![Finding::failure("store", detail, "check that the store runs, can be reached and is not locked")]
+        let detail = format!("no response within {} s", limit.as_secs());
+        vec![Finding::failure("store", detail, "check that the store is running, can be reached and is not locked")]
     })
 }
 
@@ -107,7 +108,7 @@ fn listener(config: &Config) -> Option<Finding> {
         return None;
     }
     if !config.http.token.0.is_empty() {
-        let detail = format!("{} takes tokens from other machines without TLS", config.http.listen);
+        let detail = format!("{} accepts tokens from other machines without TLS", config.http.listen);
         let remedy = "set http.tls_cert and http.tls_key, unless only a proxy with TLS can reach this address";
         return config.http.tls_cert.is_empty().then(|| Finding::warning("listener", detail, remedy));
     }
@@ -126,7 +127,7 @@ async fn store(config: &Config, keys: bool) -> Vec<Finding> {
         StoreKind::Sqlite => sqlite::findings(&config.store.path, &partitions).await,
         StoreKind::Memory => {
             let remedy = "set store.kind to \"sqlite\", \"postgres\" or \"redis\"";
-            vec![Finding::warning("store", "in memory: nothing outlives the server", remedy)]
+            vec![Finding::warning("store", "in memory: all data is lost when the server stops", remedy)]
         }
         StoreKind::Postgres => match postgres_options(config) {
             Err(error) => vec![no_address(&error)],
@@ -144,17 +145,17 @@ async fn store(config: &Config, keys: bool) -> Vec<Finding> {
         },
     };
     if keys && config.store.kind != StoreKind::Redis {
-        findings.push(Finding::warning("keys", "only a Valkey or Redis store has keys", "leave --keys away"));
+        findings.push(Finding::warning("keys", "--keys applies only to a Valkey or Redis store", "omit --keys"));
     }
     findings
 }
 
 fn no_address(error: &NoAddress) -> Finding {
-    Finding::failure("store", error.to_string(), "set it, in the file or in the environment")
+    Finding::failure("store", error.to_string(), "set it in the configuration file or with an environment variable")
 }
 
 fn unusable(key: &str, error: &StoreError) -> Finding {
-    let remedy = format!("let it run, take connections and answer, or mend {key}");
+    let remedy = format!("check that the store is running and accepts connections, or correct {key}");
     Finding::failure("store", printable(&cause(error)), remedy)
 }
 
@@ -168,7 +169,7 @@ fn clock(reading: ClockReading) -> Finding {
     if ahead.unsigned_abs() <= STORE_CLOCK_OFF_MS {
         return Finding::ok("store clock", format!("within {STORE_CLOCK_OFF_MS} ms of this machine's"));
     }
-    let remedy = "the engine follows the store's clock; let both machines follow the same time";
+    let remedy = "the engine uses the store's clock; synchronise both machines, for example with NTP";
     let how = if ahead > 0 { "ahead of" } else { "behind" };
     Finding::warning("store clock", format!("{} ms {how} this machine's", ahead.unsigned_abs()), remedy)
 }
@@ -189,7 +190,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_store_that_hangs_is_a_failure_within_seconds() {
         let findings = timeout(Duration::from_secs(9), within(GIVE_UP_AFTER, std::future::pending())).await.unwrap();
-        assert_eq!((findings[0].verdict, findings[0].detail.as_str()), (Verdict::Failure, "no answer within 8 s"));
+        assert_eq!((findings[0].verdict, findings[0].detail.as_str()), (Verdict::Failure, "no response within 8 s"));
     }
 
     #[test]

@@ -28,12 +28,12 @@ pub fn findings(holdings: &Holdings, now: TimestampMs) -> Vec<Finding> {
     let standing = |standing| holdings.nodes.iter().filter(move |node| Liveness::of(node, now) == standing);
     let live = standing(Liveness::Live).count();
     let lapsed = standing(Liveness::Lapsed).count();
-    let detail = format!("{live} live, {lapsed} lapsed, {} dead", standing(Liveness::Dead).count());
+    let detail = format!("{live} live, {lapsed} expired, {} dead", standing(Liveness::Dead).count());
     let nodes = if live == 0 {
-        Finding::warning("nodes", format!("{detail}; nothing runs"), START)
+        Finding::warning("nodes", format!("{detail}; no node is running"), START)
     } else if lapsed > 0 {
-        let remedy = "a lapsed node was ended by force, or cannot reach the store and has stopped by itself; a live \
-                      one takes what it held. If it stays so, look at the nodes' logs";
+        let remedy = "a node's lease expires if the node is killed or cannot reach the store; a live node then takes \
+                      over its partitions. If this persists, check the nodes' logs";
         Finding::warning("nodes", detail, remedy)
     } else {
         Finding::ok("nodes", detail)
@@ -50,13 +50,13 @@ fn partitions(holdings: &Holdings, now: TimestampMs, live_nodes: usize) -> Findi
         return Finding::ok("partitions", format!("all {total} are held by live nodes"));
     }
     let detail = format!(
-        "{by_live} of {total} are held by live nodes, {} by nodes that lapsed or are dead, {} by nobody",
+        "{by_live} of {total} are held by live nodes, {} by expired or dead nodes, {} by nobody",
         held - by_live,
         holdings.free
     );
     let remedy = match live_nodes {
         0 => START,
-        _ => "live nodes take the others within the time of a lease; if it stays so, look at their logs",
+        _ => "live nodes take over the rest within node.lease_ms; if this persists, check their logs",
     };
     Finding::warning("partitions", detail, remedy)
 }
@@ -82,30 +82,30 @@ mod tests {
         let (live, lapsed, dead) = (node(1, 1_001, false), node(2, 1_000, false), node(3, 9_000, true));
         let held = |counts: &[(u64, u32)]| counts.iter().map(|(node, count)| (id(*node), *count)).collect();
         for (nodes, counts, free, verdicts, told) in [
-            (vec![live.clone()], &[(1, 8)][..], 0, [Verdict::Ok, Verdict::Ok], ["1 live, 0 lapsed, 0 dead", "all 8"]),
+            (vec![live.clone()], &[(1, 8)][..], 0, [Verdict::Ok, Verdict::Ok], ["1 live, 0 expired, 0 dead", "all 8"]),
             (vec![live.clone(), dead.clone()], &[(1, 8)], 0, [Verdict::Ok, Verdict::Ok], ["1 dead", "all 8"]),
             (
                 vec![live.clone(), lapsed.clone()],
                 &[(1, 4), (2, 3)],
                 1,
                 [Verdict::Warning, Verdict::Warning],
-                ["1 live, 1 lapsed", "4 of 8 are held by live nodes, 3 by nodes that lapsed or are dead, 1 by nobody"],
+                ["1 live, 1 expired", "4 of 8 are held by live nodes, 3 by expired or dead nodes, 1 by nobody"],
             ),
             (
                 vec![live, dead],
                 &[(1, 4), (3, 2), (9, 2)],
                 0,
                 [Verdict::Ok, Verdict::Warning],
-                ["1 live, 0 lapsed, 1 dead", "4 of 8 are held by live nodes, 4 by nodes"],
+                ["1 live, 0 expired, 1 dead", "4 of 8 are held by live nodes, 4 by expired"],
             ),
             (
                 vec![lapsed],
                 &[(2, 8)],
                 0,
                 [Verdict::Warning, Verdict::Warning],
-                ["0 live, 1 lapsed, 0 dead; nothing runs", "0 of 8"],
+                ["0 live, 1 expired, 0 dead; no node is running", "0 of 8"],
             ),
-            (vec![], &[], 8, [Verdict::Warning, Verdict::Warning], ["nothing runs", "0 of 8"]),
+            (vec![], &[], 8, [Verdict::Warning, Verdict::Warning], ["no node is running", "0 of 8"]),
         ] {
             let found = findings(&Holdings { nodes, held: held(counts), free }, NOW);
             for ((found, verdict), told) in found.iter().zip(verdicts).zip(told) {

@@ -8,7 +8,7 @@ use leasehold_postgres::inspect::{Contents, Report, Server};
 pub fn findings(report: &Report, config: &PartitionConfig) -> Vec<Finding> {
     let mut findings = vec![match report.server.obstacle() {
         Some(obstacle) => of_obstacle("store", &obstacle),
-        None => Finding::ok("store", format!("PostgreSQL {} answers at {}", report.server.version, report.url)),
+        None => Finding::ok("store", format!("PostgreSQL {} is reachable at {}", report.server.version, report.url)),
     }];
     findings.extend(durability(&report.server));
     findings.push(schema(report, config));
@@ -47,10 +47,10 @@ fn schema(report: &Report, config: &PartitionConfig) -> Finding {
     Finding::ok(
         CHECK,
         match &report.contents {
-            Contents::Missing => format!("{name} is missing and is made {later}"),
-            Contents::Empty => format!("{name} is empty and is set up {later}"),
+            Contents::Missing => format!("{name} does not exist and will be created {later}"),
+            Contents::Empty => format!("{name} is empty and will be set up {later}"),
             Contents::Store { version, partitions, .. } if *version < known && !report.awaits_switch() => {
-                format!("{name} has version {version}, raised to {known} {later}, {}", counts(*partitions))
+                format!("{name} has version {version}, to be upgraded to {known} {later}, {}", counts(*partitions))
             }
             Contents::Store { version, partitions, store_id } => {
                 format!("{name} has version {version}, {}, identity {store_id}", counts(*partitions))
@@ -106,7 +106,7 @@ mod tests {
     fn a_sound_store_is_told_with_what_it_is() {
         let judged = judged(&report());
         for (check, told) in [
-            ("store", "PostgreSQL 15.18 answers at postgres://role@host/db"),
+            ("store", "PostgreSQL 15.18 is reachable at postgres://role@host/db"),
             ("durability", "synchronous_commit is on"),
             ("schema", "version 2, 256 flow, 32 budget and 32 quota partitions, identity 00000000"),
             ("store clock", "within"),
@@ -143,9 +143,9 @@ mod tests {
             partitions: PartitionConfig::default(),
         };
         for (contents, verdict, told) in [
-            (Contents::Missing, Verdict::Ok, "is made at the next start"),
-            (Contents::Empty, Verdict::Ok, "is set up"),
-            (store(1), Verdict::Ok, "raised to 2"),
+            (Contents::Missing, Verdict::Ok, "will be created at the next start"),
+            (Contents::Empty, Verdict::Ok, "will be set up"),
+            (store(1), Verdict::Ok, "upgraded to 2"),
             (Contents::Newer(3), Verdict::Failure, "schema version 3"),
             (Contents::Foreign, Verdict::Failure, "another program"),
         ] {

@@ -13,7 +13,7 @@ const MOVABLE_BYTES: u64 = 256_000_000;
 
 pub fn findings(report: &Report, config: &PartitionConfig) -> Vec<Finding> {
     let kind = if report.clustered { "a Cluster" } else { "one server" };
-    let mut findings = vec![Finding::ok("store", format!("{kind} answers at {}", report.addresses.join(", ")))];
+    let mut findings = vec![Finding::ok("store", format!("{kind} is reachable at {}", report.addresses.join(", ")))];
     for server in &report.servers {
         findings.extend(of_server(server, report.durability));
     }
@@ -47,14 +47,16 @@ fn memory(server: &Server) -> Finding {
     let Server { address, policy, used_bytes, max_bytes, .. } = server;
     let mib = |bytes: u64| bytes >> 20;
     if *max_bytes == 0 {
-        let detail =
-            format!("{address} uses {} MiB and has no maxmemory: it grows until the system ends it", mib(*used_bytes));
-        return Finding::warning(CHECK, detail, "set maxmemory below what the machine has");
+        let detail = format!(
+            "{address} uses {} MiB and has no maxmemory: it grows until the operating system kills it",
+            mib(*used_bytes)
+        );
+        return Finding::warning(CHECK, detail, "set maxmemory below the machine's available memory");
     }
     let detail = format!("{address} uses {} of {} MiB, policy {policy}", mib(*used_bytes), mib(*max_bytes));
     if server.is_full() {
-        let remedy = "raise maxmemory, or delete what is no longer needed; what runs can still end";
-        return Finding::failure(CHECK, format!("{detail}: creates are refused"), remedy);
+        let remedy = "raise maxmemory, or delete what is no longer needed; running executions can still finish";
+        return Finding::failure(CHECK, format!("{detail}: new submissions are rejected"), remedy);
     }
     Finding::ok(CHECK, detail)
 }
@@ -69,24 +71,26 @@ fn persistence(server: &Server, durability: Durability) -> Finding {
     let address = &server.address;
     if !server.aof {
         let detail = format!(
-            "{address} keeps no append-only file, class {class}: what was written since its last snapshot is gone when \
-             it ends"
+            "{address} has no append-only file, class {class}: a crash loses all writes since the last snapshot"
         );
         let remedy = "set `appendonly yes`, in the server's configuration file too";
         return Finding::warning(CHECK, detail, remedy);
     }
     let Some(appendfsync) = &server.appendfsync else {
-        return Finding::ok(CHECK, format!("{address} keeps an append-only file and does not tell when it syncs it"));
+        return Finding::ok(
+            CHECK,
+            format!("{address} has an append-only file, but does not report its appendfsync setting"),
+        );
     };
     let detail = format!("{address} has appendfsync {appendfsync}, class {class}");
     match (appendfsync.as_str(), durability) {
         ("no", _) => Finding::warning(
             CHECK,
-            format!("{detail}: the operating system decides when anything is on the disk"),
+            format!("{detail}: the operating system decides when writes reach the disk"),
             "set `appendfsync everysec` or `always`",
         ),
         ("everysec", Durability::Acknowledged) => {
-            Finding::ok(CHECK, format!("{detail}: up to two seconds may be gone after a loss of power"))
+            Finding::ok(CHECK, format!("{detail}: a power failure can lose up to two seconds of writes"))
         }
         _ => Finding::ok(CHECK, detail),
     }
@@ -99,13 +103,13 @@ fn functions(functions: &Functions) -> Finding {
     }
     let Functions { address, own, others, known_version } = functions;
     let own = match own {
-        Own::Missing => format!("version {known_version} is loaded at the next start or by `leasehold migrate`"),
+        Own::Missing => format!("version {known_version} will be loaded at the next start or by `leasehold migrate`"),
         Own::Loaded | Own::Altered => format!("version {known_version} is loaded"),
     };
     let others: Vec<String> = others.iter().map(u32::to_string).collect();
     let others = match others.as_slice() {
         [] => String::new(),
-        _ => format!("; of other versions of the program there: {}", others.join(", ")),
+        _ => format!("; other versions also loaded: {}", others.join(", ")),
     };
     Finding::ok(CHECK, format!("{address}: {own}{others}"))
 }
@@ -123,10 +127,13 @@ fn schema(report: &Report, config: &PartitionConfig) -> Finding {
         CHECK,
         match &report.contents {
             Contents::Empty => {
-                format!("nothing under `{prefix}:`; it is set up at the next start or by `leasehold migrate`")
+                format!("nothing under `{prefix}:`; it will be set up at the next start or by `leasehold migrate`")
             }
             Contents::Store { partitions, .. } if report.upgrade.is_some() && !report.awaits_switch() => {
-                format!("`{prefix}:` is upgraded at the next start or by `leasehold migrate`, {}", counts(*partitions))
+                format!(
+                    "`{prefix}:` will be upgraded at the next start or by `leasehold migrate`, {}",
+                    counts(*partitions)
+                )
             }
             Contents::Store { version, partitions, store_id } => {
                 format!("`{prefix}:` has version {version}, {}, identity {store_id}", counts(*partitions))
@@ -152,13 +159,13 @@ fn keys(keys: &Keyspace) -> Vec<Finding> {
         .collect();
     if keys.strays > 0 {
         let names: Vec<String> = keys.stray_names.iter().map(|name| printable(name)).collect();
-        let detail = format!("{} keys are none of these, such as {}", keys.strays, names.join(", "));
-        let remedy = "another program writes under the same prefix; give one of the two another one";
+        let detail = format!("{} keys do not belong to Leasehold, such as {}", keys.strays, names.join(", "));
+        let remedy = "another program writes under the same prefix; give each program its own prefix";
         findings.push(Finding::warning(CHECK, detail, remedy));
     }
     if !keys.complete {
-        let detail = "the servers hold more keys than are looked at, so that these numbers are too low";
-        findings.push(Finding::warning(CHECK, detail, "count with `redis-cli --scan --pattern` where it matters"));
+        let detail = "the servers have too many keys to scan them all, so these numbers are too low";
+        findings.push(Finding::warning(CHECK, detail, "for exact numbers, use `redis-cli --scan --pattern`"));
     }
     findings
 }
@@ -170,7 +177,11 @@ fn largest_key((name, bytes): &(String, u64)) -> Finding {
         return Finding::ok(CHECK, detail);
     }
     let detail = format!("{detail}; ElastiCache does not move a slot with a key over 256 MB");
-    Finding::warning(CHECK, detail, "add shards before that size; give a new store more partitions")
+    Finding::warning(
+        CHECK,
+        detail,
+        "add shards before the key reaches that size; use more partitions when you create a new store",
+    )
 }
 
 #[cfg(test)]

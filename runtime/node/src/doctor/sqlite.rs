@@ -14,7 +14,7 @@ pub async fn findings(path: &Path, config: &PartitionConfig) -> Vec<Finding> {
     }
     let mut file = match inspect(path).await {
         Ok(report) => finding(&report, config),
-        Err(error) => Finding::failure("store", printable(&cause(&error)), "mend the file, or store.path"),
+        Err(error) => Finding::failure("store", printable(&cause(&error)), "repair the file, or correct store.path"),
     };
     if let Some(free) = place.free_bytes {
         file.detail = format!("{}; {} MiB free", file.detail, free >> 20);
@@ -33,14 +33,14 @@ fn finding(report: &FileReport, config: &PartitionConfig) -> Finding {
         None => "not open in any process".to_owned(),
     };
     match report.kind {
-        FileKind::Missing => Finding::ok("store", format!("{shown} will be made")),
+        FileKind::Missing => Finding::ok("store", format!("{shown} will be created")),
         FileKind::Empty => Finding::ok("store", format!("{shown} is empty and will be set up, {owner}")),
         // One that is foreign has been an obstacle.
         FileKind::Store(_) | FileKind::Foreign => {
             let version = match report.kind {
                 FileKind::Store(version) if version < report.known_version => {
                     format!(
-                        "schema version {version}, raised to {} at the next start or by `leasehold migrate`",
+                        "schema version {version}, to be upgraded to {} at the next start or by `leasehold migrate`",
                         report.known_version
                     )
                 }
@@ -71,13 +71,13 @@ mod tests {
             upgrade: None,
         };
         for (kind, verdict, told) in [
-            (FileKind::Missing, Verdict::Ok, "will be made"),
+            (FileKind::Missing, Verdict::Ok, "will be created"),
             (FileKind::Empty, Verdict::Ok, "will be set up"),
-            (FileKind::Foreign, Verdict::Failure, "no store"),
+            (FileKind::Foreign, Verdict::Failure, "not a Leasehold store"),
             (FileKind::Store(3), Verdict::Failure, "versions up to 2"),
             (FileKind::Store(2), Verdict::Ok, "schema version 2, 256 flow"),
             (FileKind::Store(2), Verdict::Ok, "open in another process (pid 7)"),
-            (FileKind::Store(1), Verdict::Ok, "raised to 2"),
+            (FileKind::Store(1), Verdict::Ok, "upgraded to 2"),
         ] {
             let found = finding(&FileReport { kind, ..report.clone() }, &config);
             assert_eq!(found.verdict, verdict, "{found:?}");

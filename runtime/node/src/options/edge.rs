@@ -57,7 +57,7 @@ pub fn detail(error: &EngineError) -> String {
 }
 
 fn tls(http: &Http) -> Result<Option<Tls>, String> {
-    let lacks = |key| Err(format!("http.{key}: empty; HTTPS needs both tls_cert and tls_key"));
+    let lacks = |key| Err(format!("http.{key}: not set; HTTPS needs both tls_cert and tls_key"));
     match (http.tls_cert.as_str(), http.tls_key.as_str()) {
         ("", "") => Ok(None),
         ("", _) => lacks("tls_cert"),
@@ -82,10 +82,14 @@ fn access(Access { proxy, grant }: &Access, http: &Http) -> Result<AccessOptions
     }
     let mistake = match (proxy.from.is_empty(), grant.is_empty()) {
         (true, true) => return Ok(options),
-        (true, false) => "access.proxy.from: empty, so no grant could apply; list the addresses of the proxy",
-        (false, true) => "access.grant: none, so the proxy's people could do nothing; add a section [[access.grant]]",
+        (true, false) => "access.proxy.from: must be set to use access.grant; list the addresses of the proxy",
+        (false, true) => {
+            "access.grant: not set, so users who sign in through the proxy would have no permissions; add a section \
+             [[access.grant]]"
+        }
         (false, false) if http.token.0.is_empty() => {
-            "http.token: empty, so anybody could do everything without the proxy; set a token beside access.proxy"
+            "http.token: not set, so anyone who bypasses the proxy would have full access; set a token when you use \
+             access.proxy"
         }
         (false, false) => {
             let proxy = Proxy::new(&proxy.from, &proxy.user_header, &proxy.groups_header);
@@ -100,7 +104,7 @@ fn pages(dashboard: &Dashboard, http: &Http) -> Result<Option<Pages>, String> {
     let first = dashboard.prefix.split('/').find(|word| !word.is_empty());
     if first.is_none_or(|word| TAKEN.contains(&word)) {
         return Err(format!(
-            "dashboard.prefix: {:?} would cover paths of the API; choose another, as /ui",
+            "dashboard.prefix: {:?} conflicts with the API's paths; choose another prefix, such as /ui",
             dashboard.prefix
         ));
     }

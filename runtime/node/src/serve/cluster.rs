@@ -50,13 +50,17 @@ pub async fn refuse_outsider(node: &Node) -> Result<(), String> {
         return Ok(());
     };
     let roster = store.roster().await.map_err(|error| {
-        format!("store: its nodes cannot be read, so a cluster may be serving it: {error}. Start again once it answers")
+        format!(
+            "store: cannot check whether a cluster is using this store: {error}. Start again once the \
+             store responds"
+        )
     })?;
     let mut live = roster.members.iter().filter(|member| member.row.lives_at(roster.now));
     let Some(info) = live.find_map(|member| NodeInfo::decode(member.card.as_deref()?)) else { return Ok(()) };
     Err(format!(
-        "cluster.listen: empty, while a cluster serves this store (it has a node at {}). Its nodes could not reach \
-         the partitions that this one takes. Set cluster.listen, as 0.0.0.0:7421, or stop the cluster first",
+        "cluster.listen: not set, but a cluster serves this store (it has a node at {}). Its nodes could not reach \
+         the partitions that this one takes. Set cluster.listen, for example to 0.0.0.0:7421, or stop the \
+         cluster first",
         printable(&info.address)
     ))
 }
@@ -67,7 +71,9 @@ pub async fn leave(node: &Node, config: &Cluster) {
     let handover = async {
         match node.engine().leave_cluster(HANDOVER).await {
             Ok(()) => tracing::info!(kept = node.engine().cluster_report().map(|it| it.served), "left the cluster"),
-            Err(error) => tracing::warn!(%error, "some partitions were not handed over; they are free after the stop"),
+            Err(error) => {
+                tracing::warn!(%error, "some partitions were not handed over; other nodes take them after shutdown");
+            }
         }
     };
     tokio::join!(handover, linger);
@@ -84,6 +90,6 @@ mod tests {
         let node = Node::builder().backend(backend.clone()).open().await.unwrap();
         assert_eq!(refuse_outsider(&node).await, Ok(()));
         backend.faults().next_ownership(CallFault::Busy);
-        assert!(refuse_outsider(&node).await.unwrap_err().contains("its nodes cannot be read"));
+        assert!(refuse_outsider(&node).await.unwrap_err().contains("cannot check whether a cluster"));
     }
 }

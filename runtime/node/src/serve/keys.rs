@@ -30,12 +30,13 @@ pub(super) async fn review(engine: &dyn Engine, access: &Access, is_restored: bo
     }
     let keys = match live_keys(engine).await {
         Ok(keys) => keys,
-        Err(error) => return tracing::warn!(%error, is_restored, "the API keys cannot be reviewed"),
+        Err(error) => return tracing::warn!(%error, is_restored, "could not check the API keys at start-up"),
     };
     if is_restored && !keys.is_empty() {
         tracing::warn!(
             keys = keys.iter().map(|key| key.name.as_str()).collect::<Vec<_>>().join(", "),
-            "this store is a restored backup, in which these keys work; revoke or rotate again those that ended later"
+            "this store is a restored backup in which these API keys are valid; if you revoked or rotated any of them \
+             after the backup, do so again"
         );
     }
     for grant in free {
@@ -44,7 +45,8 @@ pub(super) async fn review(engine: &dyn Engine, access: &Access, is_restored: bo
             tracing::warn!(
                 group = grant.group,
                 key = key.name,
-                "this group's work escapes the limits of its tenant's key; give its grant budget_ids or quota_policy_id"
+                "this group can submit work without the limits of its namespace's API key; set budget_ids or \
+                 quota_policy_id in the group's grant"
             );
         }
     }

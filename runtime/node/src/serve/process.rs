@@ -60,7 +60,7 @@ pub fn raise_handle_limit() -> Option<u64> {
     if limit.current? < wanted
         && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), ..limit })
     {
-        tracing::warn!(%error, limit = limit.current, "the limit on file handles stays; raise it with `ulimit -n`");
+        tracing::warn!(%error, limit = limit.current, "could not raise the open file limit; raise it with `ulimit -n`");
     }
     getrlimit(Resource::Nofile).current
 }

@@ -61,7 +61,7 @@ pub(super) async fn idle(source: &dyn Transfer, config: PartitionConfig) -> Stor
         return Err(StoreError::refused(format!(
             "The source's inbox holds submits that no server has read yet, such as {}. Stop the applications that \
              submit within their transactions, run the server until it has emptied the inbox, and stop it again.",
-            entry.execution
+            entry.execution.plain()
         )));
     }
 
@@ -108,8 +108,9 @@ async fn no_live_leases(source: &dyn Transfer, config: PartitionConfig, now: Tim
 
     let Some((until, execution)) = longest.filter(|(until, _)| *until > now) else { return Ok(()) };
     Err(StoreError::refused(format!(
-        "Workers still hold leases in the source, such as on {execution}. Start the server, stop all workers \
-         gracefully, and then stop the server. If the workers were killed, wait {} s until their leases have expired.",
+        "Workers still hold leases in the source, such as on {}. Start the server, stop all workers gracefully, and \
+         then stop the server. If the workers were killed, wait {} s until their leases have expired.",
+        execution.plain(),
         until.since(now).div_ceil(1000)
     )))
 }

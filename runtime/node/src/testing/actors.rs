@@ -13,14 +13,15 @@ impl TestNode {
 
     /// Stores a state as other code would have written it, for the test of a migration.
     pub async fn set_stored<A>(&self, address: Address<A>, state: &impl Serialize, schema: u32) {
-        let json = serde_json::to_vec(state).unwrap_or_else(|error| panic!("the state is no JSON: {error}"));
+        let json =
+            serde_json::to_vec(state).unwrap_or_else(|error| panic!("the state cannot be serialized as JSON: {error}"));
         let mut put = PutActor::new(address.name(), address.key(), JsonText::new(json).expect("serde writes JSON"));
         let stored = async {
             let old = self.engine().read_actor(ReadActor::new(address.name(), address.key())).await?;
             (put.if_version, put.schema, put.force) = (old.version, Some(schema), true);
             self.engine().put_actor(put).await
         };
-        stored.await.unwrap_or_else(|error| panic!("the state of {address} is refused: {error}"));
+        stored.await.unwrap_or_else(|error| panic!("could not set the state of {address}: {error}"));
     }
 
     /// Lets the test go on when a message has failed for good and has paused its mailbox.
@@ -41,7 +42,10 @@ impl TestNode {
             for mailbox in page.items {
                 if let Some(poison) = mailbox.paused.and_then(|pause| pause.poison) {
                     let (name, key, cause) = (mailbox.name, mailbox.key, self.explanation(poison).await);
-                    panic!("a failed message has paused {name}/{key}; `allow_poison` expects that\n{cause}");
+                    panic!(
+                        "a failed message has paused {name}/{key}; call `allow_poison` if the test expects \
+                         this\n{cause}"
+                    );
                 }
             }
             next = page.next.map(Some);

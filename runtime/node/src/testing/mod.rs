@@ -111,7 +111,7 @@ impl TestNode {
     /// Starts a node whose clock begins at this time, so that a test of dates repeats.
     pub async fn start_at(time: TimestampMs) -> Self {
         let opened = Self::open(Node::builder().memory(), time, true).await;
-        opened.unwrap_or_else(|error| panic!("no test node: {error}"))
+        opened.unwrap_or_else(|error| panic!("could not start the test node: {error}"))
     }
 
     /// Opens a node on the builder's store, which no other node may use. Replaces the builder's options and clock.
@@ -170,14 +170,14 @@ impl TestNode {
     pub async fn outcome(&self, id: ExecutionId) -> Outcome {
         self.insist(Skip { until: Some(id), ..Skip::default() }).await;
         let outcome = self.client().codec(self.codec.clone()).wait(id, self.patience).await;
-        outcome.unwrap_or_else(|error| panic!("no outcome of {id}: {error}"))
+        outcome.unwrap_or_else(|error| panic!("could not get the outcome of {id}: {error}"))
     }
 
     /// Acts as [`Self::outcome`], and reads the result as JSON. Panics with the reason if the execution has failed.
     pub async fn result<T: DeserializeOwned>(&self, id: ExecutionId) -> T {
         let outcome = self.outcome(id).await;
         assert!(outcome.is_success(), "{}", self.explanation(id).await);
-        outcome.json().unwrap_or_else(|error| panic!("the result of {id} has another type: {error}"))
+        outcome.json().unwrap_or_else(|error| panic!("the result of {id} does not have the expected type: {error}"))
     }
 
     /// Skips time for a caller that names lanes and leases itself.
@@ -191,8 +191,8 @@ impl TestNode {
     }
 
     async fn run_alone(&self, worker: WorkerBuilder, submission: Submission) -> Outcome {
-        worker.start().await.unwrap_or_else(|error| panic!("the worker does not start: {error}"));
-        let submitted = submission.send().await.unwrap_or_else(|error| panic!("the payload is refused: {error}"));
+        worker.start().await.unwrap_or_else(|error| panic!("could not start the worker: {error}"));
+        let submitted = submission.send().await.unwrap_or_else(|error| panic!("the submission was rejected: {error}"));
         let outcome = self.outcome(submitted.execution_id).await;
         if !outcome.is_success() {
             // An outcome has no reason, and the node is about to end. A test shows this only if it fails.
@@ -211,7 +211,7 @@ impl TestNode {
         fleets.retain(|fleet| fleet.status().health == FleetHealth::Claiming && !fleet.is_paused());
         skip.lanes = Some(fleets.iter().flat_map(|fleet| fleet.options().lanes.clone()).collect());
         skip.wait = self.patience;
-        let skipped = self.skip(&skip).await.unwrap_or_else(|error| panic!("time is not skipped: {error}"));
+        let skipped = self.skip(&skip).await.unwrap_or_else(|error| panic!("could not skip time: {error}"));
         self.refuse_poison().await;
         if !matches!(skipped.stop, Stop::Reached | Stop::Ended) {
             let mut lines = vec![skipped.message];

@@ -135,7 +135,10 @@ impl Skipper {
 
     pub async fn skip(&self, skip: &Skip) -> EngineResult<Skipped> {
         if skip.to.or(skip.by.map(|by| self.after(by))).is_some_and(|to| to >= NEVER) {
-            let detail = format!("the clock ends at {}; skip less, and count in milliseconds", Rfc3339(NEVER));
+            let detail = format!(
+                "the test clock cannot go past {}; skip less time, and check that the value is in milliseconds",
+                Rfc3339(NEVER)
+            );
             return Err(EngineError::invalid_input(detail));
         }
         if let Some(id) = skip.until {
@@ -279,22 +282,26 @@ impl Course<'_> {
         let ready = if stop == Stop::Busy { look.ready } else { BTreeSet::new() };
         let running = look.leases.iter().find(|held| self.skip.waits_for(held));
         let message = match (stop, running, ready.first()) {
-            (Stop::Reached, ..) => "all has happened that was due".to_owned(),
-            (Stop::Ended, ..) => "the execution has ended".to_owned(),
-            (Stop::Stuck, ..) => "no time ends the execution; give it the message, the vote or the worker that it \
-                                  waits for"
-                .to_owned(),
+            (Stop::Reached, ..) => "everything that was due has run".to_owned(),
+            (Stop::Ended, ..) => "the execution has finished".to_owned(),
+            (Stop::Stuck, ..) => {
+                "skipping time cannot finish the execution; provide the message, the approval or the worker that \
+                 it waits for"
+                    .to_owned()
+            }
             (Stop::Limit, ..) => format!(
-                "the goal is not met after {} timers; stop a schedule or a loop without end, or advance by a duration",
+                "gave up after {} timers; stop any schedule or endless loop, or advance by a fixed duration",
                 self.timers
             ),
             (Stop::Busy, Some(held), _) => format!(
-                "worker {} still runs {}, and no time is skipped while a handler runs; let it return, or make it \
-                 wait in a step",
+                "worker {} is still running {}, and time cannot be skipped while a handler runs; let the handler \
+                 return, or make it wait in a step",
                 held.lease.worker_id, held.execution_id
             ),
             (Stop::Busy, None, Some(lane)) => format!("no worker has claimed the work in lane {lane}; start one"),
-            (Stop::Busy, None, None) => "the real time ran out before the goal; wait longer, or skip less".to_owned(),
+            (Stop::Busy, None, None) => {
+                "timed out in real time while skipping; allow more time, or skip less".to_owned()
+            }
         };
         Skipped { stop, to: self.to, jumps: self.jumps, leases: look.leases, ready, message }
     }

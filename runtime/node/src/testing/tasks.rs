@@ -32,10 +32,10 @@ pub async fn run_task<I: Serialize, O: DeserializeOwned + 'static, Args>(
 ) -> Result<O, TaskError> {
     let node = TestNode::start().await;
     let worker = node.worker(KIND).task(task, handler);
-    worker.start().await.unwrap_or_else(|error| panic!("the worker does not start: {error}"));
+    worker.start().await.unwrap_or_else(|error| panic!("could not start the worker: {error}"));
 
     let submitted = node.client().submit_task(task, input).await;
-    let handle = submitted.unwrap_or_else(|error| panic!("the submission is refused: {error}"));
+    let handle = submitted.unwrap_or_else(|error| panic!("the submission was rejected: {error}"));
     let output = node.output(&handle).await;
     node.shutdown().await;
     output

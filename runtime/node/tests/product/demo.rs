@@ -56,7 +56,7 @@ fn every_execution_is_accounted_for() {
     // The file is kept, and a second demo does not touch it.
     let again = demo();
     assert_eq!(again.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&again.stderr).contains("the demo needs a fresh file"));
+    assert!(String::from_utf8_lossy(&again.stderr).contains("the demo needs a new file"));
 }
 
 #[tokio::test]
@@ -126,7 +126,7 @@ fn an_open_demo_is_refused_beyond_loopback_before_it_makes_a_file() {
     let mut demo = Command::new(env!("CARGO_BIN_EXE_leasehold"));
     let output =
         demo.args(["demo", "--open", "--listen", "0.0.0.0:0", "--path", "demo.db"]).current_dir(&dir).output().unwrap();
-    assert!(String::from_utf8_lossy(&output.stderr).contains("give a loopback address"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("use a loopback address"), "{output:?}");
     assert_eq!((output.status.code(), dir.path().read_dir().unwrap().count()), (Some(1), 0));
 }
 

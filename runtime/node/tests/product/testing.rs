@@ -86,7 +86,7 @@ async fn what_no_time_ends_is_explained_at_once() {
     let client = node.client();
     let id = client.submit_json("listen", &()).await.unwrap().execution_id;
     let told = panic_of(node.outcome(id)).await;
-    assert!(told.starts_with("no time ends") && told.contains("numbers"), "{told}");
+    assert!(told.starts_with("skipping time cannot finish") && told.contains("numbers"), "{told}");
     client.send(id, "numbers", &7).await.unwrap();
     assert_eq!(node.result::<u32>(id).await, 7);
 
@@ -111,7 +111,7 @@ async fn no_time_is_skipped_while_a_handler_runs() {
     begins.recv().await;
     let node = node.patience(Duration::from_millis(50));
     let told = panic_of(node.advance(DAY)).await;
-    assert!(told.contains(&format!("worker w still runs {id}")) && told.contains("runs on worker"), "{told}");
+    assert!(told.contains(&format!("worker w is still running {id}")) && told.contains("runs on worker"), "{told}");
     assert!(node.now() < START.plus(3_600_000));
 }
 

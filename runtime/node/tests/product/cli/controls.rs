@@ -63,7 +63,7 @@ async fn a_slot_that_a_cancelled_handler_keeps_needs_no_higher_limit() {
     server.json(&["cancel", &first]).await;
     let blocker = &server.json(&explain).await["blockers"][0];
     assert_eq!((&blocker["cause"], &blocker["command"]), (&json!("concurrency_limit"), &json!(null)));
-    assert!(blocker["changes_at"].is_string() && blocker.to_string().contains("handlers stop: 1"), "{blocker}");
+    assert!(blocker["changes_at"].is_string() && blocker.to_string().contains("lost their lease: 1"), "{blocker}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

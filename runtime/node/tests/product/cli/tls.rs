@@ -40,7 +40,7 @@ async fn a_server_that_cannot_be_trusted_gets_no_request() {
         (&url, None, "no trusted authority"),
         (&url, Some(other.certificate()), "no trusted authority"),
         (&misnamed, Some(other.certificate()), "for another name"),
-        (&url, Some(own.server_key()), "holds no valid certificate"),
+        (&url, Some(own.server_key()), "contains no valid certificate"),
         (&url, Some(own.certificate().with_extension("none")), "does not exist"),
         (&format!("https://{}", server.address), None, "does not speak TLS"),
     ] {
@@ -59,6 +59,6 @@ async fn the_demo_sends_no_work_to_a_server_that_is_not_its_own() {
     let (server, dir) = (Server::start().await, tempfile::tempdir().unwrap());
     let mut demo = command(&["demo", "--via", &server.url(), "--path"]);
     demo.arg(dir.path().join("demo.db"));
-    run(demo).await.says(1, "leads to another server");
+    run(demo).await.says(1, "reaches a different server");
     assert_eq!(server.all().await.len(), 0);
 }

@@ -109,14 +109,14 @@ async fn a_setting_of_access_that_cannot_work_is_refused_with_its_key() {
     let dir = tempfile::tempdir().unwrap();
     let proxy = "[access.proxy]\nfrom = [\"10.0.0.1\"]\n";
     for (file, cause) in [
-        ("[http]\ntls_cert = \"a.pem\"\n".to_owned(), "http.tls_key: empty"),
+        ("[http]\ntls_cert = \"a.pem\"\n".to_owned(), "http.tls_key: not set"),
         ("[http]\ntls_cert = \"a.pem\"\ntls_key = \"b\"\n".to_owned(), "a.pem does not exist"),
-        (format!("{proxy}{GRANT}"), "http.token: empty"),
-        (format!("{TOKEN}{proxy}"), "access.grant: none"),
-        (format!("{TOKEN}{GRANT}"), "access.proxy.from: empty"),
+        (format!("{proxy}{GRANT}"), "http.token: not set"),
+        (format!("{TOKEN}{proxy}"), "access.grant: not set"),
+        (format!("{TOKEN}{GRANT}"), "access.proxy.from: must be set"),
         (format!("{TOKEN}{proxy}{GRANT}").replace("10.0.0.1", "proxy"), "access.proxy: from: \"proxy\" is no address"),
         (format!("{TOKEN}{proxy}{GRANT}").replace("operator", "boss"), "access.grant, number 1: role"),
-        ("[dashboard]\nprefix = \"/v1/ui\"\n".to_owned(), "would cover paths of the API"),
+        ("[dashboard]\nprefix = \"/v1/ui\"\n".to_owned(), "conflicts with the API's paths"),
         ("[dashboard]\nframe_ancestors = [\"a; script-src *\"]\n".to_owned(), "frame_ancestors"),
     ] {
         let told = refused(configured(dir.path(), &file)).await;
@@ -168,7 +168,7 @@ async fn the_command_dashboard_shows_a_remote_server_with_the_rights_of_its_key(
         let key = issued.json().unwrap()["secret"].as_str().unwrap().to_owned();
         let args = ["dashboard", "--port", "0", "--prefix", "a/b/", "--url", server.client.url(), "--token", &key];
         let mut child = command(dir.path(), &[], &args).spawn().unwrap();
-        Log::of(&mut child).until(&format!("acts there as {role}")).await;
+        Log::of(&mut child).until(&format!("can use this dashboard as {role}")).await;
         let home = BufReader::new(child.stdout.take().unwrap()).lines().next_line().await.unwrap().unwrap();
         let (url, page) = (home.strip_suffix("/a/b").unwrap(), format!("/a/b/executions/{}", id.plain()));
         assert_eq!(header(&get(url, "/", &[]).await, "location"), "/a/b");
@@ -203,7 +203,7 @@ async fn the_start_names_the_keys_of_a_restored_backup_once_and_a_grant_without_
     let key = json!({"name": "leaked", "role": "worker", "namespace": "shop", "budget_ids": budgets});
     source.client.post("/v1/api-keys", &key).await.unwrap();
     assert!(source.run(dir.path(), &["backup", "copy.db", "--token", "hunter2"]).await.0);
-    for (limits, expected) in [(&*format!("budget_ids = {BUDGETS}"), "restored backup"), ("", "escapes the limits")] {
+    for (limits, expected) in [(&*format!("budget_ids = {BUDGETS}"), "restored backup"), ("", "without the limits")] {
         let mut server = start("copy.db", limits).await;
         server.signal("-TERM").await;
         let mut named = Vec::new();

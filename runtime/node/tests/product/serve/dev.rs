@@ -55,7 +55,7 @@ async fn a_test_server_waits_for_work_and_keeps_or_drops_the_leases_that_are_nam
     for (body, cause) in [
         (json!({"by": 1}), "by_ms"),
         (json!({"by_ms": 1, "to_ms": 1}), "send one"),
-        (json!({"by_ms": u64::MAX}), "the clock ends"),
+        (json!({"by_ms": u64::MAX}), "clock cannot go past"),
         (json!({"wait_ms": 25_001}), "25000"),
         (json!({"until": "fp0-00000000-0000-0000-0000-000000000001"}), "not_found"),
     ] {
@@ -165,7 +165,7 @@ async fn a_busy_port_a_missing_folder_and_a_missing_command_are_named() {
     for (args, cause) in [
         (&["--port", &port][..], "is in use; stop the server"),
         (&["--port", "0", "--watch", "nowhere", "--", "true"], "--watch nowhere: "),
-        (&["--port", "0", "--memory", "--", "./absent"], "\"./absent\" is not found"),
+        (&["--port", "0", "--memory", "--", "./absent"], "\"./absent\" was not found"),
     ] {
         let told = refused(command(dir.path(), &[], &[&["dev"], args].concat())).await;
         assert!(told.contains(cause), "{told}");

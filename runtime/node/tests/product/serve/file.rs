@@ -99,7 +99,7 @@ async fn a_deleted_file_is_named_everywhere_and_saved_by_a_backup() {
             assert!(told.contains(CAUSE), "{told}");
         }
         let (well, told) = server.run(dir.path(), &["doctor"]).await;
-        assert!(!well && told.contains("replaced under its server (pid "), "{told}");
+        assert!(!well && told.contains("replaced while a server was using it (pid "), "{told}");
         assert!(server.run(dir.path(), &["backup", "copy.db"]).await.0);
         assert_eq!(server.end("-TERM").await, Some(0));
         serve_copy(dir.path()).await.assert_states(&[id], "waiting").await;
@@ -117,8 +117,8 @@ async fn a_write_without_room_names_the_cause_and_work_goes_on_afterwards() {
     prlimit(pid, Resource::Fsize, rustix::process::Rlimit { current: Some(1024), ..usual }).unwrap();
     let answer = server.submit().await.unwrap_err();
     let health = server.client.get("/healthz").await.unwrap_err().to_string();
-    for told in [answer, health, server.log.until("limit on file sizes").await] {
-        assert!(told.contains("limit on file sizes") && told.contains("MiB free"), "{told}");
+    for told in [answer, health, server.log.until("file size limit").await] {
+        assert!(told.contains("file size limit") && told.contains("MiB free"), "{told}");
     }
     prlimit(pid, Resource::Fsize, usual).unwrap();
     tokio::time::timeout(PATIENCE, async { while server.submit().await.is_err() {} }).await.unwrap();

@@ -66,7 +66,9 @@ async fn a_certificate_changes_under_load_and_a_broken_pair_keeps_the_old_one() 
         assert!(created.starts_with("HTTP/1.1 201"), "{created}");
         install(&new.server_certificate(), "cert");
         tokio::select! {
-            line = server.log.until("does not belong to") => assert!(line.contains("the old certificate stays"), "{line}"),
+            line = server.log.until("does not belong to") => {
+                assert!(line.contains("using the old certificate"), "{line}");
+            }
             () = async { loop { skip().await } } => {}
         }
         connect(&address, &[&old]).await.unwrap();

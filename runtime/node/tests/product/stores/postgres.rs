@@ -52,7 +52,7 @@ impl Server {
 #[tokio::test]
 async fn an_address_that_leads_nowhere_is_refused() {
     for (url, told) in [
-        ("mysql://me:geheim@127.0.0.1/db", &["none of a PostgreSQL server", "postgres://role:password@host"][..]),
+        ("mysql://me:geheim@127.0.0.1/db", &["not a PostgreSQL URL", "postgres://role:password@host"][..]),
         ("postgres://me:geheim@127.0.0.1:port/db", &["cannot be read", "postgres://role:password@host"]),
         // Nobody listens on the port for reserved use.
         ("postgres://me:geheim@127.0.0.1:1/db", &["postgres://me@127.0.0.1:1/db", "the host, the port"]),
@@ -105,11 +105,11 @@ async fn a_server_that_will_not_do_is_refused_and_left_alone() {
     store.refused(&["version 13.14", "14 or newer"]).await;
     assert_eq!(server.dump("old"), before);
 
-    // A database that takes no writes.
+    // A database that does not accept writes.
     let store = server.database("standing");
     server.sql("postgres", "ALTER DATABASE standing SET default_transaction_read_only = on");
     let before = server.dump("standing");
-    store.refused(&["takes no writes"]).await;
+    store.refused(&["does not accept writes"]).await;
     assert_eq!(server.dump("standing"), before);
 }
 
@@ -157,10 +157,10 @@ async fn a_schema_is_brought_up_to_date_once_and_told_beforehand() {
     server.sql("shop", "DROP TABLE leasehold.kept; DELETE FROM leasehold.migrations WHERE version > 2");
     let before = server.dump("shop");
     assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(Some(2), 13, true)]);
-    assert_found(&store.diagnosis("schema", &[]).await, "ok", "version 2, raised to 13");
+    assert_found(&store.diagnosis("schema", &[]).await, "ok", "version 2, to be upgraded to 13");
     assert_eq!(server.dump("shop"), before, "it was only told");
     let told = store.done(&["migrate"]).await;
-    assert!(told.contains("was brought from version 2 to 13"), "{told}");
+    assert!(told.contains("was upgraded from version 2 to 13"), "{told}");
     let tables = "SELECT count(*) FROM pg_tables WHERE schemaname = 'leasehold'";
     assert_eq!(server.sql("shop", tables).trim(), made.matches("CREATE TABLE leasehold.").count().to_string());
     assert_eq!(store.steps(&["migrate"]).await, [(Some(13), 13, false)]);
@@ -205,7 +205,7 @@ async fn the_doctor_tells_how_a_server_stands_and_alters_nothing() {
     let server = Server::start();
     let store = server.database("shop");
     let before = server.dump("shop");
-    assert_found(&store.diagnosis("schema", &[]).await, "ok", "leasehold is missing and is made");
+    assert_found(&store.diagnosis("schema", &[]).await, "ok", "leasehold does not exist and will be created");
     assert_eq!(server.dump("shop"), before);
 
     let serving = store.serve().await;
@@ -214,7 +214,7 @@ async fn the_doctor_tells_how_a_server_stands_and_alters_nothing() {
         ("durability", "fsync and full_page_writes are on, synchronous_commit is on"),
         ("schema", "version 13, 4 flow, 32 budget and 32 quota partitions, identity "),
         ("store clock", "within 2000 ms"),
-        ("nodes", "1 live, 0 lapsed, 0 dead"),
+        ("nodes", "1 live, 0 expired, 0 dead"),
         ("partitions", "all 69 are held by live nodes"),
     ] {
         assert_found(&store.diagnosis(check, &[]).await, "ok", part);
@@ -226,8 +226,8 @@ async fn the_doctor_tells_how_a_server_stands_and_alters_nothing() {
     let lapse = "UPDATE leasehold.leases SET expires_at = 0";
     server.sql("shop", lapse);
     let before = server.dump("shop");
-    assert_found(&store.diagnosis("nodes", &[]).await, "warning", "0 live, 1 lapsed, 0 dead; nothing runs");
-    assert_found(&store.diagnosis("partitions", &[]).await, "warning", "0 of 69 are held by live nodes, 69 by nodes");
+    assert_found(&store.diagnosis("nodes", &[]).await, "warning", "0 live, 1 expired, 0 dead; no node is running");
+    assert_found(&store.diagnosis("partitions", &[]).await, "warning", "0 of 69 are held by live nodes, 69 by expired");
     assert_eq!(server.dump("shop"), before);
 
     server.sql("postgres", "ALTER DATABASE shop SET synchronous_commit = off");

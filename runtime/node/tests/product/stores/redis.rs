@@ -62,11 +62,11 @@ async fn a_server_that_is_too_old_is_refused_and_only_read() {
     for (info, told) in [
         (
             "redis_version:6.2.14\r\nmaxmemory_policy:noeviction\r\naof_enabled:1\r\n",
-            "Redis 6.2.14, and the engine needs Redis 7.0",
+            "Redis 6.2.14, but Leasehold needs Redis 7.0",
         ),
         (
             "redis_version:7.2.4\r\nvalkey_version:7.1.0\r\nmaxmemory_policy:noeviction\r\naof_enabled:1\r\n",
-            "Valkey 7.1.0, and the engine needs Valkey 7.2",
+            "Valkey 7.1.0, but Leasehold needs Valkey 7.2",
         ),
     ] {
         let impostor = Impostor::start(info);
@@ -129,7 +129,7 @@ async fn contents_that_cannot_be_used_are_refused_and_left_alone() {
         // Keys of another program under the names the engine would use.
         for (words, told) in [
             (&["SET", "leasehold:{s}:meta", "theirs"][..], "another program"),
-            (&["HSET", "leasehold:{s}:meta", "theirs", "1"], "is no description of a store"),
+            (&["HSET", "leasehold:{s}:meta", "theirs", "1"], "does not contain Leasehold's metadata"),
             (&["SET", "leasehold:{s}:nodes", "theirs"], "{s}:nodes exists"),
             (&["HSET", "leasehold:{p3}:head", "owner", "theirs"], "{p3}:head exists"),
         ] {
@@ -169,11 +169,11 @@ async fn a_library_is_loaded_once_and_told_beforehand_and_a_newer_one_stays() {
         let store = configured(&server.url());
         let before = dump(&server);
         assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(None, LIBRARY, true), (None, SCHEMA, true)]);
-        assert_found(&store.diagnosis("functions", &[]).await, "ok", "version 9 is loaded at the next start");
+        assert_found(&store.diagnosis("functions", &[]).await, "ok", "version 9 will be loaded at the next start");
         assert_eq!(dump(&server), before, "it was only told");
         assert_eq!(store.steps(&["migrate"]).await, [(None, LIBRARY, true), (None, SCHEMA, true)]);
         assert_eq!(store.steps(&["migrate"]).await, [(Some(LIBRARY), LIBRARY, false), (Some(SCHEMA), SCHEMA, false)]);
-        assert_found(&store.diagnosis("functions", &[]).await, "ok", "version 9 is loaded; of other versions");
+        assert_found(&store.diagnosis("functions", &[]).await, "ok", "version 9 is loaded; other versions");
         assert_eq!(server.command(&["FCALL", "leasehold_v10_f", "0"]).unwrap(), Reply::Integer(3));
 
         server.command(&["FUNCTION", "FLUSH"]).unwrap();
@@ -192,14 +192,14 @@ async fn the_doctor_tells_how_a_server_stands_and_alters_nothing() {
 
         let serving = store.serve().await;
         for (check, part) in [
-            ("store", "one server answers at 127.0.0.1:"),
+            ("store", "one server is reachable at 127.0.0.1:"),
             ("server", ", 0 replicas"),
             ("memory", "of 512 MiB, policy noeviction"),
-            ("persistence", "appendfsync everysec, class acknowledged: up to two seconds"),
+            ("persistence", "appendfsync everysec, class acknowledged: a power failure can lose up to two seconds"),
             ("functions", "version 9 is loaded"),
             ("schema", "version 7, 4 flow, 32 budget and 32 quota partitions, identity "),
             ("store clock", "within 2000 ms"),
-            ("nodes", "1 live, 0 lapsed, 0 dead"),
+            ("nodes", "1 live, 0 expired, 0 dead"),
             ("partitions", "all 69 are held by live nodes"),
         ] {
             assert_found(&store.diagnosis(check, &[]).await, "ok", part);
@@ -211,7 +211,7 @@ async fn the_doctor_tells_how_a_server_stands_and_alters_nothing() {
         let before = dump(&server);
         let keys = store.diagnosis("keys", &["--keys"]).await;
         assert_found(&keys, "ok", "leasehold:{s}:meta, hash, schema, identity and partition counts: 1 keys, 6 entries");
-        assert_found(&keys, "ok", "leasehold:{s}:leases7, hash, node to the end of its lease: 1 keys, 1 entries");
+        assert_found(&keys, "ok", "leasehold:{s}:leases7, hash, node to lease expiry: 1 keys, 1 entries");
         assert_found(
             &keys,
             "ok",
@@ -219,13 +219,13 @@ async fn the_doctor_tells_how_a_server_stands_and_alters_nothing() {
         );
         assert_found(&keys, "ok", "leasehold:{pN}:event, stream, events of one commit: 0 keys, 0 entries");
         assert_found(&keys, "ok", "leasehold:{pN}:blanked, sorted set, events of one commit, after an erasure: 0 keys");
-        assert_found(&keys, "warning", "2 keys are none of these");
+        assert_found(&keys, "warning", "2 keys do not belong to Leasehold");
         assert_eq!((keys.len(), dump(&server)), (20, before));
 
         let replicated = store.with("STORE__REDIS__DURABILITY", "replicated");
         assert_found(&replicated.diagnosis("server", &[]).await, "failure", "waits for 1 replicas");
         server.command(&["CONFIG", "SET", "maxmemory", "1"]).unwrap();
-        assert_found(&store.diagnosis("memory", &[]).await, "failure", "creates are refused");
+        assert_found(&store.diagnosis("memory", &[]).await, "failure", "submissions are rejected");
         server.command(&["CONFIG", "SET", "maxmemory", "0"]).unwrap();
         assert_found(&store.diagnosis("memory", &[]).await, "warning", "has no maxmemory");
         server.command(&["CONFIG", "SET", "appendfsync", "no"]).unwrap();
@@ -241,10 +241,10 @@ async fn every_primary_of_a_cluster_is_looked_at_and_brought_up_to_date() {
     let store = configured(&cluster.primary_urls()[0]);
     let libraries = [(None, LIBRARY, true); 3];
     assert_eq!(store.steps(&["migrate"]).await, [&libraries[..], &[(None, SCHEMA, true)]].concat());
-    assert_found(&store.diagnosis("store", &[]).await, "ok", "a Cluster answers");
+    assert_found(&store.diagnosis("store", &[]).await, "ok", "a Cluster is reachable");
     assert_eq!(store.diagnosis("functions", &[]).await.len(), 3);
     assert_found(&store.diagnosis("server", &[]).await, "ok", ", 1 replicas");
-    assert_found(&store.diagnosis("partitions", &[]).await, "warning", "0 of 69 are held by live nodes, 0 by nodes");
+    assert_found(&store.diagnosis("partitions", &[]).await, "warning", "0 of 69 are held by live nodes, 0 by expired");
 
     let serving = store.serve().await;
     assert_found(&store.diagnosis("partitions", &[]).await, "ok", "all 69 are held by live nodes");
@@ -252,7 +252,7 @@ async fn every_primary_of_a_cluster_is_looked_at_and_brought_up_to_date() {
     let keys = store.diagnosis("keys", &["--keys"]).await;
     assert_found(&keys, "ok", "largest key, about 1 MB");
     assert_found(&keys, "ok", "leasehold:{pN}:head, hash, owner, epoch, nonce, seq and time of a partition: 69 keys");
-    assert_found(&keys, "ok", "leasehold:{s}:leases7, hash, node to the end of its lease: 1 keys, 1 entries");
+    assert_found(&keys, "ok", "leasehold:{s}:leases7, hash, node to lease expiry: 1 keys, 1 entries");
     drop(serving);
 }
 

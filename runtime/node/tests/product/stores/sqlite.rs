@@ -97,5 +97,5 @@ impl Configured {
 async fn a_store_in_memory_has_nothing_to_bring_up_to_date() {
     let store = Configured::on("memory", &[]);
     assert_eq!(store.steps(&["migrate"]).await, []);
-    assert_found(&store.diagnosis("keys", &["--keys"]).await, "warning", "only a Valkey or Redis store");
+    assert_found(&store.diagnosis("keys", &["--keys"]).await, "warning", "only to a Valkey or Redis store");
 }

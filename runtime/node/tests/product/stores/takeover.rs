@@ -61,7 +61,7 @@ async fn a_second_node_waits_until_the_first_is_gone(store: &Configured) {
     assert_eq!(second.state(&new).await, "waiting");
     let all = store.diagnosis("partitions", &[]).await;
     crate::stores::assert_found(&all, "ok", "all 69 are held by live nodes");
-    crate::stores::assert_found(&store.diagnosis("nodes", &[]).await, "ok", "1 live, 0 lapsed, 1 dead");
+    crate::stores::assert_found(&store.diagnosis("nodes", &[]).await, "ok", "1 live, 0 expired, 1 dead");
 }
 
 #[tokio::test]

@@ -86,7 +86,7 @@ async fn killed_after(site: &Site, turns: usize) -> bool {
     let mut upgrade = Logged::start(site, "migrate");
     assert!(upgrade.logs("upgrading the store").await);
     for _ in 0..turns {
-        assert!(upgrade.logs("a turn of the upgrade").await);
+        assert!(upgrade.logs("a batch of upgraded records").await);
     }
     upgrade.0.kill().await.unwrap();
     !upgrade.logs("the store is upgraded").await
@@ -231,7 +231,7 @@ async fn a_damaged_record_stays_and_the_others_are_converted() {
     site.restore(SIGNALS);
     server.sql(r"INSERT INTO leasehold.kept VALUES (0, '\x0200', 'damaged')").unwrap();
     let mut upgrade = Logged::start(&site, "migrate");
-    assert!(upgrade.logs("a damaged record stays").await);
+    assert!(upgrade.logs("skipped a damaged record").await);
     upgrade.finishes().await;
     let left = server.sql("DELETE FROM leasehold.kept WHERE record = 'damaged' RETURNING partition").unwrap();
     assert_eq!(left.trim(), "0");

@@ -24,7 +24,7 @@ async fn an_operator_holds_drains_and_pins() {
 
     store.done(&["cluster", "drain", &a.address, "--wait"]).await;
     assert_eq!(owners(&steer(&store, &["partitions"]).await), ["b"; PARTITIONS as usize]);
-    assert_refused(&store, &["move", "0", "a"], "is drained and takes no partition").await;
+    assert_refused(&store, &["move", "0", "a"], "is drained and cannot take partitions").await;
     assert_refused(&store, &["move", "fp:4", "b"], "no partition fp:4").await;
     assert_refused(&store, &["drain", "x"], "no live node").await;
     store.done(&["cluster", "drain", &view["nodes"][0]["node"].as_str().unwrap()[..8], "--undo"]).await;
@@ -50,7 +50,7 @@ async fn the_command_neither_creates_nor_upgrades_a_store() {
     let (server, store) = postgres();
     assert_refused(&store, &["hold", "x"], "is not set up").await;
     assert_eq!(store.steps(&["migrate"]).await[0].0, None);
-    assert!(store.done(&["cluster"]).await.starts_with("no node runs\npartitions  8: 0 served"));
+    assert!(store.done(&["cluster"]).await.starts_with("no node is running\npartitions  8: 0 served"));
     server.sql("DELETE FROM leasehold.migrations WHERE version > 8").unwrap();
-    assert_refused(&store, &[], "older than this program").await;
+    assert_refused(&store, &[], "older format than this binary").await;
 }

@@ -30,7 +30,7 @@ async fn a_node_that_cannot_join_is_not_started() {
     let a = Member::start(&store, "a").await;
     let before = steer(&store, &["partitions"]).await;
     assert_not_started(&store.with("PARTITIONS__FLOW", "8"), "8/2/1").await;
-    assert_not_started(&store.with("CLUSTER__LISTEN", ""), "while a cluster serves this store").await;
+    assert_not_started(&store.with("CLUSTER__LISTEN", ""), "but a cluster serves this store").await;
     assert_not_started(&store.with("CLUSTER__LISTEN", &a.address), "cluster.listen: 127.0.0.1:").await;
     let missing =
         ["CERT", "KEY", "CA"].iter().fold(store.clone(), |it, key| it.with(&format!("CLUSTER__TLS_{key}"), "none"));
@@ -49,7 +49,7 @@ async fn a_node_with_another_secret_gets_nothing_and_is_not_ready() {
     let before = steer(&store, &["partitions"]).await;
     let mut b = Member::start(&store.with("CLUSTER__SECRET", "not the secret of the store"), "b").await;
     for member in [&mut a, &mut b] {
-        let line = member.logged("a node cannot be reached").await;
+        let line = member.logged("cluster node is unreachable").await;
         assert!(line.contains("give all nodes the same cluster.secret"), "{line}");
     }
     assert_eq!((b.status("/readyz").await, b.status("/livez").await), (503, 200));
@@ -67,7 +67,7 @@ async fn a_node_that_nobody_can_reach_gets_nothing_and_forwards_and_is_not_ready
     closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let address = closed.local_addr().unwrap().to_string();
     let b = Member::start(&store.with("CLUSTER__ADVERTISE", &address), "b").await;
-    let line = a.logged("a node cannot be reached").await;
+    let line = a.logged("cluster node is unreachable").await;
     assert!(line.contains(&address) && line.contains("nothing listens there"), "{line}");
     until(&store, &["why"], |why| why["reasons"][0]["kind"] == "link" && why["reasons"][1]["kind"] == "silent").await;
     b.create_everywhere().await;
@@ -90,10 +90,10 @@ async fn why_names_a_buried_node_and_points_at_the_store_once_all_leases_have_la
     };
     b.child.kill().await.unwrap();
     end_lease("b");
-    until(&store, &["why"], |why| says(why, "buried", &format!("(b) at {} was buried", b.address))).await;
+    until(&store, &["why"], |why| says(why, "buried", &format!("(b) at {} was declared dead", b.address))).await;
     a.child.kill().await.unwrap();
     end_lease("a");
-    until(&store, &["why"], |why| says(why, "free", "the store is slow, paused or out of their reach")).await;
+    until(&store, &["why"], |why| says(why, "free", "the store is slow, paused or unreachable")).await;
 }
 
 /// The clock of a machine that is an hour ahead.

@@ -13,20 +13,16 @@ async fn switches(store: &Configured, format: u32, register: impl Fn() -> bool, 
     let mut members = [Member::start(store, "a").await, Member::start(store, "b").await];
     let before = balanced(store, 2).await;
     let made = members[0].create_everywhere().await;
-    let waits = format!("has format {format} and waits for its switch to 7");
+    let waits = format!("has format {format} and has not been upgraded to format 7");
     assert!(store.done(&["cluster"]).await.contains(&waits));
-    assert_found(
-        &store.diagnosis("format", &[]).await,
-        "warning",
-        &format!("{waits}; no node of an older program lives"),
-    );
+    assert_found(&store.diagnosis("format", &[]).await, "warning", &format!("{waits}; no node runs an older version"));
 
     assert!(register());
-    assert_found(&store.diagnosis("format", &[]).await, "warning", &format!("older program: {OLDER}"));
+    assert_found(&store.diagnosis("format", &[]).await, "warning", &format!("older version: {OLDER}"));
     let mut migrate = store.with("LOG__FILTER", "off").command(&["migrate"]).spawn().unwrap();
     let mut notes = BufReader::new(migrate.stderr.take().unwrap()).lines();
     let note = timeout(PATIENCE, notes.next_line()).await.unwrap().unwrap().unwrap();
-    assert!(note.contains(&format!("waits for node {OLDER}")), "{note}");
+    assert!(note.contains(&format!("is waiting for node {OLDER}")), "{note}");
     assert_eq!(steer(store, &[]).await["format"], format);
 
     bury();

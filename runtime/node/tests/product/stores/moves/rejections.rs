@@ -66,7 +66,7 @@ async fn a_running_server_and_a_live_lease_are_rejected() {
         work::claim(&address).await;
         terminate(&mut server).await;
 
-        rejected(&source, &url(&target), &format!("hold leases in the source, such as on {id}")).await;
+        rejected(&source, &url(&target), &format!("hold leases in the source, such as on {}", id.plain())).await;
     }
 }
 
