@@ -4,7 +4,7 @@ use crate::error::Error;
 use hyper::Uri;
 use hyper::header::HeaderValue;
 
-const FORM: &str = "the address is not of the form http://host[:port] or https://host[:port]";
+const FORM: &str = "the address must have the form http://host[:port] or https://host[:port]";
 
 /// A server's address. It may end with the path prefix of a proxy.
 #[derive(Clone, Debug)]
@@ -21,15 +21,15 @@ impl Address {
         let is_https = match uri.scheme_str() {
             Some("http") => false,
             Some("https") => true,
-            _ => return Err(wrong("the address does not begin with http:// or https://")),
+            _ => return Err(wrong("the address must begin with http:// or https://")),
         };
         let authority = uri.authority().ok_or_else(|| wrong(FORM))?;
         if base.contains('@') {
-            return Err(wrong("the address holds a user or password; pass the server's token separately"));
+            return Err(wrong("the address must not contain a user or password; pass the token separately"));
         }
         // The connector would replace a port that it cannot read with the default one.
         if authority.as_str() != authority.host() && authority.port_u16().is_none() {
-            return Err(wrong("the port of the address is not a number up to 65535"));
+            return Err(wrong("the port in the address must be a number up to 65535"));
         }
         if authority.host().is_empty() || base.contains(['?', '#']) {
             return Err(wrong(FORM));

@@ -45,7 +45,7 @@ impl Call {
             return Self::new(row, &[]).json(arguments);
         }
         let Ok(Value::Object(mut fields)) = serde_json::to_value(arguments) else {
-            return Self { fault: Some("arguments: not an object".to_owned()), ..Self::new(row, &[]) };
+            return Self { fault: Some("arguments: must be a JSON object".to_owned()), ..Self::new(row, &[]) };
         };
         let texts: Vec<_> =
             row.path_parameters().map(|name| fields.remove(name).as_ref().map(text).unwrap_or_default()).collect();
@@ -67,7 +67,7 @@ impl Call {
             let Some(parameter) = parts.next() else { break };
             match parameters.next().map(ToString::to_string).filter(|text| !text.is_empty()) {
                 Some(text) => path.push_str(&encoded(&text)),
-                None => fault = Some(format!("{parameter}: empty")),
+                None => fault = Some(format!("{parameter}: must not be empty")),
             }
         }
         Self {
@@ -100,7 +100,7 @@ impl Call {
     /// Adds the fields of a struct as the query, except those that are `None`.
     pub fn query(mut self, query: &impl Serialize) -> Self {
         let Ok(Value::Object(fields)) = serde_json::to_value(query) else {
-            return Self { fault: Some("query: not an object".to_owned()), ..self };
+            return Self { fault: Some("query: must be a JSON object".to_owned()), ..self };
         };
         for (name, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
             let separator = if self.path.contains('?') { "&" } else { "?" };
@@ -176,6 +176,6 @@ mod tests {
     #[test]
     fn an_empty_parameter_is_refused_because_it_would_select_another_route() {
         let call = Call::route("x", Method::GET, "/a/{b}", &[&""]);
-        assert_eq!(call.request(Duration::ZERO).unwrap_err(), EngineError::invalid_input("b: empty"));
+        assert_eq!(call.request(Duration::ZERO).unwrap_err(), EngineError::invalid_input("b: must not be empty"));
     }
 }

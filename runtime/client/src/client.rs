@@ -93,7 +93,7 @@ impl Client {
         if let Some(media) = media {
             head = head.header(CONTENT_TYPE, HeaderValue::from_static(media));
         }
-        let wrong = |_| Error::Url { url: self.url().to_owned(), reason: "the path is too long or not encoded" };
+        let wrong = |_| Error::Url { url: self.url().to_owned(), reason: "the path is too long or not URL-encoded" };
         let request = head.body(Full::new(body.unwrap_or_default())).map_err(wrong)?;
 
         let sending = self.pool.request(request);

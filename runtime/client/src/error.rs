@@ -17,7 +17,7 @@ pub enum Error {
         reason: &'static str,
     },
     /// The token cannot be sent.
-    #[error("the token holds a character that no header can carry")]
+    #[error("the token contains a space, a control character or non-ASCII text; copy it again")]
     Token,
     /// The certificates of a private authority cannot be used.
     #[error("{0}")]
@@ -34,13 +34,13 @@ pub enum Error {
     #[error("{0}")]
     Connect(String),
     /// The connection broke. The request may have taken effect.
-    #[error("the connection broke: {0}")]
+    #[error("the connection was lost: {0}")]
     Broken(String),
     /// The deadline passed. The request may have taken effect.
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Late(Duration),
     /// The response is larger than any that a server sends.
-    #[error("the answer has more than {0} bytes")]
+    #[error("the response exceeds the limit of {0} bytes")]
     TooLarge(usize),
 }
 
@@ -75,14 +75,14 @@ pub(crate) fn explain(error: &rustls::Error) -> Error {
     };
     let advice = match error {
         rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
-            "no trusted authority has signed the server's certificate; give its authority's certificate as the CA file"
+            "the server's certificate is not signed by a trusted CA; pass that CA's certificate as the CA file"
         }
         rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => {
-            "the server's certificate is for another name; use that name in the address"
+            "the server's certificate is for another host name; use that name in the address"
         }
         rustls::Error::InvalidCertificate(
             Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. },
-        ) => "the server's certificate is not valid at this time; renew it, or set this machine's clock",
+        ) => "the server's certificate has expired or is not valid yet; renew it, or check this machine's clock",
         rustls::Error::InvalidCertificate(_) => {
             "the server's certificate cannot be used; it needs version 3, CA:FALSE and a subjectAltName"
         }

@@ -228,7 +228,7 @@ fn read(call: &Call, response: Response, map: &Map) -> EngineResult<Option<Answe
         return Ok(None);
     }
     if let Some(cause) = &envelope.cause {
-        tracing::debug!(op = call.name, ?cause, "the server's store is in trouble");
+        tracing::debug!(op = call.name, ?cause, "the server reported a store error");
     }
     let error = limited.unwrap_or_else(|| envelope.into_error(status.as_u16(), call.name));
     Err(map(call.name, Cause::Refused(status, own.as_ref()), error))
@@ -239,7 +239,7 @@ fn without_answer(call: &Call, client: &Client, status: StatusCode) -> EngineErr
     if !call.reads {
         return EngineError::OutcomeUnknown { op: call.name };
     }
-    let message = format!("{}: a proxy answered {status}", client.url());
+    let message = format!("{}: a proxy returned {status}", client.url());
     EngineError::Transport { backend: "http", kind: BackendErrorKind::Transport, message }
 }
 
@@ -252,7 +252,7 @@ fn unanswered(call: &Call, client: &Client, error: &Error) -> (EngineError, bool
         Error::Late(_) => (BackendErrorKind::Timeout, true),
         Error::TooLarge(_) => (BackendErrorKind::Protocol, true),
     };
-    tracing::debug!(op = call.name, url = client.url(), %error, "a request got no answer");
+    tracing::debug!(op = call.name, url = client.url(), %error, "a request got no response");
     if was_sent && !call.reads {
         return (EngineError::OutcomeUnknown { op: call.name }, true);
     }

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 const NO_CERTIFICATE: Error =
-    Error::Authority("the CA file holds no valid certificate; it needs PEM text with BEGIN CERTIFICATE");
+    Error::Authority("the CA file contains no valid certificate; it needs PEM text with BEGIN CERTIFICATE");
 
 /// The certificate authorities that may sign a server's certificate.
 #[derive(Clone, Debug)]
@@ -21,8 +21,8 @@ impl Authority {
         let bytes = std::fs::read(path).map_err(|error| {
             Error::Authority(match error.kind() {
                 ErrorKind::NotFound => "the CA file does not exist",
-                ErrorKind::PermissionDenied => "this user may not read the CA file",
-                ErrorKind::IsADirectory => "the CA file is a folder; name the certificate in it",
+                ErrorKind::PermissionDenied => "permission to read the CA file was denied",
+                ErrorKind::IsADirectory => "the CA file is a directory; pass the path of the certificate itself",
                 _ => "the CA file cannot be read",
             })
         })?;

@@ -154,7 +154,12 @@ impl State {
         {
             let lane = &held.lease.claimed.lane_id;
             let slots = self.slots;
-            tracing::warn!(%lane, prefetch = requested, slots, "the lane is fair, so the prefetch is cut to the slots");
+            tracing::warn!(
+                %lane,
+                prefetch = requested,
+                slots,
+                "prefetch is limited to the number of slots on a fair lane"
+            );
         }
 
         let allowed = if Some(now) < self.fair_until { requested.min(self.slots) } else { requested };

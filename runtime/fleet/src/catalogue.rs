@@ -29,14 +29,14 @@ pub(crate) async fn run(pool: Arc<Pool>) {
                 // An older server or store format has no catalogue.
                 Err(error) if error.code() == "unavailable" => break,
                 Err(error) if pool.host.fault(&error) == Fault::Outage => {
-                    tracing::debug!(%worker, %error, "the worker's tasks are not declared yet");
+                    tracing::debug!(%worker, %error, "could not declare the worker's tasks; retrying");
                     pause = OUTAGE_PAUSE;
                     break;
                 }
                 Err(error) => vec![error.to_string()],
             };
             for warning in warnings.into_iter().filter(|warning| logged.insert(warning.clone())) {
-                tracing::warn!(%worker, warning, "the worker's tasks are not fully declared; it works all the same");
+                tracing::warn!(%worker, warning, "could not declare all of the worker's tasks; it still runs them");
             }
         }
 

@@ -74,7 +74,7 @@ async fn restarting<F: Future<Output = ()>>(
     let mut failures = FailureWindow::new(LOOP_FAILURES_MAX, LOOP_WINDOW);
     while let Err(panic) = AssertUnwindSafe(run(pool.clone())).catch_unwind().await {
         pool.host.fleet_failed(&pool.options, &format!("{which}: {}", crate::run::panic_message(&*panic)));
-        tracing::error!(which, "a loop of a fleet has panicked");
+        tracing::error!(which, "an internal loop of the worker panicked");
         clean_up(&pool);
         if !failures.record(pool.host.clock().monotonic()) {
             // Only claiming stops. Running handlers still need their renewals.
@@ -215,7 +215,12 @@ impl FleetHandle {
             if !wait_for_idle(pool, ANSWER_GRACE).await
                 && let stuck @ 1.. = pool.status().running
             {
-                tracing::error!(worker = %pool.options.worker_instance_id, stuck, "handlers block their threads");
+                tracing::error!(
+                    worker = %pool.options.worker_instance_id,
+                    stuck,
+                    "handlers did not stop at shutdown because they block their threads; use \
+                     tokio::task::spawn_blocking"
+                );
             }
             registration::leave(pool).await;
         });

@@ -346,7 +346,7 @@ impl Lease {
         }
 
         if means_lost(error) && (!self.is_lost() || self.is_presumed_lost()) {
-            tracing::debug!(execution = %self.claimed.execution_id, %error, "a lease is lost");
+            tracing::debug!(execution = %self.claimed.execution_id, %error, "lost a lease");
             self.lose();
             self.loss.notify_one();
         }

@@ -26,7 +26,7 @@ fn halt_until(pool: Arc<Pool>, kind: String, restarted: BoxFuture<'static, ()>) 
     tracing::error!(
         %worker,
         kind,
-        "the actor for this task kind is not running, so the fleet claims nothing until it is back; restart the actor, \
+        "the actor for this task kind is not running, so the worker has stopped claiming tasks; restart the actor, \
          and register it with ActorHandler::resolving"
     );
     pool.host.fleet_failed(&pool.options, &format!("the actor for the task kind {kind:?} is not running"));

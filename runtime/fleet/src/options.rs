@@ -139,7 +139,10 @@ impl FleetProfile {
 
     pub(crate) fn validate(&self) -> EngineResult<()> {
         if self.prefetch > SLOTS_MAX {
-            return Err(EngineError::invalid_input(format!("prefetch: {}, 0 to {SLOTS_MAX}", self.prefetch)));
+            return Err(EngineError::invalid_input(format!(
+                "prefetch: must be 0 to {SLOTS_MAX}, got {}",
+                self.prefetch
+            )));
         }
         Ok(())
     }
@@ -148,7 +151,7 @@ impl FleetProfile {
 /// Rejects a number of slots outside 1 to [`SLOTS_MAX`].
 pub(crate) fn check_slots(slots: u32) -> EngineResult<()> {
     if slots == 0 || slots > SLOTS_MAX {
-        return Err(EngineError::invalid_input(format!("slots: {slots}, 1 to {SLOTS_MAX}")));
+        return Err(EngineError::invalid_input(format!("slots: must be 1 to {SLOTS_MAX}, got {slots}")));
     }
     Ok(())
 }

@@ -52,8 +52,9 @@ impl HandlerOutcome {
             Self::Complete(Some(result)) if result.len() > PAYLOAD_BYTES_MAX => {
                 let size = result.len();
                 let remedy = "store it elsewhere and return a reference";
-                let reason =
-                    format!("payload_too_large: result of {size} bytes, at most {PAYLOAD_BYTES_MAX}; {remedy}");
+                let reason = format!(
+                    "payload_too_large: the result is {size} bytes, but the limit is {PAYLOAD_BYTES_MAX}; {remedy}"
+                );
                 Self::permanent(reason, CATEGORY_RESULT)
             }
             Self::Fail { reason, category, class } => Self::Fail {

@@ -27,8 +27,10 @@ pub enum SuspendError {
 impl std::fmt::Display for SuspendError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::OutsideHandler => f.write_str("a handler suspends from its own task, not from one it spawned"),
-            Self::Twice => f.write_str("a run suspends its execution once"),
+            Self::OutsideHandler => {
+                f.write_str("cannot suspend from a spawned Tokio task; do it in the handler itself")
+            }
+            Self::Twice => f.write_str("cannot suspend twice in one run; await one wait at a time"),
             Self::Refused(error) => error.fmt(f),
         }
     }

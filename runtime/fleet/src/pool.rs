@@ -375,9 +375,11 @@ impl Pool {
         let now = self.host.clock().monotonic();
         let mut state = self.lock();
         if !state.panics.record(now) && state.health == FleetHealth::Claiming {
-            tracing::error!(worker = %self.options.worker_instance_id, "too many panics; claiming nothing more");
-            self.host
-                .fleet_failed(&self.options, "too many handlers panicked, so it claims nothing until it is resumed");
+            tracing::error!(
+                worker = %self.options.worker_instance_id,
+                "too many panics in handlers; the worker has stopped claiming tasks until it is resumed or restarted"
+            );
+            self.host.fleet_failed(&self.options, "too many handlers panicked; resume the fleet to claim tasks again");
             self.rest(&mut state, FleetHealth::Unhealthy);
         }
     }

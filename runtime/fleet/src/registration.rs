@@ -43,10 +43,14 @@ async fn keep_registered(pool: &Pool) {
             Ok(()) => is_listed = true,
             Err(error) if !has_warned && pool.host.fault(&error) == Fault::Content => {
                 has_warned = true;
-                tracing::warn!(%worker, %error, "the worker is not listed; it works all the same");
+                tracing::warn!(
+                    %worker,
+                    %error,
+                    "could not register the worker; it still runs tasks, but is not listed"
+                );
             }
             // No warning is needed: an older server has no registry, and the polls already log an outage.
-            Err(error) => tracing::debug!(%worker, %error, "the worker was not registered"),
+            Err(error) => tracing::debug!(%worker, %error, "could not register the worker"),
         }
 
         tokio::select! {
@@ -65,7 +69,7 @@ async fn keep_registered(pool: &Pool) {
         let answer = pool.host.engine().mark_worker_dead(MarkWorkerDead::new(worker.clone(), "stopped")).await;
         pool.left.cancel();
         let Err(error) = answer else { return };
-        tracing::debug!(%worker, %error, "the worker has not left the registry");
+        tracing::debug!(%worker, %error, "could not unregister the worker");
         if pool.host.fault(&error) != Fault::Outage {
             return;
         }

@@ -47,7 +47,7 @@ pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
     let Err(error) = answer else { return pool.host.note_renewal(None) };
 
     if is_lingering {
-        tracing::debug!(execution = %lease.claimed.execution_id, %error, "an ended lease was not prolonged");
+        tracing::debug!(execution = %lease.claimed.execution_id, %error, "could not extend an ended lease");
         let should_retry = pool.host.fault(&error) == Fault::Outage && sent < lease.lapses_at();
         return lease.prolong_at(should_retry.then_some(sent));
     }
@@ -59,6 +59,6 @@ pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
     }
     // An outage is logged once, not for each lease.
     if !lease.is_lost() && !pool.host.logs_outage() {
-        tracing::warn!(execution = %lease.claimed.execution_id, %error, "a lease was not renewed");
+        tracing::warn!(execution = %lease.claimed.execution_id, %error, "could not renew a lease");
     }
 }

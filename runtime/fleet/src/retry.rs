@@ -82,7 +82,7 @@ pub(crate) async fn retry<T, F: Future<Output = EngineResult<T>>>(
         if let Some(sent) = sent {
             retrying.get_or_insert_with(|| Retrying::begin(pool, lease, sent));
         }
-        tracing::debug!(execution = %lease.claimed.execution_id, %error, "a call under a lease is repeated");
+        tracing::debug!(execution = %lease.claimed.execution_id, %error, "retrying a call for a running task");
         let retry_after = error.retry_after_ms().map_or(Duration::ZERO, Duration::from_millis);
         let jittered = pause.mul_f64(0.5 + pool.host.entropy().unit() / 2.0);
         let retry_after_max = RETRY_AFTER_MAX.min(pool.options.lease_ttl / 6);

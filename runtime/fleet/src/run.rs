@@ -117,7 +117,10 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, mut task: Task) {
         let outcome = match (lease.pausing.take(), ended) {
             (Pause::Done, ended) => {
                 if matches!(ended, Ended::Outcome(_)) {
-                    tracing::warn!(execution = %lease.claimed.execution_id, "a handler went on after it was suspended or parked");
+                    tracing::warn!(
+                        execution = %lease.claimed.execution_id,
+                        "a handler returned after its execution was suspended or parked; its outcome is ignored"
+                    );
                 }
                 return;
             }

@@ -113,7 +113,7 @@ pub(crate) async fn settle(pool: &Pool, lease: &Lease, mut outcome: HandlerOutco
                 HandlerOutcome::permanent(error.to_string(), CATEGORY_SUSPEND)
             }
             (HandlerOutcome::Complete(Some(result)), Fault::Content) => {
-                let reason = format!("the result of {} bytes was refused: {error}", result.len());
+                let reason = format!("the engine rejected the result of {} bytes: {error}", result.len());
                 HandlerOutcome::permanent(reason, CATEGORY_RESULT)
             }
             (HandlerOutcome::Fail { .. }, _) | (_, Fault::Outage | Fault::Caller | Fault::State) => {
@@ -174,9 +174,9 @@ fn is_transient(error: &EngineError) -> bool {
 fn log_unreported(lease: &Lease, error: &EngineError) -> Settled {
     let execution = lease.claimed.execution_id;
     if means_lost(error) {
-        tracing::debug!(%execution, %error, "a handler ended after its lease had");
+        tracing::debug!(%execution, %error, "a handler finished after its lease was lost");
     } else {
-        tracing::warn!(%execution, %error, "the outcome of an attempt could not be reported; its lease lapses");
+        tracing::warn!(%execution, %error, "could not report the outcome of an attempt; its lease will expire");
     }
     Settled::Ended
 }

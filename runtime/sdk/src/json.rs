@@ -17,7 +17,7 @@ pub(crate) fn to_vec<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
 pub(crate) fn check<T: Serialize + ?Sized>(value: &T) -> Result<()> {
     value.serialize(Finder(f64::is_infinite))?;
     if let Err(error) = value.serialize(Finder(f64::is_nan)) {
-        tracing::warn!(%error, "a value changes in JSON");
+        tracing::warn!(%error, "a NaN was serialized as null");
     }
     Ok(())
 }
@@ -70,7 +70,7 @@ impl Serializer for Finder {
         if !self.0(number) {
             return Ok(());
         }
-        Err(Error::custom(format_args!("{number} would arrive as null; use None or a text")))
+        Err(Error::custom(format_args!("{number} cannot be represented in JSON; use None or a string")))
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<()> {

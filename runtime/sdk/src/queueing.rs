@@ -39,7 +39,7 @@ impl Queueing {
     pub fn attach(&self, policy: &mut Value) -> Result<(), &'static str> {
         if let Some(mailbox) = &self.mailbox {
             if mailbox.key.is_empty() {
-                return Err("the mailbox has no key; give ordered_by or the actor's address one of 1 to 256 bytes");
+                return Err("the key of ordered_by or of the actor is empty; use 1 to 256 bytes");
             }
             policy["mailbox"] = json!(mailbox);
         }
@@ -62,7 +62,7 @@ impl Queueing {
             policy["start_within_ms"] = json!(ceil_ms(time));
         }
         if let Some(at) = self.start_by {
-            leasehold_input::instant_ms(at.0).map_err(|_| "start_by: give a date as milliseconds since 1970")?;
+            leasehold_input::instant_ms(at.0).map_err(|_| "start_by: must be a Unix time in milliseconds")?;
             policy["start_by"] = json!(at);
         }
         Ok(())

@@ -61,7 +61,7 @@ impl HttpEngine {
         let call = call!(send_to_actor, args.name).repeatable(has_keys(args)).waiting(wait);
         let answer: SendToActorAnswer = self.call(call.json(args)).await?;
         if answer.items.len() != args.items.len() {
-            return Err(unreadable("not one answer for each message"));
+            return Err(unreadable("expected one result for each message"));
         }
         Ok(answer.items.into_iter().map(SentItem::into_result).collect())
     }

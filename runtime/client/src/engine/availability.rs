@@ -36,7 +36,7 @@ impl Availability {
     pub fn note(&self, error: Option<&EngineError>) {
         let is_new = !self.has_answered.fetch_or(error.is_none(), Ordering::Relaxed);
         if error == Some(&NO_ROUTE) || is_new && matches!(error, Some(EngineError::OutcomeUnknown { .. })) {
-            tracing::debug!("the exchange is not served; calls use the older routes for a while");
+            tracing::debug!("the exchange endpoint is unavailable; temporarily using the older endpoints");
             self.pause();
         }
     }

@@ -91,7 +91,7 @@ impl Answered {
     /// Reads an answer in JSON.
     pub fn read<A: DeserializeOwned>(self, op: &'static str) -> EngineResult<A> {
         // The parser's message would repeat values.
-        let garbled = || unreadable(format!("not an answer of {op}"));
+        let garbled = || unreadable(format!("unexpected format for {op}"));
         let Self::Json(Outcome { outcome, answer }) = self else { return Err(garbled()) };
         if outcome == "refused" {
             return Err(serde_json::from_str::<ItemError>(answer.get()).map_err(|_| garbled())?.into_error(op));
@@ -152,10 +152,10 @@ impl Batcher {
         }
         let answers = match engine.send_together(items).await {
             Ok(answers) if answers.len() == ports.len() => answers.into_iter().map(Ok).collect(),
-            Ok(_) => vec![Err(unreadable("not one answer for each call of a batch")); ports.len()],
+            Ok(_) => vec![Err(unreadable("expected one result for each call in the batch")); ports.len()],
             Err(error) if error.is_retryable() => vec![Err(error); ports.len()],
             Err(error) => {
-                tracing::debug!(%error, "a batch was refused; calls use their own routes for a while");
+                tracing::debug!(%error, "the server rejected a batch; temporarily sending calls individually");
                 self.queue().paused_until = Some(Instant::now() + REFUSED_PAUSE);
                 for port in ports {
                     drop(port.send(Sent::Alone(None)));

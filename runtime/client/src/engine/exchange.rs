@@ -28,7 +28,7 @@ fn lacks_route(cause: Cause<'_>) -> bool {
 
 /// The parser's message would repeat values.
 fn parse<'a, T: Deserialize<'a>>(json: &'a [u8]) -> EngineResult<T> {
-    serde_json::from_slice(json).map_err(|_| unreadable("not an answer of the exchange"))
+    serde_json::from_slice(json).map_err(|_| unreadable("unexpected format for the exchange endpoint"))
 }
 
 impl HttpEngine {
@@ -71,7 +71,7 @@ impl HttpEngine {
         let (head, payloads) = exchange::split(body);
         let Batch::<&RawValue> { items } = parse(head)?;
         if items.len() != are_compact.len() {
-            return Err(unreadable("not one answer for each call of the exchange"));
+            return Err(unreadable("expected one result for each call in the exchange request"));
         }
         let (mut first, mut others) = (items[..completions].iter(), items[completions..].iter());
         let ordered =

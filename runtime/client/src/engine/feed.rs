@@ -57,7 +57,7 @@ impl HttpEngine {
                 .get(CONTENT_TYPE)
                 .is_some_and(|media| media.as_bytes().starts_with(EVENT_STREAM.as_bytes()))
         });
-        let download = download.ok_or_else(|| unreadable(format!("not the server-sent events of {}", call.name)))?;
+        let download = download.ok_or_else(|| unreadable(format!("expected server-sent events from {}", call.name)))?;
         Ok(SseByteStream::new(stream::try_unfold((download, 0), chunk)).boxed())
     }
 }
@@ -71,7 +71,7 @@ async fn chunk((mut download, line): (Download, usize)) -> Result<Option<(bytes:
 
 fn parse<T: DeserializeOwned>(row: &Operation, data: &[u8]) -> EngineResult<T> {
     serde_json::from_slice(data)
-        .map_err(|error| unreadable(format!("not an item of {} at column {}", row.name, error.column())))
+        .map_err(|error| unreadable(format!("unexpected item from {} at column {}", row.name, error.column())))
 }
 
 impl Reader {
@@ -94,7 +94,7 @@ impl Reader {
                 if !(passes && self.row.repeatable) || since.elapsed() + advice > PATIENCE {
                     return Err(error);
                 }
-                tracing::debug!(op = self.row.name, %error, "a feed resumes");
+                tracing::debug!(op = self.row.name, %error, "reconnecting to an event stream");
                 sleep_until(Instant::now() + since.elapsed().clamp(PAUSE_MIN, PAUSE_MAX).max(advice)).await;
                 match self.engine.open(resume()).await {
                     Ok(events) => break events,
@@ -117,7 +117,7 @@ impl Reader {
                     _ => {}
                 },
                 Some(Err(error)) => break error.to_string(),
-                None => break "the server closed the feed".to_owned(),
+                None => break "the server closed the event stream".to_owned(),
             }
         };
         if self.row.reads {

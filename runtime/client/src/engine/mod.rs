@@ -166,7 +166,7 @@ impl HttpEngine {
         let body = self.send_filtered(&mut call).await?;
         // The parser's message would repeat values, and an answer may hold tokens.
         serde_json::from_slice(body.as_deref().unwrap_or(b"null"))
-            .map_err(|error| unreadable(format!("not an answer of {} at column {}", call.name, error.column())))
+            .map_err(|error| unreadable(format!("unexpected format for {} at column {}", call.name, error.column())))
     }
 
     async fn send_filtered(&self, call: &mut Call) -> EngineResult<Option<Bytes>> {
@@ -204,7 +204,7 @@ fn number(partition: Partition) -> EngineResult<u16> {
     if matches!(partition.family, PartitionFamily::Flow | PartitionFamily::Execution) {
         return Ok(partition.index);
     }
-    Err(EngineError::invalid_input(format!("partition {partition} holds no executions")))
+    Err(EngineError::invalid_input(format!("partition {partition} does not store executions")))
 }
 
 fn text(value: Option<impl ToString>) -> Option<String> {

@@ -93,7 +93,8 @@ impl HttpEngine {
         let Some(state) = response.state else {
             return if result.is_some() { Err(NO_WAITING_RESULT) } else { Ok(None) };
         };
-        let state = state.to_str().ok().and_then(PublicState::parse).ok_or_else(|| unreadable("not a state"))?;
+        let state =
+            state.to_str().ok().and_then(PublicState::parse).ok_or_else(|| unreadable("unknown execution state"))?;
         match result {
             Some(bytes) => Ok(Some((state, Some(self.filter_response("get_execution_result", bytes).await?)))),
             None if response.is_erased == Some(true) => Err(result_erased(id)),
@@ -116,12 +117,12 @@ impl HttpEngine {
             // On its own route, a repeat would have too few credits to recover its tasks.
             Sent::Alone(_permit) => {
                 let answers = self.send_together(vec![item_of(args, prefetch)]).await;
-                answers.and_then(|mut answers| answers.pop().ok_or_else(|| unreadable("no answer to a poll")))
+                answers.and_then(|mut answers| answers.pop().ok_or_else(|| unreadable("expected a poll result")))
             }
         };
         match answered.and_then(|answered| self.polled(answered)) {
             Err(error) if !error.is_retryable() => {
-                tracing::debug!(%error, "a prefetch was refused; polls go without one for a while");
+                tracing::debug!(%error, "the server rejected a prefetch; temporarily polling without prefetch");
                 batcher.prefetch.pause();
                 Ok(None)
             }

@@ -67,13 +67,17 @@ impl From<EngineError> for AskError {
 impl fmt::Display for AskError {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Rejected { reason, .. } => write!(f, "the actor has rejected the message: {reason}"),
+            Self::Rejected { reason, .. } => write!(f, "the actor rejected the message: {reason}"),
             Self::Failed { execution_id, state, reason, .. } => write!(f, "{execution_id} ended as {state}: {reason}"),
-            Self::Timeout { execution_id, cause } => write!(f, "{execution_id} has no result yet, and stays: {cause}"),
+            Self::Timeout { execution_id, cause } => {
+                write!(f, "timed out waiting for message {execution_id}, which has not been cancelled: {cause}")
+            }
             Self::Engine(error) => error.fmt(f),
         }?;
         if let Self::Rejected { is_repeat: true, .. } | Self::Failed { is_repeat: true, .. } = self {
-            f.write_str(" (the stored error of an earlier call with this idempotency key; a new key tries again)")?;
+            f.write_str(
+                " (this is the stored error of an earlier call with this idempotency key; use a new key to retry)",
+            )?;
         }
         Ok(())
     }
@@ -184,7 +188,7 @@ pub(super) async fn readable(
     stored: EngineResult<(Option<String>, Option<String>)>,
 ) -> (String, String) {
     let (mut reason, category) =
-        stored.unwrap_or_else(|error| (Some(format!("its reason cannot be read: {error}")), None));
+        stored.unwrap_or_else(|error| (Some(format!("could not read the failure reason: {error}")), None));
     let category = category.filter(|_| state == PublicState::Failed).unwrap_or_else(|| state.to_string());
     target.codec().open_reason(&mut reason).await;
     (reason.unwrap_or_default(), category)
@@ -203,10 +207,10 @@ pub(super) async fn cause(target: &dyn Target, id: ExecutionId) -> String {
     let explained = tokio::select! {
         biased;
         explained = target.engine().explain_execution(ExplainExecution::new(id)) => explained,
-        () = target.clock().sleep(EXPLAIN_TIME) => return "the server does not answer".to_owned(),
+        () = target.clock().sleep(EXPLAIN_TIME) => return "the server is not responding".to_owned(),
     };
     match explained {
         Ok(found) => found.blockers.first().map_or(found.summary, |first| format!("{}: {}", first.cause, first.detail)),
-        Err(error) => format!("its cause cannot be read: {error}"),
+        Err(error) => format!("could not read the cause of the delay: {error}"),
     }
 }

@@ -73,7 +73,7 @@ impl<T> Submission<T> {
     pub fn fair_by(mut self, key: impl Into<String>, lanes: u8) -> Self {
         let Some(count) = NonZeroU8::new(lanes).filter(|_| lanes <= LANES_MAX) else {
             return self
-                .refuse(EngineError::invalid_input(format!("fair_by: {lanes} lanes, must be 1 to {LANES_MAX}")));
+                .refuse(EngineError::invalid_input(format!("fair_by: lanes must be 1 to {LANES_MAX}, got {lanes}")));
         };
         self.draft.keys.fair = Some((key.into(), count));
         self
@@ -81,9 +81,8 @@ impl<T> Submission<T> {
 
     fn with_mode(mut self, method: &'static str, mode: KeyMode, key: String) -> Self {
         match self.draft.keys.mode.replace((method, mode, key)) {
-            Some((earlier, ..)) if earlier != method => {
-                self.refuse(EngineError::invalid_input(format!("{earlier} and {method}: give one of them")))
-            }
+            Some((earlier, ..)) if earlier != method => self
+                .refuse(EngineError::invalid_input(format!("{earlier} and {method} cannot be combined; use only one"))),
             _ => self,
         }
     }

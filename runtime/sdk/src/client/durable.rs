@@ -138,7 +138,7 @@ impl<A: DurableActor> ActorHandle<A> {
         loop {
             match feed.next().await {
                 Some(Err(error)) if is_passing(&error) || error.code() == "stream_disconnected" => {
-                    tracing::debug!(actor = %self.address, %error, "a watch connects again");
+                    tracing::debug!(actor = %self.address, %error, "reconnecting to watch an actor's state");
                 }
                 Some(item) => return item,
                 None => {}

@@ -172,7 +172,7 @@ impl Flow {
 }
 
 fn no_node(argument: &str) -> EngineError {
-    EngineError::invalid_input(format!("{argument}: no node is declared before it"))
+    EngineError::invalid_input(format!("{argument}: add a node to the flow before setting this option"))
 }
 
 impl IntoFuture for Flow {

@@ -55,7 +55,9 @@ impl Keys {
         }
         let Some((method, mode, key)) = &self.mode else { return Ok(()) };
         if args.idempotency_key.is_some() {
-            return Err(EngineError::invalid_input(format!("{method} and idempotency_key: give one of them")));
+            return Err(EngineError::invalid_input(format!(
+                "{method} and idempotency_key cannot be combined; use only one"
+            )));
         }
         let key = mode.attach(policy, &args.execution_kind, key);
         args.idempotency_key =

@@ -174,7 +174,9 @@ impl<T> Submission<T> {
     /// `invalid_input` and its kin for what it was filled with. `unavailable` if a remote client has made it.
     pub fn into_create(mut self) -> EngineResult<CreateExecution> {
         if self.draft.refuses_different {
-            return Err(EngineError::invalid_input("refuse_different: the inbox compares no duplicate; leave it out"));
+            return Err(EngineError::invalid_input(
+                "refuse_different: the inbox does not support this option; remove it",
+            ));
         }
         let engine = self.target.local().ok_or(EngineError::Unavailable { op: "into_create" })?;
         if self.draft.keys.keep_key || self.draft.keys.debounce_waits {

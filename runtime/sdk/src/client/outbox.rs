@@ -43,7 +43,7 @@ pub(super) fn is_passing(error: &EngineError) -> bool {
 /// Returns the error of a send that must not overtake one with a passing error, because the caller may repeat that.
 pub(super) fn held_back<R>(earlier: &[EngineResult<R>]) -> Option<EngineError> {
     let error = earlier.iter().find_map(|answer| answer.as_ref().err().filter(|error| is_passing(error)))?;
-    Some(error.clone().with_context("an earlier send to a mailbox has failed, so this one was not sent"))
+    Some(error.clone().with_context("this message was not sent, because an earlier send to a mailbox failed"))
 }
 
 impl<T, R> Outbox<T, R> {

@@ -313,7 +313,11 @@ impl Target for Remote {
             CreateFlowAnswer::Created(flow) | CreateFlowAnswer::Submitted(flow) => (flow, false),
             CreateFlowAnswer::AlreadySatisfied(flow) => (flow, true),
         };
-        Ok(SubmittedFlow { flow_id, members: flow.members.ok_or_else(|| unreadable("no members"))?, duplicate })
+        Ok(SubmittedFlow {
+            flow_id,
+            members: flow.members.ok_or_else(|| unreadable("the flow's members are missing"))?,
+            duplicate,
+        })
     }
 
     async fn signal(&self, args: DeliverSignal, _: bool) -> EngineResult<SignalOutcome> {

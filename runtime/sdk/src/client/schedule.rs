@@ -269,7 +269,7 @@ impl Schedule {
         let name =
             |namespace: Option<&Namespace>| namespace.map_or(super::DEFAULT_NAMESPACE, Namespace::as_str).to_owned();
         if set.schedules.iter().any(|other| name(other.namespace.as_ref()) != name(set.namespace.as_ref())) {
-            let detail = format!("namespace: the schedules of {} differ in it; give all the same one", set.owner);
+            let detail = format!("namespace: all schedules of the owner {} must use the same namespace", set.owner);
             return Err(EngineError::invalid_input(detail));
         }
         Ok(set)

@@ -205,7 +205,12 @@ async fn deliver(
         let elapsed = clock.monotonic().saturating_sub(began);
         if elapsed >= PATIENCE {
             for error in items.iter_mut().filter_map(|item| item.as_mut().err()).filter(|error| is_open(error)) {
-                tracing::warn!(actor = args.name, key = args.key, %error, "a send is given up; it may have been stored");
+                tracing::warn!(
+                    actor = args.name,
+                    key = args.key,
+                    %error,
+                    "stopped retrying a message to an actor; the message may or may not have been stored"
+                );
                 *error = EngineError::OutcomeUnknown { op: "send_to_actor" };
             }
             return items;

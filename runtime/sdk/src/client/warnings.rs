@@ -12,13 +12,13 @@ use leasehold_core::time::TimestampMs;
 
 pub(crate) fn log_warnings<'a>(warnings: impl IntoIterator<Item = &'a String>) {
     for warning in warnings {
-        tracing::warn!(warning, "the engine warns");
+        tracing::warn!(warning, "the engine returned a warning");
     }
 }
 
 pub(super) fn replayed(answer: ReplayAnswer) -> Replayed {
     for warning in &answer.warnings {
-        tracing::warn!(execution = %answer.execution_id, warning, "a replay may not do what was meant");
+        tracing::warn!(execution = %answer.execution_id, warning, "a replay returned a warning");
     }
     answer.into()
 }
@@ -53,7 +53,9 @@ impl Review {
         match differs {
             Ok(differs) => judge_duplicate(execution, &differs, refuses)?,
             Err(error) if refuses => return Err(error),
-            Err(error) => tracing::warn!(%execution, %error, "a duplicate could not be compared"),
+            Err(error) => {
+                tracing::warn!(%execution, %error, "could not compare a duplicate submission with the original");
+            }
         }
         Ok(submitted)
     }
@@ -64,19 +66,26 @@ fn warn_of_own_group(draft: &Draft) {
     let named = draft.keys.queueing.as_ref().and_then(|queueing| queueing.group.as_deref());
     if let Some(group) = named.filter(|name| crate::steps::Steps::runs_in_group(name)) {
         let remedy = "spawn a detached child instead";
-        tracing::warn!(group, remedy, "a handler submits into its own group, so cancel_all may miss that work");
+        tracing::warn!(group, remedy, "a handler submitted work to its own group, so cancel_all may miss that work");
     }
 }
 
 /// Logs or refuses a duplicate that differs from its execution in these parts.
 pub(super) fn judge_duplicate(execution: ExecutionId, differs: &str, refuses: bool) -> EngineResult<()> {
     if refuses && !differs.is_empty() {
-        let detail = format!("the key or id belongs to {execution}, which differs ({differs}); use a new one");
+        let detail = format!(
+            "the idempotency key or id is already used by {execution}, which differs ({differs}); use a new one"
+        );
         return Err(EngineError::invalid_input(format!("idempotency_conflict: {detail}")));
     }
     if !differs.is_empty() && differs != DIFFERS_UNKNOWN {
-        let remedy = "give each piece of work its own key, and call refuse_different";
-        tracing::warn!(%execution, differs, remedy, "a submission is dropped as a duplicate, but it differs");
+        let remedy = "give each task its own idempotency key, and call refuse_different to make this an error";
+        tracing::warn!(
+            %execution,
+            differs,
+            remedy,
+            "a submission was dropped as a duplicate, although it differs from the original"
+        );
     }
     Ok(())
 }
@@ -88,7 +97,12 @@ pub(super) fn warn_of_dropped_results(flow: &FlowDraft) {
         let mut taken = node.upstreams.iter().filter(|(_, takes)| *takes).map(|(name, _)| name);
         if taken.next().is_some_and(|first| taken.any(|other| other != first)) {
             let remedy = "call with_results to get them all, or any_of to take the first";
-            tracing::warn!(flow = flow.kind, node = node.name, remedy, "a node takes several results, and gets one");
+            tracing::warn!(
+                flow = flow.kind,
+                node = node.name,
+                remedy,
+                "a flow member takes the results of several members, but will receive only one"
+            );
         }
     }
 }
@@ -109,10 +123,10 @@ async fn warn_of_missing_limits(target: &dyn Target, execution: ExecutionId) {
     match target.engine().explain_execution(ExplainExecution::new(execution)).await {
         Ok(explained) => {
             for limit in explained.limits.iter().filter(|limit| !limit.exists) {
-                tracing::warn!(%execution, "a submission names {limit}");
+                tracing::warn!(%execution, "a submission refers to {limit}");
             }
         }
         // The key of a submitter need not have the scope to read.
-        Err(error) => tracing::debug!(%execution, %error, "the limits of a submission were not checked"),
+        Err(error) => tracing::debug!(%execution, %error, "could not check the budgets and quota of a submission"),
     }
 }

@@ -118,7 +118,7 @@ impl Codec {
         let Some(envelope) = unindented(state.bytes()) else { return Ok((stored, self.has_layers())) };
         let (data, is_stale) = self.decode_stored(envelope.clone()).await?;
         if data != envelope {
-            stored.state = Some(JsonText::new(data).ok_or_else(|| unreadable("the state is no JSON"))?);
+            stored.state = Some(JsonText::new(data).ok_or_else(|| unreadable("the state is not valid JSON"))?);
         }
         Ok((stored, is_stale))
     }

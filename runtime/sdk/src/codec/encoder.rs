@@ -130,7 +130,7 @@ impl Encoder<'_> {
             Some(public) => beside(&encoded, plain.bytes(), public).into(),
             None => encoded,
         };
-        JsonText::new(whole).ok_or_else(|| malformed("its envelope is no JSON"))
+        JsonText::new(whole).ok_or_else(|| malformed("the codec's output is not valid JSON"))
     }
 
     pub(crate) async fn json(&mut self, json: &mut Option<JsonText>, role: Role<'_>) -> EngineResult<()> {

@@ -50,7 +50,9 @@ impl Encryption {
         let parse = |(name, hex): (&str, &str)| {
             let is_fit = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
             if !(1..=32).contains(&name.len()) || !name.bytes().all(is_fit) {
-                return Err("the name of a key has 1 to 32 letters, digits, dots, dashes or underscores".to_owned());
+                return Err(
+                    "encryption key names must have 1 to 32 letters, digits, dots, dashes or underscores".to_owned()
+                );
             }
             let wrong = || format!("the key {name:?} must have 64 hex digits; make one with `openssl rand -hex 32`");
             Key::parse(hex).map(|key| (name.to_owned(), key)).ok_or_else(wrong)
@@ -58,7 +60,7 @@ impl Encryption {
         let keys: Result<BTreeMap<_, _>, String> = keys.into_iter().map(parse).collect();
         let keys = keys.map_err(EngineError::invalid_input)?;
         if !keys.contains_key(current) {
-            return Err(EngineError::invalid_input(format!("current must be the name of a key: {:?}", keys.keys())));
+            return Err(EngineError::invalid_input(format!("current must be one of the key names: {:?}", keys.keys())));
         }
         Ok(Self { current: current.to_owned(), keys })
     }
@@ -78,7 +80,7 @@ impl Layer for Encryption {
         let mut sealed = [&signing.sign().as_ref()[..NONCE_LEN], data].concat();
         let tag = Nonce::try_assume_unique_for_key(&sealed[..NONCE_LEN])
             .and_then(|nonce| key.cipher.seal_in_place_separate_tag(nonce, Aad::empty(), &mut sealed[NONCE_LEN..]));
-        sealed.extend_from_slice(tag.or(Err("it is too long for AES-GCM"))?.as_ref());
+        sealed.extend_from_slice(tag.or(Err("the value is too long for AES-GCM"))?.as_ref());
         Ok([("data".to_owned(), STANDARD.encode(sealed)), ("key".to_owned(), self.current.clone())].into())
     }
 
@@ -95,7 +97,9 @@ impl Layer for Encryption {
     fn decode(&self, members: &Members) -> Result<Vec<u8>, BoxError> {
         let (name, data) = members.get("key").zip(members.get("data")).ok_or(DAMAGED)?;
         let missing = || format!("the key {name:?} is missing; add it to this program's codec");
-        let changed = || format!("it was changed, or its writer has another key under the name {name:?}");
+        let changed = || {
+            format!("decryption failed: the value was modified, or was encrypted with a different key named {name:?}")
+        };
         Ok(self.keys.get(name).ok_or_else(missing)?.open(data).ok_or_else(changed)?)
     }
 }

@@ -26,7 +26,7 @@ pub(super) const STORED: &[u8] = br#"{"$leasehold":{"codec":"stored""#;
 /// The most objects that one call moves at once.
 pub(super) const TRANSFERS_MAX: usize = 16;
 
-const REMEDY: &str = "give this program the codec of its writer";
+const REMEDY: &str = "configure this program with the codec that wrote the value";
 const INLINE_BYTES_MAX: usize = 32 << 10;
 const LAYER_BYTES: usize = 256;
 
@@ -142,7 +142,7 @@ fn escaped(data: Bytes) -> Bytes {
 }
 
 pub(super) fn refused(cause: &BoxError) -> EngineError {
-    outage("store does not take a value", cause)
+    outage("store failed to write a value", cause)
 }
 
 /// Returns false for nearly all values that are no envelope, without a look at their whole content.
@@ -248,7 +248,8 @@ impl Codec {
         }
         data = escaped(data);
         for layer in &self.0.layers {
-            let members = layer.encode(&data, salt).map_err(|cause| outage("layer does not take a value", &cause))?;
+            let members =
+                layer.encode(&data, salt).map_err(|cause| outage("layer failed to encode a value", &cause))?;
             data = envelope(layer.name(), members);
         }
         Ok(data)
@@ -306,8 +307,12 @@ impl Codec {
         let (store, digest) =
             self.0.store.as_ref().ok_or_else(|| format!("it needs a codec with a store; {REMEDY}"))?;
         let data =
-            store.get(name).await.map_err(|cause| format!("the codec's store does not return {name}: {cause}"))?;
-        if name.starts_with(&digest(&data)) { Ok(data) } else { Err(format!("the object {name} was changed")) }
+            store.get(name).await.map_err(|cause| format!("the codec's store failed to read {name}: {cause}"))?;
+        if name.starts_with(&digest(&data)) {
+            Ok(data)
+        } else {
+            Err(format!("the object {name} does not match its checksum; restore it from a backup"))
+        }
     }
 
     pub(crate) fn has_layers(&self) -> bool {

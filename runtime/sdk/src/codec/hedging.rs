@@ -115,7 +115,7 @@ async fn race<T: Send + 'static>(
         match task {
             Some(task) if task.is_lease_lost() && has_stalled => return Err(reason.into()),
             Some(task) => task.show(&reason).await,
-            None => tracing::warn!(reason, "a transfer is sent again"),
+            None => tracing::warn!(reason, "retrying a slow request to the codec's store"),
         }
         open.push(request().map(unless_failed).boxed());
         has_stalled = true;
@@ -138,7 +138,7 @@ async fn next_result<T>(open: &mut Requests<T>) -> Option<Result<T, BoxError>> {
 
 /// A store may reject a second request for an object while the first one is healthy.
 fn unless_failed<T>(result: Result<T, BoxError>) -> Option<Result<T, BoxError>> {
-    result.inspect_err(|error| tracing::warn!(%error, "a repeated transfer failed")).ok().map(Ok)
+    result.inspect_err(|error| tracing::warn!(%error, "a retried request to the codec's store failed")).ok().map(Ok)
 }
 
 #[expect(clippy::disallowed_methods, reason = "outside a worker, a codec has no injected clock")]

@@ -39,7 +39,13 @@ pub(super) async fn put(store: &dyn Store, owner: &dyn Engine, name: &str, data:
     match owner.store_id().await {
         Ok(Some(store_id)) => store.put(&Notes { store, store_id: &store_id }.name(name), USED).await?,
         Ok(None) => {}
-        Err(error) => tracing::warn!(name, %error, "an object gets no owner, so it stays until it is adopted"),
+        Err(error) => {
+            tracing::warn!(
+                name,
+                %error,
+                "could not record the owner of a codec object; cleanup will skip it until you call `adopt_objects`"
+            );
+        }
     }
     store.put(name, data).await
 }
@@ -51,7 +57,9 @@ impl Notes<'_> {
 
     pub async fn list(self) -> EngineResult<BTreeMap<String, Listed>> {
         let mut found = BTreeMap::<String, Listed>::new();
-        for (whole, time) in self.store.list().await.map_err(|cause| outage("store lists nothing", &cause))? {
+        for (whole, time) in
+            self.store.list().await.map_err(|cause| outage("store failed to list its objects", &cause))?
+        {
             let (name, owner) = whole.split_once('.').map_or((&*whole, None), |(name, owner)| (name, Some(owner)));
             if !is_name(name.as_bytes()) {
                 continue;
@@ -68,7 +76,7 @@ impl Notes<'_> {
 
     pub async fn is_marked(self, object: &str) -> EngineResult<bool> {
         let note = self.store.get(&self.name(object)).await;
-        Ok(note.map_err(|cause| outage("store does not return a note", &cause))? == UNUSED)
+        Ok(note.map_err(|cause| outage("store failed to read an owner note", &cause))? == UNUSED)
     }
 
     pub async fn claim(self, object: &str) -> EngineResult<()> {
@@ -80,10 +88,16 @@ impl Notes<'_> {
     }
 
     async fn write(self, object: &str, note: Bytes) -> EngineResult<()> {
-        self.store.put(&self.name(object), note).await.map_err(|cause| outage("store does not take a note", &cause))
+        self.store
+            .put(&self.name(object), note)
+            .await
+            .map_err(|cause| outage("store failed to write an owner note", &cause))
     }
 
     pub async fn remove(self, object: &str) -> EngineResult<()> {
-        self.store.delete(&self.name(object)).await.map_err(|cause| outage("store removes nothing", &cause))
+        self.store
+            .delete(&self.name(object))
+            .await
+            .map_err(|cause| outage("store failed to delete an owner note", &cause))
     }
 }

@@ -25,7 +25,7 @@ pub struct Reencrypted {
 fn tally(written: EngineResult<bool>, place: String, skipped: &mut Vec<String>) -> EngineResult<u64> {
     match written {
         Err(error) if error.code() == "invalid_input" => {
-            tracing::info!(place, %error, "a value keeps its key");
+            tracing::info!(place, %error, "skipped a value that cannot be re-encrypted");
             skipped.push(place);
             Ok(0)
         }
@@ -73,7 +73,9 @@ impl Codec {
             return Ok(false);
         }
         if view.owner.is_some() {
-            return Err(EngineError::invalid_input("only its workers declare this schedule anew"));
+            return Err(EngineError::invalid_input(
+                "this schedule is declared in code; deploy its workers with the new key to re-encrypt it",
+            ));
         }
         let mut put = PutSchedule::new(view.name);
         put.namespace = Some(view.namespace);

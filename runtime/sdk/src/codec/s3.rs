@@ -50,7 +50,10 @@ impl S3 {
     }
 
     async fn send(&self, method: Method, url: &str, body: Option<Bytes>) -> Result<Vec<u8>, BoxError> {
-        let request = Request::new(method, url.strip_prefix(self.client.url()).ok_or("the endpoint names a user")?);
+        let request = Request::new(
+            method,
+            url.strip_prefix(self.client.url()).ok_or("the S3 endpoint must not contain a user name")?,
+        );
         let request = match body {
             Some(body) => request.json(body).deadline(REQUEST_TIME),
             None => request.deadline(SILENCE),
@@ -58,7 +61,7 @@ impl S3 {
         let (mut download, mut data) = (self.client.download(request).await?, Vec::new());
         // Its page may repeat the signature, so only the status is shown.
         if !download.status().is_success() {
-            return Err(format!("the bucket {} answers {}", self.bucket.name(), download.status()).into());
+            return Err(format!("the bucket {} returned {}", self.bucket.name(), download.status()).into());
         }
         while let Some(chunk) = download.chunk(SILENCE).await? {
             data.extend_from_slice(&chunk);

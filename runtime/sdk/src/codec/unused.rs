@@ -11,7 +11,7 @@ use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use std::collections::BTreeSet;
 
-const NO_IDENTITY: &str = "the server does not tell the identity of its store; upgrade it to 0.4.0";
+const NO_IDENTITY: &str = "the server does not report its store id; upgrade it to 0.4.0 or later";
 
 /// The names that the engine holds.
 struct Used(BTreeSet<String>);
@@ -34,7 +34,9 @@ pub(crate) enum Sweep {
 impl Codec {
     fn objects(&self) -> EngineResult<&dyn Store> {
         let store = self.0.store.as_ref().map(|(store, _)| &**store);
-        store.ok_or_else(|| EngineError::invalid_input("the client's codec has no store"))
+        store.ok_or_else(|| {
+            EngineError::invalid_input("the client's codec has no store; configure the one that your workers use")
+        })
     }
 
     /// Makes an engine the owner of the objects that have none, and counts them.
@@ -60,7 +62,7 @@ impl Codec {
     ) -> EngineResult<Vec<String>> {
         let store = self.objects()?;
         let Some(store_id) = engine.store_id().await? else {
-            tracing::warn!(reason = NO_IDENTITY, "no object is removed");
+            tracing::warn!(reason = NO_IDENTITY, "skipped the cleanup of codec objects");
             return Ok(Vec::new());
         };
         let mut used = Used(BTreeSet::new());
@@ -112,10 +114,10 @@ impl Sweeper<'_> {
             }
         }
         if unowned > 0 {
-            tracing::warn!(unowned, "objects without an owner stay; `adopt_objects` gives them to this engine");
+            tracing::warn!(unowned, "kept codec objects without an owner; `adopt_objects` assigns them to this engine");
         }
         if foreign > 0 {
-            tracing::warn!(foreign, "objects of another engine stay; check the client's address and store");
+            tracing::warn!(foreign, "kept codec objects of another engine; check the client's address and store");
         }
         Ok(marked)
     }
@@ -148,16 +150,16 @@ impl Sweeper<'_> {
         if !self.notes.is_marked(name).await? {
             return Ok(false);
         }
-        let data = store.get(name).await.map_err(|cause| outage("store does not return a value", &cause))?;
+        let data = store.get(name).await.map_err(|cause| outage("store failed to read a value", &cause))?;
         let is_still_marked = match store.delete(name).await {
             Ok(()) => self.notes.is_marked(name).await,
             // A delete that timed out may still have happened.
-            Err(cause) => Err(outage("store removes nothing", &cause)),
+            Err(cause) => Err(outage("store failed to delete a value", &cause)),
         };
         if is_still_marked == Ok(true) {
             self.notes.remove(name).await?;
         } else {
-            store.put(name, data).await.map_err(|cause| outage(&format!("store does not take {name} back"), &cause))?;
+            store.put(name, data).await.map_err(|cause| outage(&format!("store failed to restore {name}"), &cause))?;
         }
         is_still_marked
     }

@@ -49,12 +49,15 @@ impl Batch {
             + message.requests().map(|one| codec.size(one.size()).max(TELL_BYTES_MIN)).sum::<usize>();
         let total = bytes + size(stored.as_ref().map_or(&self.finish.state, |stored| &stored.state).as_ref(), codec);
         if reminders > FINISH_ITEMS_MAX {
-            let remedy = "let a further message make the rest";
-            return Err(format!("{reminders} changes of reminders, at most {FINISH_ITEMS_MAX}; {remedy}"));
+            let remedy = "split the changes across several messages";
+            return Err(format!("{reminders} reminder changes exceed the limit of {FINISH_ITEMS_MAX}; {remedy}"));
         }
         if total > FINISH_BYTES_MAX {
-            let remedy = "let a further message send the rest";
-            return Err(format!("a state, results and tells of {total} bytes, at most {FINISH_BYTES_MAX}; {remedy}"));
+            let remedy = "send the rest from a later method call";
+            return Err(format!(
+                "the state, results and outgoing messages total {total} bytes, but the limit is {FINISH_BYTES_MAX}; \
+                 {remedy}"
+            ));
         }
         self.reminders = reminders;
         self.bytes = bytes;

@@ -21,9 +21,9 @@ pub(super) fn fit(
 ) -> Result<JsonText, String> {
     let size = codec.size(json.len());
     if size > most {
-        return Err(format!("payload_too_large: the {subject} has {size} bytes, at most {most}; {remedy}"));
+        return Err(format!("payload_too_large: the {subject} is {size} bytes, but the limit is {most}; {remedy}"));
     }
-    JsonText::new(json).ok_or_else(|| format!("the {subject} is no JSON"))
+    JsonText::new(json).ok_or_else(|| format!("the {subject} is not valid JSON"))
 }
 
 /// Returns a stored state in the present schema, and its JSON unless it is the default.
@@ -31,17 +31,17 @@ pub(crate) fn read<A: DurableActor>(stored: &ActorSnapshot) -> Result<(A, Option
     let Some(json) = stored.state.as_ref().map(JsonText::bytes) else { return Ok((A::default(), None)) };
     let (from, to) = (stored.schema.unwrap_or(1), A::SCHEMA);
     if from > to {
-        return Err(format!("it has the schema {from}, and this code has {to}; deploy the newer code"));
+        return Err(format!("it was stored with schema {from}, but this code has schema {to}; deploy the newer code"));
     }
     let json = if from == to {
         json.clone()
     } else {
-        let (old, failed) = (decode(json)?, |cause: &str| format!("migrate fails for the schema {from}: {cause}"));
+        let (old, failed) = (decode(json)?, |cause: &str| format!("migrate failed for schema {from}: {cause}"));
         let new =
             std::panic::catch_unwind(|| A::migrate(from, old)).map_err(|panic| failed(&panic_message(&*panic)))?;
         new.map_err(|error| failed(error.message()))?.to_string().into()
     };
-    let remedy = "give a new field #[serde(default)], or raise SCHEMA and convert the state in migrate";
+    let remedy = "mark new fields with #[serde(default)], or raise SCHEMA and convert the state in migrate";
     Ok((decode(&json).map_err(|error| format!("{error}; {remedy}"))?, Some(json)))
 }
 
@@ -116,7 +116,7 @@ impl Baseline {
             self.unknown.append(&mut decode(&json)?);
             json = encode("state", &self.unknown)?;
         }
-        let remedy = "the old state stays; drop old entries, or spread it over more keys";
+        let remedy = "the previous state is kept; remove old entries, or split the state across more actors";
         let json = fit("state", json, (STATE_BYTES_MAX, codec), remedy)?;
         decode::<A>(json.bytes()).map_err(|error| format!("the state cannot be read back from its JSON: {error}"))?;
         (stored.state, stored.schema) = (Some(json), Some(A::SCHEMA));
@@ -137,8 +137,8 @@ fn unknown(json: &[u8], written: &[u8], rewrite: fn(&[u8]) -> Option<Vec<u8>>) -
             continue;
         }
         if depth > 0 {
-            let remedy = "deploy code that has it, or raise SCHEMA and remove it in migrate";
-            return Err(format!("this code would lose its member {pointer}; {remedy}"));
+            let remedy = "deploy code that has the field, or raise SCHEMA and remove the field in migrate";
+            return Err(format!("this code would lose the stored field {pointer}; {remedy}"));
         }
         unknown.extend(decode::<Members>(json)?.remove_entry(name));
     }

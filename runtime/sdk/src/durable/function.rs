@@ -117,7 +117,7 @@ impl Registered {
             let ((state, baseline), function) = (Baseline::open::<A>(stored, drawn)?, function.clone());
             if !baseline.unknown.is_empty() {
                 let (actor, members) = (A::NAME, baseline.unknown.keys());
-                warning.call_once(|| tracing::warn!(actor, ?members, "a state has unknown members; they are kept"));
+                warning.call_once(|| tracing::warn!(actor, ?members, "keeping unknown fields in an actor's state"));
             }
             Ok(Box::new(move |invocation, payload| {
                 Box::pin(async move {
@@ -155,7 +155,7 @@ fn lane<A: DurableActor, I, O>(method: &Method<A, I, O>) -> EngineResult<LaneId>
         |cause: &str| EngineError::invalid_input(format!("the method {}.{}: {cause}", A::NAME, method.name()));
     MailboxPolicy::actor(A::NAME, "key").address(&Namespace::new("default"))?;
     if method.name().is_empty() || A::SCHEMA == 0 {
-        return Err(invalid("give it a name, and its actor a SCHEMA from 1"));
+        return Err(invalid("the method name must not be empty, and the actor's SCHEMA must be at least 1"));
     }
     let sample = A::at("key").child(method, &()).into_request(&Codec::new()).map_err(|cause| invalid(&cause))?;
     sample.lane_id.map_or_else(|| MailboxAddress::lane_of(A::NAME), Ok)

@@ -33,8 +33,8 @@ impl Guard {
     #[track_caller]
     pub fn check_change(&self) {
         if is_in_body() {
-            let mistake = "the body of a step changes the actor, but a later run skips it; \
-                           return the value, and assign it outside";
+            let mistake = "the body of a step changed the actor, and a later run would skip that change; \
+                           return the value from the step, and assign it outside";
             self.fail(misused(Location::caller(), mistake));
         }
     }
@@ -47,11 +47,11 @@ pub(crate) fn check_send(line: &Location<'_>, asked: Option<(Option<&Namespace>,
         namespace.is_none_or(|namespace| *namespace == guard.namespace) && name == guard.name && key == guard.key
     });
     let mistake = if is_own {
-        "a method asks its own actor, and would wait for itself; call the function directly"
+        "a method cannot ask its own actor, because that would deadlock; call the function directly"
     } else if is_in_body() {
         return Ok(());
     } else {
-        "a method sends through a client, which each run would repeat; use Me::tell or Steps::ask"
+        "a method cannot send through a client, because every run would send again; use Me::tell or Steps::ask"
     };
     guard.fail(misused(line, mistake));
     Err(EngineError::invalid_input(format!("actor_misused: {mistake}")))

@@ -115,7 +115,7 @@ impl<A: DurableActor> Me<A> {
     /// It needs the message's own lease, so a pure method that calls it joins no batch.
     pub fn ctx<T: FromCall>(&self) -> Result<T, HandlerError> {
         if self.invocation.execution_id != self.invocation.call.task.claimed.execution_id {
-            let error = HandlerError::transient("a batched message has no context; it runs again by itself");
+            let error = HandlerError::transient("Me::ctx is unavailable in a batch; the message will be retried alone");
             self.invocation.guard.fail(error.clone().into_outcome());
             return Err(error);
         }

@@ -16,7 +16,7 @@ pub(super) fn decode<T: DeserializeOwned>(json: &[u8]) -> Result<T, String> {
 }
 
 pub(super) fn encode(subject: &str, value: &impl Serialize) -> Result<Vec<u8>, String> {
-    crate::json::to_vec(value).map_err(|error| format!("the {subject} is no JSON: {error}"))
+    crate::json::to_vec(value).map_err(|error| format!("the {subject} cannot be serialized as JSON: {error}"))
 }
 
 /// Returns the members of an object, and none of any other JSON.

@@ -92,8 +92,9 @@ impl Serving<'_> {
         }
         let bytes = size(batch.finish.state.as_ref(), &self.context.codec);
         if (old_bytes..bytes).contains(&(STATE_BYTES_MAX / 2)) {
-            let (ActorTask { name, key, .. }, remedy) = (self.actor, "drop old entries, or spread it over more keys");
-            tracing::warn!(actor = name, key, bytes, remedy, "a state has passed half of its limit");
+            let (ActorTask { name, key, .. }, remedy) =
+                (self.actor, "remove old entries, or split the state across more actors");
+            tracing::warn!(actor = name, key, bytes, remedy, "an actor's state exceeds half of its size limit");
         }
         let mut answer = context.finish_messages(&batch.finish).await;
         if batch.finish.messages.len() > 1 && answer.as_ref().is_err_and(|error| self.is_refusal(error)) {
@@ -102,13 +103,19 @@ impl Serving<'_> {
         match answer {
             Ok(answer) => {
                 for warning in answer.warnings.iter().filter(|warning| crate::once::is_new(warning)) {
-                    tracing::warn!(warning, "the engine warns");
+                    tracing::warn!(warning, "the engine returned a warning");
                 }
                 Ok(answer.stored)
             }
-            Err(error) if self.is_refusal(&error) => Err(unstorable(format!("the changes are refused: {error}"))),
+            Err(error) if self.is_refusal(&error) => {
+                Err(unstorable(format!("the engine rejected the method's changes: {error}")))
+            }
             Err(_) if context.is_lease_lost() => Ok(None),
-            Err(error) => Err(steps::give_back(context, &self.call.task, &format!("it was not finished: {error}"))),
+            Err(error) => Err(steps::give_back(
+                context,
+                &self.call.task,
+                &format!("could not store the method's changes: {error}"),
+            )),
         }
     }
 

@@ -46,7 +46,9 @@ impl RemoteError {
             Error::Url { reason, .. } | Error::Authority(reason) | Error::Tls { advice: reason, .. } => {
                 Self::Address(reason)
             }
-            Error::Token => Self::Address("the token holds a character that no header can carry"),
+            Error::Token => {
+                Self::Address("the token contains a space, a control character or non-ASCII text; copy it again")
+            }
             Error::TooLarge(_) => Self::Garbled(error.to_string()),
             _ => Self::Unreachable(error.to_string()),
         }
@@ -58,7 +60,7 @@ impl RemoteError {
             Cause::Unanswered(error @ Error::Tls { .. }) if proven => Self::Unreachable(error.to_string()),
             Cause::Unanswered(error) => Self::unanswered(error),
             Cause::Refused(status, None) if proven && status == 404 => {
-                Self::Unreachable(format!("a proxy answered {status}"))
+                Self::Unreachable(format!("a proxy returned {status}"))
             }
             Cause::Refused(status, None) => Self::Refused {
                 status: status.as_u16(),
@@ -84,8 +86,10 @@ impl fmt::Display for RemoteError {
         match self {
             Self::Address(reason) => f.write_str(reason),
             Self::Unreachable(reason) => write!(f, "the server cannot be reached: {reason}"),
-            Self::Refused { status, code, message } => write!(f, "the server answered {status} {code}: {message}"),
-            Self::Garbled(reason) => write!(f, "the answer is not one of a leasehold server: {reason}"),
+            Self::Refused { status, code, message } => write!(f, "the server returned {status} {code}: {message}"),
+            Self::Garbled(reason) => {
+                write!(f, "unexpected response: {reason}; check that the address is a Leasehold server")
+            }
         }
     }
 }

@@ -86,7 +86,7 @@ impl Shared {
         let Cause::Refused(status, _) = cause else { return error };
         let is_about_content = status.is_client_error() && !matches!(status.as_u16(), 401 | 404 | 407 | 408 | 429);
         if is_about_content && matches!(error.code(), "transport" | "unauthorized") {
-            return EngineError::invalid_input(format!("the server answered {status}: {error}"));
+            return EngineError::invalid_input(format!("the server returned {status}: {error}"));
         }
         error
     }

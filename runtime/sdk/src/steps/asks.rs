@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// An ask that still needs its undo, or the statement that it has none.
-#[must_use = "an ask is sent by `undo` or `no_undo`"]
+#[must_use = "the message is not sent until you call `undo` or `no_undo`"]
 pub struct Ask<A, I, O> {
     site: Site,
     address: Address<A>,

@@ -55,7 +55,9 @@ impl Child {
     pub fn json(kind: impl Into<String>, payload: &(impl Serialize + ?Sized)) -> Self {
         match crate::json::to_vec(payload) {
             Ok(json) => Self::new(kind, json),
-            Err(error) => Self::new(kind, Bytes::new()).refuse(format!("the payload is no JSON: {error}")),
+            Err(error) => {
+                Self::new(kind, Bytes::new()).refuse(format!("the payload cannot be serialized as JSON: {error}"))
+            }
         }
     }
 
@@ -151,7 +153,7 @@ impl Child {
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
         match self.queueing.mailbox.as_mut().filter(|mailbox| mailbox.actor) {
             Some(mailbox) => mailbox.idempotency_key = Some(key.into()),
-            None => return self.refuse("idempotency_key: only a message to an actor takes one".to_owned()),
+            None => return self.refuse("idempotency_key: only supported on messages to actors; remove it".to_owned()),
         }
         self
     }
@@ -221,7 +223,7 @@ impl Child {
             return Err(reason);
         }
         if delay.is_some() {
-            return Err("delay: only a child that a step spawns takes one; sleep in its handler instead".to_owned());
+            return Err("delay: only supported on a child that a step spawns; sleep in the handler instead".to_owned());
         }
         let mut policy = policy.unwrap_or_default();
         leasehold_input::attach_limits(&mut policy, &budgets, quota);

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The remedy for a child's result that does not decode.
-const REMEDY: &str = "let the child return Json of that type, or read its result with Spawned::bytes";
+const REMEDY: &str = "return Json of that type from the child, or read its result with Spawned::bytes";
 
 /// A child that was spawned. Awaiting it waits until the child exists, not until it ends.
 #[derive(Clone)]
@@ -69,7 +69,7 @@ impl Steps {
 impl Spawned {
     pub(super) fn new(site: Site, mut child: Child, undo: Option<Child>) -> Self {
         if child.is_tell() {
-            site.forbid_in_method("Steps::tell would outlive a failure of the method; use Me::tell");
+            site.forbid_in_method("Steps::tell would send the message even if the method fails; use Me::tell");
         }
         if let Some(to) = &child.queueing.mailbox {
             site.check_order(to);

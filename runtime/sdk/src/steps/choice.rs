@@ -26,7 +26,7 @@ const MESSAGE: &str = "message";
 const TIMEOUT: &str = "timeout";
 
 /// The remedy for a message that an earlier run has read, and that no longer decodes.
-pub(super) const REMEDY: &str = "keep the type readable for the messages that were taken";
+pub(super) const REMEDY: &str = "keep the type compatible with the messages that were already received";
 
 /// The value of a choice's `result`.
 #[derive(Serialize, Deserialize)]
@@ -78,7 +78,7 @@ impl When {
             }
             Self::At(at) => match leasehold_input::instant_ms(at.0) {
                 Ok(at) => entry.wake_at = Some(at),
-                Err(error) => return refusal_entry(name, &format!("the time: {error}")),
+                Err(error) => return refusal_entry(name, &format!("invalid wake-up time: {error}")),
             },
         }
         entry
@@ -146,7 +146,7 @@ impl Steps {
         async move {
             let won = choice.make().await?;
             let remedy =
-                if won.name == TIMEOUT { "it timed out under earlier code; receive an Option" } else { REMEDY };
+                if won.name == TIMEOUT { "this step timed out under earlier code; receive an Option" } else { REMEDY };
             choice.site.decode(won.value, remedy).await
         }
         .boxed()
@@ -207,7 +207,7 @@ async fn sleep(site: Site, when: When) -> Result<(), StepFailed> {
 
 pub(super) fn check_topic(site: &Site, topic: &str) {
     if topic.is_empty() || topic.len() > NAME_BYTES_MAX {
-        site.misuse(&mut site.run.state(), &format!("a topic has 1 to {NAME_BYTES_MAX} bytes"));
+        site.misuse(&mut site.run.state(), &format!("the topic must be 1 to {NAME_BYTES_MAX} bytes long"));
     }
 }
 
@@ -248,7 +248,7 @@ impl Choice {
             labels.push(label);
         }
         if labels.is_empty() || labels.iter().collect::<HashSet<_>>().len() < labels.len() {
-            site.misuse(&mut site.run.state(), "give it at least one branch, and each branch its own name");
+            site.misuse(&mut site.run.state(), "pass at least one branch, and give each branch a unique name");
         }
         for (_, topic) in &sources {
             check_topic(&site, topic);

@@ -43,9 +43,9 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
     let closed = site.outcome(|state| match state.journal.stored(name) {
         Some(Stored::Closed) if state.journal.closed.contains_key(topic) => Ok(()),
         Some(other) => Err(Blocked::other(name, other)),
-        None if !state.has_version_2 => {
-            Err(Blocked::Misuse("this server closes no topic; upgrade all nodes, and run `leasehold migrate`".into()))
-        }
+        None if !state.has_version_2 => Err(Blocked::Misuse(
+            "this server does not support Steps::close; upgrade all nodes, and run `leasehold migrate`".into(),
+        )),
         None => {
             if !std::mem::replace(&mut is_queued, true) {
                 let mut entry = NewEntry::named(EntryKind::Close, &**name);
@@ -86,9 +86,11 @@ fn takes(site: &Site, journal: &Journal, topic: &Name, misfit: Check) -> Result<
             let mut entry = NewEntry::named(EntryKind::Result, taker);
             match misfit(journal.message(seq)) {
                 Some(reason) if site.run.on_bug == OnBug::Park => {
-                    return Err(Blocked::Misuse(format!("message {seq} needs new code: {reason}")));
+                    return Err(Blocked::Misuse(format!(
+                        "cannot decode message {seq}: {reason}; deploy code that can read it"
+                    )));
                 }
-                Some(reason) => site.warn(&format!("message {seq} stays untaken: {reason}")),
+                Some(reason) => site.warn(&format!("skipped message {seq}: {reason}")),
                 None => entry.of = Some(seq),
             }
             entries.push(entry);

@@ -69,7 +69,8 @@ pub(crate) async fn give_back_if_begun(context: &Coded, task: &Task, cache: &Cac
         Ok(journal) if journal.is_begun => {
             cache.put(key, journal);
             let kind = &task.execution_kind;
-            let reason = format!("it has steps, but this worker has no handler for {kind:?} that takes Steps");
+            let reason =
+                format!("the execution has steps, but this worker has no handler for {kind:?} that takes Steps");
             Some(give_back(context, task, &reason))
         }
         Ok(_) => None,
@@ -88,7 +89,7 @@ pub(crate) async fn decline(context: &Coded, patience: Option<Duration>) {
             match context.leave().await {}
         }
         // An older server lacks the operation.
-        Err(error) => tracing::debug!(%execution, %error, "a task was not declined"),
+        Err(error) => tracing::debug!(%execution, %error, "could not decline a task"),
     }
 }
 
@@ -113,11 +114,19 @@ impl Driver<'_> {
                 return Stop::Leave;
             }
             Stop::Misuse(reason) => {
-                tracing::error!(execution = %self.key.0, reason, "steps are misused; the execution waits for new code");
+                tracing::error!(
+                    execution = %self.key.0,
+                    reason,
+                    "a workflow has a bug; the execution is parked until you deploy a fix"
+                );
                 Write::misuse(&reason, self.run.state().journal.misuses as usize)
             }
             Stop::StepBug { reason, failed } => {
-                tracing::error!(execution = %self.key.0, reason, "a step has failed; the execution waits for new code");
+                tracing::error!(
+                    execution = %self.key.0,
+                    reason,
+                    "a step failed; the execution is parked until you deploy a fix"
+                );
                 let state = self.run.state();
                 let Write { entries, park } = Write::misuse(&reason, state.journal.misuses as usize);
                 Write { entries: [state.forget_bugs(failed), entries].concat(), park }
@@ -189,8 +198,12 @@ impl Driver<'_> {
             () = context.token().cancelled(), if !self.was_cancelled => self.was_cancelled = true,
             Some(()) = OptionFuture::from(silence) => {
                 self.was_silent = true;
-                let remedy = "it may wait for a lock; put slow work into a step";
-                tracing::warn!(execution = %self.key.0, remedy, "a run has had no body and no wait for a minute");
+                let remedy = "check for a deadlock, and move slow work into a step";
+                tracing::warn!(
+                    execution = %self.key.0,
+                    remedy,
+                    "a workflow has spent a minute outside any step or wait"
+                );
             }
         }
         None
@@ -210,8 +223,14 @@ impl Driver<'_> {
     fn warn_of_cut_branch(&self) {
         let line = self.run.state().line;
         if let Some(line) = line.filter(|line| self.cache.is_new(line)) {
-            let remedy = "wrap it in Steps::busy if it must go on; race a wait with Steps::sleep to limit its time";
-            tracing::warn!(execution = %self.key.0, %line, remedy, "a park drops a future that is no step");
+            let remedy =
+                "wrap the future in Steps::busy to let it finish; to time out a wait, race it with Steps::sleep";
+            tracing::warn!(
+                execution = %self.key.0,
+                %line,
+                remedy,
+                "parking a workflow cancelled a future that is not a step"
+            );
         }
     }
 
@@ -273,7 +292,12 @@ impl Driver<'_> {
     fn learn_own(&self, entries: &[StepEntry]) {
         for StepEntry { name, reason, .. } in entries.iter().filter(|entry| entry.kind == EntryKind::Spawn) {
             if let Some(reason) = reason {
-                tracing::warn!(execution = %self.key.0, step = name, reason, "a child starts anew, under new keys");
+                tracing::warn!(
+                    execution = %self.key.0,
+                    step = name,
+                    reason,
+                    "could not reuse an earlier child; started a new one with new idempotency keys"
+                );
             }
         }
         self.run.state().learn(entries);
@@ -298,14 +322,14 @@ impl Driver<'_> {
                 HandlerError::permanent(format!("the journal is full; shorten it with Steps::restart: {error}"))
             }
             _ if self.run.state().refuse(write.entries, &error.to_string()) => return Continue(()),
-            _ => HandlerError::transient(format!("a write to the journal is refused: {error}")),
+            _ => HandlerError::transient(format!("the engine rejected a write to the journal: {error}")),
         };
         Break(Stop::Report(failure.with_category(category::STEP_REFUSED).into_outcome()))
     }
 
     fn leave(&self, error: &EngineError) -> Stop {
         if !self.run.context.is_lease_lost() {
-            tracing::warn!(execution = %self.key.0, %error, "the journal cannot be reached; the task is given back");
+            tracing::warn!(execution = %self.key.0, %error, "could not access the journal; the task will be requeued");
         }
         Stop::Leave
     }
@@ -334,7 +358,7 @@ async fn send(run: &Shared, write: &Write) -> EngineResult<StepsWritten> {
                 context.engine().clock().sleep(STORE_PAUSE).await;
             }
             Err(error) if is_breakdown(&error) && is_wanted() => {
-                tracing::warn!(execution = %context.execution_id(), %error, "a write to the journal is repeated");
+                tracing::warn!(execution = %context.execution_id(), %error, "retrying a write to the journal");
                 context.engine().clock().sleep(STORE_PAUSE).await;
             }
             answer => return answer,

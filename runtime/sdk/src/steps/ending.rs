@@ -27,15 +27,17 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
     let is_step_bug = raised.uncaught_step().is_some_and(|step| state.is_uncaught_bug(step));
 
     let stop = match ended {
-        Ok(HandlerOutcome::Fail { reason, category, .. }) if is_bad_deployment(&state, &category) => {
-            Stop::Misuse(format!("the handler's arguments no longer fit: {reason}"))
-        }
+        Ok(HandlerOutcome::Fail { reason, category, .. }) if is_bad_deployment(&state, &category) => Stop::Misuse(
+            format!("the handler's arguments no longer match this execution: {reason}; deploy compatible code"),
+        ),
         Ok(HandlerOutcome::Fail { reason, .. }) if may_park && is_step_bug => {
-            Stop::StepBug { reason: format!("a step needs new code: {reason}"), failed: state.failed.clone() }
+            Stop::StepBug { reason: format!("a step needs a code fix: {reason}"), failed: state.failed.clone() }
         }
         Ok(HandlerOutcome::Fail { reason, category, .. }) if raised.is_converted() && parks(&category) => bug(&reason),
         Err(panic) if parks(category::HANDLER_PANIC) => bug(&panic_message(&*panic)),
-        Ok(HandlerOutcome::Suspend(_)) => Stop::Misuse("a handler with steps suspends by Steps::wait".to_owned()),
+        Ok(HandlerOutcome::Suspend(_)) => {
+            Stop::Misuse("a handler that takes Steps cannot return Suspend; use Steps::wait".to_owned())
+        }
         Ok(delay @ HandlerOutcome::Delay(_)) => {
             note_delay(&run, &mut state);
             Stop::Report(delay)
@@ -57,7 +59,7 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
 }
 
 fn bug(reason: &str) -> Stop {
-    Stop::Misuse(format!("the handler has failed outside a step: {reason}; deploy mended code, or cancel it"))
+    Stop::Misuse(format!("the handler failed outside a step: {reason}; deploy a fix, or cancel the execution"))
 }
 
 /// Returns true if the engine is known to retry a failure.
@@ -80,11 +82,20 @@ pub(super) fn warn_of_leftovers(run: &Shared) {
     let journal = &state.journal;
     for topic in journal.untaken_topics() {
         let (count, topic) = (journal.untaken_of(topic).count(), &**topic);
-        tracing::warn!(%execution, topic, count, "the handler returns with untaken messages; Steps::close takes them");
+        tracing::warn!(
+            %execution,
+            topic,
+            count,
+            "the handler returned with unread messages; call Steps::close to receive them"
+        );
     }
     for step in state.dropped.iter().map(|dropped| &*dropped.name) {
         if journal.record(step).is_some_and(|record| journal.undoable.contains(&record.seq)) {
-            tracing::warn!(%execution, step, "a step that was given up has had its effect, and success undoes nothing");
+            tracing::warn!(
+                %execution,
+                step,
+                "an abandoned step took effect; its undo will not run, because the workflow succeeded"
+            );
         }
     }
 }

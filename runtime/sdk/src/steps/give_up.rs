@@ -76,7 +76,7 @@ impl State {
             if !self.has_version_2 {
                 tracing::warn!(
                     step = &**name,
-                    "a step was dropped, and this server cannot store that, so a later run may still take it; \
+                    "a step was dropped, but this server cannot record that, so a later run may still use the step; \
                      upgrade all nodes, and run `leasehold migrate`"
                 );
             } else if self.journal.given_up.get(name).is_none_or(|given_up| self.lifted.contains(&given_up.seq)) {

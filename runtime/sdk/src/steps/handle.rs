@@ -46,7 +46,7 @@ impl FromCall for Steps {
 
     fn from_call(call: &Call) -> Result<Self, Rejection> {
         let run = call.steps.clone().ok_or_else(|| Rejection {
-            reason: "an extractor that holds Steps must set FromCall::TAKES_STEPS".to_owned(),
+            reason: "an extractor that contains Steps must set FromCall::TAKES_STEPS".to_owned(),
             category: category::STEP_MISUSED,
             class: FailureClass::Permanent,
         })?;
@@ -67,7 +67,7 @@ impl Steps {
         let site = self.unnamed("carried");
         async move {
             let Some(value) = site.until(|state| Ok(state.journal.carried.clone())).await? else { return Ok(None) };
-            site.decode(Some(value), "keep the type readable for the values of earlier restarts").await.map(Some)
+            site.decode(Some(value), "keep the type compatible with values from earlier restarts").await.map(Some)
         }
         .boxed()
     }
@@ -79,7 +79,9 @@ impl Steps {
     #[track_caller]
     pub fn restart<T: 'static>(&self, carried: &impl Serialize) -> BoxFuture<'static, T> {
         let site = self.unnamed("restart");
-        site.forbid_in_method("a method cannot restart; keep the value in the state, and tell the actor itself");
+        site.forbid_in_method(
+            "an actor method cannot restart; keep the value in the state, and send the actor a message with Me::tell",
+        );
         let stop = match encode(carried, &self.run.context.codec) {
             Ok(value) => Stop::Restart(value),
             Err(reason) => {
@@ -116,7 +118,7 @@ impl Steps {
 /// Encodes a value for an entry, or returns the reason why it cannot be stored.
 pub(super) fn encode(value: &impl Serialize, codec: &Codec) -> Result<Bytes, String> {
     fn checked(json: serde_json::Result<Vec<u8>>, codec: &Codec) -> Result<Bytes, String> {
-        let json = json.map_err(|error| format!("the value is no JSON: {error}"))?;
+        let json = json.map_err(|error| format!("the value cannot be serialized as JSON: {error}"))?;
         check_size("the value", codec.size(json.len())).map(|()| json.into())
     }
     checked(crate::json::to_vec(value), codec)
@@ -126,7 +128,9 @@ pub(super) fn encode(value: &impl Serialize, codec: &Codec) -> Result<Bytes, Str
 pub(super) fn check_size(subject: &str, bytes: usize) -> Result<(), String> {
     if bytes > VALUE_BYTES_MAX {
         let remedy = "store it elsewhere and pass a reference";
-        return Err(format!("payload_too_large: {subject} has {bytes} bytes, at most {VALUE_BYTES_MAX}; {remedy}"));
+        return Err(format!(
+            "payload_too_large: {subject} is {bytes} bytes, but the limit is {VALUE_BYTES_MAX}; {remedy}"
+        ));
     }
     Ok(())
 }

@@ -67,8 +67,13 @@ async fn store(run: &Shared, mut entries: Vec<NewEntry>) -> EngineResult<()> {
 
 fn warn_of_lost_undos(run: &Shared, entries: &[NewEntry], error: &EngineError) {
     let execution = run.context.execution_id();
-    tracing::debug!(%execution, %error, "a write after the execution's end is refused");
+    tracing::debug!(%execution, %error, "could not write to the journal of a finished execution");
     for step in entries.iter().filter(|entry| entry.undo.is_some()).map(|entry| entry.name.as_deref()) {
-        tracing::warn!(%execution, step, %error, "a result after the end was dropped, so its undo does not run");
+        tracing::warn!(
+            %execution,
+            step,
+            %error,
+            "dropped a step's result that arrived after the execution finished, so the step's undo will not run"
+        );
     }
 }

@@ -61,8 +61,8 @@ impl Site {
 
     /// Warns of an ask that passes a tell of the same method, which leaves only when the method ends.
     pub fn check_order(&self, to: &MailboxPolicy) {
-        let warning = "this ask arrives before an earlier tell to the same actor, because tells leave when the method \
-                       ends; make both asks to keep their order";
+        let warning = "this ask will arrive before an earlier tell to the same actor, \
+                       because tell only sends when the method returns; use ask for both to keep their order";
         let is_told = self.run.state().told.contains(&(to.name.clone(), to.key.clone()));
         if is_told && crate::once::is_new(&format!("{}: {warning}", self.line)) {
             self.warn(warning);
@@ -73,8 +73,8 @@ impl Site {
     pub fn check_holds_key(&self) {
         if !self.run.state().holds_key {
             self.forbid_in_method(
-                "this wait would block all messages of the actor; note the question in the state and take the answer \
-                 in another method, or declare holds_key",
+                "this wait would block all messages to the actor; record what you wait for in the state and handle \
+                 the reply in another method, or set holds_key",
             );
         }
     }

@@ -91,7 +91,7 @@ impl State {
             return false;
         };
         if category.as_deref() == Some(category::STEP_REFUSED) {
-            self.stop(Stop::Misuse(format!("no entry of step {name:?} can be stored: {reason}")));
+            self.stop(Stop::Misuse(format!("step {name:?} cannot be stored in the journal: {reason}")));
         } else {
             self.suspects += 1;
             self.queue.push_front(refusal_entry(&name, reason));
@@ -125,8 +125,8 @@ impl State {
         let is_closed = |(kind, topic): &Source| *kind == EntryKind::Message && self.journal.closed.contains_key(topic);
         match need {
             Need::GivenUp(name, line) => Some(format!(
-                "step {name:?} at {line}: an earlier run gave it up, and now nothing else can move; \
-                 keep its race or time limit, or give the step a new name"
+                "step {name:?} at {line}: the workflow is waiting for a step that an earlier run abandoned; restore \
+                 the race or timeout around the step, or give the step a new name"
             )),
             Need::Any(sources) if sources.iter().all(is_closed) => {
                 let (_, topic) = sources.first()?;
@@ -147,7 +147,7 @@ impl State {
         }
         if let Some(Need::Suspension(name)) = waits.iter().find(|need| matches!(need, Need::Suspension(_))) {
             if waits.iter().filter(|need| !is_backoff(need)).count() > 1 {
-                let reason = format!("step {name:?} suspends beside another wait; put one of them into a child");
+                let reason = format!("step {name:?} cannot suspend during another wait; move one of them into a child");
                 self.stop(Stop::Misuse(reason));
                 return None;
             }

@@ -20,7 +20,9 @@ impl Site {
         let context = &self.run.context;
         // This worker's clock may differ from the engine's by any amount.
         let now = context.repeat(|| context.engine().engine().server_time_ms()).await.unwrap_or_else(|cause| {
-            self.warn(&format!("a delay counts from the last renewal of the lease: {cause}"));
+            self.warn(&format!(
+                "could not read the server's time, so the delay counts from the last lease renewal: {cause}"
+            ));
             super::engine_time(context, &self.run.task)
         });
         error.delayed(now.plus(u64::try_from(delay.as_millis()).unwrap_or(u64::MAX)).min(leasehold_core::steps::NEVER))
@@ -35,7 +37,7 @@ pub(super) fn note_delay(run: &Shared, state: &mut State) {
     *delays += 1;
     if *delays == 2 {
         let execution = run.context.execution_id();
-        let remedy = "a stored error is final; delay with on_error, or give the next try a new name";
-        tracing::warn!(%execution, step, remedy, "a handler delays again on the same failed step");
+        let remedy = "to retry the step, delay with on_error or give each try a new step name";
+        tracing::warn!(%execution, step, remedy, "a handler delayed again for a step that has failed permanently");
     }
 }

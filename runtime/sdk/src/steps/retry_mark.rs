@@ -69,7 +69,7 @@ impl Try {
             && has_output
             && let Err(error) = site.as_body(false, append(context, vec![self.mark(context)])).await
         {
-            site.warn(&format!("the stream lacks the mark of a retry: {error}"));
+            site.warn(&format!("could not write the retry marker to the output stream: {error}"));
         }
     }
 }

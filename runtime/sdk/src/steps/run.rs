@@ -28,7 +28,7 @@ use std::time::Duration;
 use tracing::Instrument;
 
 /// The remedy for a stored result that does not decode.
-pub(super) const RENAME: &str = "give the changed step a new name, or keep its type readable";
+pub(super) const RENAME: &str = "give the changed step a new name, or keep its type compatible";
 
 /// A timeout from this length on means none. Adding it to a time could overflow.
 const ENDLESS: Duration = Duration::from_hours(100 * 365 * 24);
@@ -290,10 +290,12 @@ impl Site {
                     && matches!(stored, Some(Stored::Result { .. } | Stored::Child { end: Some((_, Ok(_))), .. }))
             };
             let mistake = match undoes.iter().find(|name| !is_done(name)) {
-                _ if has_undo => "it has both undo and undoes; give only one".to_owned(),
-                Some(name) => format!("it undoes {name:?}, of which this run has no result; await that step first"),
+                _ if has_undo => "a step cannot have both undo and undoes; use only one".to_owned(),
+                Some(name) => format!("it undoes {name:?}, which has no result in this run; await that step first"),
                 None if is_served => return Ok(()),
-                None => "this server drops no undo; upgrade all nodes, and run `leasehold migrate`".to_owned(),
+                None => {
+                    "this server does not support undoes; upgrade all nodes, and run `leasehold migrate`".to_owned()
+                }
             };
             Err(Blocked::Misuse(mistake))
         })
@@ -360,7 +362,7 @@ impl Site {
         let Some(timeout) = timeout.filter(|timeout| *timeout < ENDLESS) else { return std::future::pending().await };
         let grace = if is_shielded { self.run.context.cancel_grace() } else { Duration::ZERO };
         self.run.context.engine().clock().sleep(timeout + grace).await;
-        HandlerError::transient(format!("the try took longer than {timeout:?}")).with_category(category::STEP_TIMEOUT)
+        HandlerError::transient(format!("the step timed out after {timeout:?}")).with_category(category::STEP_TIMEOUT)
     }
 
     /// Returns the `error` of a try: with a backoff while retries are left, and else final or marked as a bug.
@@ -425,7 +427,7 @@ impl Site {
             }
             Err(HandlerOutcome::Fail { reason, .. }) => {
                 if is_shielded && context.is_lease_lost() {
-                    self.warn(&format!("a try that failed after its lease is dropped, and has no undo: {reason}"));
+                    self.warn(&format!("dropped a try that failed after the lease was lost; no undo runs: {reason}"));
                 }
                 Err(Stop::Leave)
             }

@@ -20,8 +20,8 @@ impl Drop for Running<'_> {
         self.site.run.state().bodies.end(self.number);
         if self.warns {
             self.site.warn(
-                "a body with an undo or a transaction was dropped before its end, so its effect may have no undo; \
-                 await it to its end, or raise its timeout or the worker's cancel_grace",
+                "a step with an undo or a transaction was dropped while running, so its effect may never be undone; \
+                 await the step to completion, or raise its timeout or the worker's cancel_grace",
             );
         }
     }

@@ -95,10 +95,10 @@ impl Blocked {
             Stored::Result { .. } => "the result of another kind of step",
             Stored::Backoff(_) => "a failed try",
             Stored::Sleep(_) => "a sleep",
-            Stored::Closed => "the close of a topic",
+            Stored::Closed => "a call of Steps::close",
             Stored::Child { .. } => "a child",
         };
-        Self::Misuse(format!("the journal has {kind} under {name:?}; give the changed step a new name"))
+        Self::Misuse(format!("an earlier run stored {kind} under {name:?}; give the changed step a new name"))
     }
 }
 
@@ -144,7 +144,7 @@ impl Site {
             state.must_write = true;
         }
         if name.is_empty() || name.len() > NAME_BYTES_MAX {
-            let reason = format!("the name has {} bytes; use 1 to {NAME_BYTES_MAX}", name.len());
+            let reason = format!("the step name must be 1 to {NAME_BYTES_MAX} bytes long, got {}", name.len());
             self.misuse(&mut state, &reason);
         } else if !state.named.insert(name.clone()) {
             let reason = format!("the name {name:?} is used twice in one run; add an id, as in (\"page\", id)");
@@ -292,13 +292,13 @@ impl Site {
         match BODY.try_with(|body| *body) {
             Ok(None) => true,
             Ok(Some(body)) => {
-                self.misuse(state, "it is called in the body of another step; move it out of that body");
+                self.misuse(state, "a step cannot be called in the body of another step; move it out of that body");
                 // That body never ends.
                 state.bodies.end(body);
                 true
             }
             Err(_) => {
-                self.misuse(state, "it is called in a spawned task; run branches with join! or join_all");
+                self.misuse(state, "a step cannot be called in a spawned task; run branches with join! or join_all");
                 false
             }
         }

@@ -270,6 +270,6 @@ pub(super) fn error_entry(name: Option<&str>, reason: &str, category: &str) -> N
 
 /// Returns the final error of a step whose entry cannot be stored.
 pub(super) fn refusal_entry(name: &str, reason: &str) -> NewEntry {
-    tracing::warn!(step = name, reason, "a step cannot be stored, and fails");
+    tracing::warn!(step = name, reason, "a step failed because it could not be stored");
     error_entry(Some(name), reason, category::STEP_REFUSED)
 }

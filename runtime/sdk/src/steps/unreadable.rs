@@ -24,7 +24,7 @@ pub(crate) fn give_back(context: &Coded, task: &Task, reason: &str) -> HandlerOu
 
 /// Logs that a task is given back, and returns the end of that delay.
 pub(super) fn give_back_until(context: &Coded, task: &Task, reason: &str) -> TimestampMs {
-    tracing::warn!(execution = %context.execution_id(), reason, "a task is given back for 5 s");
+    tracing::warn!(execution = %context.execution_id(), reason, "requeuing a task to run in 5 s");
     engine_time(context, task).plus(GIVE_BACK_MS)
 }
 
@@ -36,11 +36,11 @@ pub(crate) async fn unreadable(context: &Coded, task: &Task, error: &EngineError
     let reason = match (undecoded(error), context.steps()) {
         (Some(reason), Some(steps)) if takes_steps => match park(context, steps.length, reason).await {
             Ok(()) => match context.leave().await {},
-            Err(refusal) => format!("it cannot park: {refusal}"),
+            Err(refusal) => format!("could not park the execution: {refusal}"),
         },
-        (Some(_), _) => "its codec cannot read it".to_owned(),
-        (None, None) => "the engine serves no steps; upgrade all nodes, and run `leasehold migrate`".to_owned(),
-        (None, Some(_)) => format!("its journal cannot be read: {error}"),
+        (Some(_), _) => "this worker's codec cannot decode the execution's data".to_owned(),
+        (None, None) => "this server does not support steps; upgrade all nodes, and run `leasehold migrate`".to_owned(),
+        (None, Some(_)) => format!("could not read the journal: {error}"),
     };
     if undecoded(error).is_none() {
         return give_back(context, task, &reason);
@@ -48,7 +48,7 @@ pub(crate) async fn unreadable(context: &Coded, task: &Task, error: &EngineError
     // Each return is a claim, which uses the rate of a quota. Each claim has a new epoch, and an attempt needs one.
     let returns = task.claimed.lease_epoch.0.saturating_sub(u64::from(task.claimed.attempt_index.0) + 1);
     let wait_ms = (GIVE_BACK_MS << returns.min(DOUBLINGS_MAX)).min(CODEC_WAIT_MS_MAX);
-    tracing::warn!(execution = %context.execution_id(), reason, "a task is given back for {} s", wait_ms / 1000);
+    tracing::warn!(execution = %context.execution_id(), reason, "requeuing a task to run in {} s", wait_ms / 1000);
     HandlerOutcome::Delay(engine_time(context, task).plus(wait_ms))
 }
 

@@ -117,7 +117,7 @@ async fn count_reclaim(context: &HandlerContext) {
         reason: category::ACTOR_DIED.to_owned(),
     };
     if let Err(error) = context.repeat(|| context.engine().revoke_lease(args.clone())).await {
-        tracing::debug!(execution = %args.execution_id, %error, "the lease of a dead actor's task was not revoked");
+        tracing::debug!(execution = %args.execution_id, %error, "could not revoke the lease of a dead actor's task");
     }
 }
 
@@ -127,7 +127,7 @@ async fn return_unstarted(context: &HandlerContext) {
     args.started = false;
     let engine: &dyn Engine = context.engine();
     if let Err(error) = context.repeat(|| engine.give_back(args.clone())).await {
-        tracing::debug!(execution = %args.execution_id, %error, "a dead actor's task was not returned as unstarted");
+        tracing::debug!(execution = %args.execution_id, %error, "could not requeue a dead actor's unstarted task");
     }
 }
 
@@ -147,7 +147,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 fn died() -> HandlerOutcome {
     HandlerOutcome::Fail {
-        reason: "its actor died or let go of it".to_owned(),
+        reason: "the actor died, or dropped the task without reporting an outcome".to_owned(),
         category: category::ACTOR_DIED.to_owned(),
         class: FailureClass::InfraCrash,
     }

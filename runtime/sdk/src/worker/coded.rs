@@ -49,7 +49,7 @@ impl Coded {
     /// Shows the cause of a wait in the log, and as the progress from which `explain` and the findings take it.
     pub async fn show(&self, reason: &str) {
         let execution = self.execution_id();
-        tracing::warn!(%execution, reason, "a task waits for its codec");
+        tracing::warn!(%execution, reason, "a task is waiting for its codec");
         self.note(reason).await;
     }
 
@@ -57,7 +57,7 @@ impl Coded {
     pub async fn note(&self, report: &str) {
         let message = fitted(&format!("{WAITS}{report}"), REASON_BYTES_MAX);
         if let Err(error) = self.progress(None, Some(message)).await {
-            tracing::debug!(execution = %self.execution_id(), %error, "the cause of a wait is not stored");
+            tracing::debug!(execution = %self.execution_id(), %error, "could not report the codec's status");
         }
     }
 
@@ -157,7 +157,9 @@ impl Coded {
     pub async fn append_frames(&self, mut frames: Vec<Frame>) -> EngineResult<AppendFrameOutcome> {
         static WARNED: Once = Once::new();
         if self.codec.has_layers() && frames.iter().any(|frame| frame.mode == StreamMode::Summary) {
-            WARNED.call_once(|| tracing::warn!("a summary stays readable, because the engine merges it"));
+            WARNED.call_once(|| {
+                tracing::warn!("the codec does not encrypt summary frames, because the engine must merge them");
+            });
         }
         self.codec.encoder(self.engine().engine(), || self.engine().entropy().uuid()).frames(&mut frames)?;
         self.plain.append_frames(frames).await

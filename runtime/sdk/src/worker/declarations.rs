@@ -77,7 +77,10 @@ impl Declaring {
                 tokio::select! {
                     biased;
                     () = fleet.stopped() => return,
-                    error = self.repeat(&engine) => tracing::error!(%error, "the worker's schedules are refused"),
+                    error = self.repeat(&engine) => tracing::error!(
+                        %error,
+                        "the engine rejected the worker's schedules"
+                    ),
                 }
             }
         });
@@ -101,7 +104,7 @@ impl Declaring {
                 Ok(answer) => {
                     let is_news = last.as_ref().is_none_or(|last| last.outcome != answer.outcome);
                     if is_news && answer.outcome != ScheduleOutcome::Unchanged {
-                        tracing::info!(owner = set.owner, outcome = %answer.outcome, "schedules are declared");
+                        tracing::info!(owner = set.owner, outcome = %answer.outcome, "declared the worker's schedules");
                     }
                     let known = last.as_ref().map(|last| warnings(&set.owner, last)).unwrap_or_default();
                     log_warnings(warnings(&set.owner, &answer).iter().filter(|warning| !known.contains(warning)));
@@ -111,7 +114,7 @@ impl Declaring {
                     result = result.and(Err(error));
                 }
                 Err(error) => {
-                    tracing::warn!(owner = set.owner, %error, "schedules are not declared; trying again");
+                    tracing::warn!(owner = set.owner, %error, "could not declare the worker's schedules; retrying");
                     self.pause = PATIENCE;
                 }
             }
@@ -132,8 +135,8 @@ fn warnings(owner: &str, answer: &SchedulesDeclared) -> Vec<String> {
     }
     if answer.outcome == ScheduleOutcome::Superseded {
         warnings.push(format!(
-            "the schedules of the owner {owner:?} are superseded by a newer set, so this worker's are not in force; \
-             that is normal during a deployment, otherwise give each service its own owner"
+            "the schedules of the owner {owner:?} are superseded by a newer set, so this worker's are ignored; that \
+             is normal during a deployment, otherwise give each service its own owner"
         ));
     }
     warnings

@@ -99,7 +99,7 @@ impl Call {
         match &self.origin {
             Origin::Local(context) => Ok(context),
             Origin::Remote(_) => Err(Rejection {
-                reason: "only a worker in the engine's process has this".to_owned(),
+                reason: "this extractor needs an embedded engine, and is not available on a RemoteWorker".to_owned(),
                 category: category::EXTRACTOR_NOT_REMOTE,
                 class: FailureClass::Permanent,
             }),
@@ -270,7 +270,7 @@ impl<T> Deref for Data<T> {
 impl<T: Send + Sync + 'static> FromCall for Data<T> {
     fn from_call(call: &Call) -> Result<Self, Rejection> {
         call.data.get().map(Self).ok_or_else(|| Rejection {
-            reason: format!("the worker was given no {}", type_name::<T>()),
+            reason: format!("the worker has no Data<{}>; add it with `.data(value)`", type_name::<T>()),
             category: category::EXTRACTOR_MISSING_STATE,
             // Another worker, or this one after its next release, has it.
             class: FailureClass::Transient,

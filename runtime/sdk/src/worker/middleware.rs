@@ -42,7 +42,7 @@ impl Next {
     }
 
     /// Runs the remaining middleware and the handler. A panic of the handler unwinds through this call.
-    #[must_use = "return the outcome, or a failed task completes"]
+    #[must_use = "return this outcome; otherwise a failed task is reported as completed"]
     pub async fn run(self, call: Call) -> HandlerOutcome {
         (self.0)(call).await
     }

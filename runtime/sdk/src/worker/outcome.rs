@@ -124,7 +124,7 @@ impl<T: Serialize> IntoOutcome for Json<T> {
     fn into_outcome(self) -> HandlerOutcome {
         match crate::json::to_vec(&self.0) {
             Ok(json) => json.into_outcome(),
-            Err(error) => HandlerError::permanent(format!("the result is no JSON: {error}"))
+            Err(error) => HandlerError::permanent(format!("the result cannot be serialized as JSON: {error}"))
                 .with_category(category::HANDLER_RESULT)
                 .into_outcome(),
         }
@@ -193,7 +193,7 @@ impl HandlerError {
     /// It is [`HandlerOutcome::Delay`] for code that returns a `Result`, such as a typed handler or a step.
     pub fn delay(until: TimestampMs) -> Self {
         match leasehold_input::instant_ms(until.0) {
-            Ok(_) => Self::transient("the handler has asked for a delay").delayed(until),
+            Ok(_) => Self::transient("the handler requested a delay").delayed(until),
             Err(error) => Self::permanent(format!("delay: {error}")).with_category(category::HANDLER_RESULT),
         }
     }

@@ -69,9 +69,11 @@ impl From<SpendError> for HandlerError {
                 Self::permanent(format!("budget {budget_id} is out of {dimension}"))
                     .with_category(category::BUDGET_EXCEEDED)
             }
-            SpendError::Busy { budget_id, retry_at } => Self::transient(format!("budget {budget_id} has no room now"))
-                .with_category(category::BUDGET_EXCEEDED)
-                .delayed(retry_at),
+            SpendError::Busy { budget_id, retry_at } => {
+                Self::transient(format!("budget {budget_id} has too little available right now"))
+                    .with_category(category::BUDGET_EXCEEDED)
+                    .delayed(retry_at)
+            }
             SpendError::Engine(error) => error.into(),
         }
     }
@@ -103,7 +105,7 @@ fn warn_once(budget_id: BudgetId, warning: &str) {
         logged.clear();
     }
     if logged.insert(format!("{budget_id} {warning}")) {
-        tracing::warn!(budget = %budget_id, warning, "the engine warns");
+        tracing::warn!(budget = %budget_id, warning, "the engine returned a warning");
     }
 }
 

@@ -57,7 +57,7 @@ impl Upstreams {
             return STANDARD.decode(text).map_err(|error| unreadable(name, error));
         }
         if let Some(state) = self.missing.get(name) {
-            return Err(unreadable(name, format!("no result, its state is {state}")));
+            return Err(unreadable(name, format!("this member has no result, because its state is {state}")));
         }
         if let Some(id) = self.too_large.get(name) {
             return Err(unreadable(name, format!("the result is too large to pass on; read it from {id}")));

@@ -211,7 +211,7 @@ impl HttpEngine {
         let executions = wanted.iter().map(|at| items[*at].request().clone()).collect();
         let answers = self.routes().create_executions(&CreateExecutionsRequest { executions }).await?.0;
         if answers.len() != wanted.len() {
-            return Err(unreadable("not one answer for each execution"));
+            return Err(unreadable("expected one result for each execution"));
         }
         for (at, answer) in wanted.into_iter().zip(answers) {
             results[at] = match answer {

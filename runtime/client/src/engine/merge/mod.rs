@@ -257,7 +257,10 @@ impl Mergeable for SendToActor {
                     counts.into_iter().map(|count| Some(Ok(items.by_ref().take(count).collect()))).collect()
                 }
                 Err(error) if counts.len() > 1 && is_refused_unread(&error) => {
-                    tracing::debug!(%error, "sends to several keys were refused; each goes alone for a while");
+                    tracing::debug!(
+                        %error,
+                        "the server rejected a batch for several actors; temporarily sending separately"
+                    );
                     engine.merger.iter().for_each(|merger| merger.item_keys.pause());
                     vec![None; counts.len()]
                 }

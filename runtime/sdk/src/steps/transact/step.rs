@@ -149,7 +149,7 @@ impl<DB: Database> Try<DB> {
         let tx = Tx { transaction: transaction.clone().lock_owned().await, step: self.step.clone() };
         let tried = AssertUnwindSafe(body(tx)).catch_unwind().await.unwrap_or_else(panicked);
         let Some(mut transaction) = Arc::into_inner(transaction).map(Mutex::into_inner) else {
-            return Err(self.misuse("its transaction has outlived its body; use it only inside the body"));
+            return Err(self.misuse("the transaction outlived the step's body; use it only inside the body"));
         };
         let is_intact = proof.is_intact::<DB>(&mut transaction).await;
         if !matches!(is_intact, Ok(true)) {
@@ -159,7 +159,7 @@ impl<DB: Database> Try<DB> {
         let value = tried?;
         if self.site.run.context.may_have_stopped_early() {
             // This rolls back. An error after the cancellation uses no retry.
-            return Err(HandlerError::transient("the token was cancelled before the commit"));
+            return Err(HandlerError::transient("the handler was cancelled before the transaction committed"));
         }
         let json = String::from_utf8(storable(&value, &self.site.run.context.codec)?.into())?;
         self.trace("record");
@@ -176,7 +176,11 @@ impl<DB: Database> Try<DB> {
     /// Returns the error of a try whose transaction has ended, or has given the error `doubt` when asked.
     async fn judge(&self, proof: &Proof, failure: Option<HandlerError>, doubt: Option<sqlx::Error>) -> HandlerError {
         let has_committed = proof.has_committed(&self.pool).await.unwrap_or_else(|error| {
-            tracing::warn!(step = self.step.name(), %error, "a failed try is assumed to be rolled back");
+            tracing::warn!(
+                step = self.step.name(),
+                %error,
+                "could not check whether a failed transaction committed; assuming that it rolled back"
+            );
             false
         });
         match (failure, doubt) {
@@ -208,7 +212,7 @@ impl<DB: Database> Try<DB> {
         let Some(json) = proof.find::<DB>(&mut transaction).await? else { return Ok(Found::Open(transaction, proof)) };
         // Only the fence is at stake. An error here must not fail a step that has committed.
         if let Err(error) = transaction.commit().await {
-            tracing::warn!(step = self.step.name(), %error, "the fence of a committed step was not raised");
+            tracing::warn!(step = self.step.name(), %error, "could not update leasehold_fences for a committed step");
         }
         Ok(Found::Committed(json))
     }
@@ -240,7 +244,7 @@ impl<DB: Database> Try<DB> {
 
     /// Ends the run without an entry. After a restored backup the lease may be valid; later claims then catch up.
     fn fenced(&self) -> HandlerError {
-        let (run, reason) = (&self.site.run, "a later lease has taken its place");
+        let (run, reason) = (&self.site.run, "leasehold_fences has a newer lease for this execution");
         HandlerError::transient(reason).delayed(give_back_until(&run.context, &run.task, reason))
     }
 

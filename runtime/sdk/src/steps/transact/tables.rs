@@ -59,7 +59,9 @@ pub async fn prune<DB: Database>(engine: &dyn Engine, pool: &Pool<DB>) -> Result
 async fn is_spent(engine: &dyn Engine, execution: &str, horizon: TimestampMs) -> EngineResult<bool> {
     let parts = execution.rsplit_once('@').and_then(|(id, created_at)| Some((id.parse().ok()?, created_at)));
     let (id, created_at): (ExecutionId, _) = parts.ok_or_else(|| {
-        EngineError::invalid_input(format!("{execution:?} in leasehold_fences names no execution; delete that row"))
+        EngineError::invalid_input(format!(
+            "{execution:?} in leasehold_fences is not a valid execution; delete that row"
+        ))
     })?;
     let Some(info) = engine.read_execution_info(id).await?.filter(|info| info.created_at == created_at) else {
         return Ok(true);
@@ -98,8 +100,8 @@ impl From<sqlx::Error> for PruneError {
 impl fmt::Display for PruneError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Database(_) => "the tables of transact cannot be pruned",
-            Self::Engine(_) => "an execution in the tables of transact cannot be read",
+            Self::Database(_) => "could not prune the leasehold_steps and leasehold_fences tables",
+            Self::Engine(_) => "could not look up an execution that is listed in leasehold_fences",
         })
     }
 }

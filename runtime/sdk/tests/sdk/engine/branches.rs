@@ -25,7 +25,7 @@ async fn a_park_waits_for_busy_and_for_the_context_and_logs_another_branch_once(
     worker.on("busy", handler).on("progress", handler).on("bare", handler).start().await.unwrap();
     for (kind, warnings) in [("busy", 0), ("progress", 0), ("bare", 1), ("bare", 1)] {
         begin(&rig, kind).await;
-        log.has(warnings, &["a park drops", file!()]);
+        log.has(warnings, &["cancelled a future", file!()]);
     }
     assert_eq!(world.effects(), ["busy", "progress"]);
 }
@@ -52,7 +52,7 @@ async fn a_run_without_a_body_and_a_wait_is_logged_after_a_minute() {
     worker.on("stuck", |_: Steps| std::future::pending::<()>()).on("working", working).start().await.unwrap();
     let ids = [begin(&rig, "stuck").await, begin(&rig, "working").await];
     rig.pass(Duration::from_secs(61)).await;
-    log.has(1, &["no body and no wait", &ids[0].to_string()]);
+    log.has(1, &["outside any step or wait", &ids[0].to_string()]);
     log.has(0, &[&ids[1].to_string()]);
 }
 
@@ -163,7 +163,7 @@ async fn messages_that_no_close_takes_are_logged() {
     }
     rig.client.send(id, "flag", &true).await.unwrap();
     assert_eq!(rig.outcome(id).await.result.unwrap(), "[1,3]");
-    log.has(1, &["stays untaken", "is not a bool"]);
+    log.has(1, &["skipped message", "is not a bool"]);
     log.has(1, &["Steps::close", "topic=\"flag\" count=1"]);
     log.has(0, &["topic=\"item\""]);
 }

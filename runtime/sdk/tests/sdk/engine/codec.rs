@@ -66,7 +66,9 @@ async fn envelopes_have_the_same_bytes_in_all_sdks_and_no_byte_may_change() {
         }
         for object in folder.path().read_dir().unwrap() {
             std::fs::write(object.unwrap().path(), "1").unwrap();
-            assert!(reader.decode(stored.clone()).await.unwrap_err().to_string().contains("was changed"));
+            assert!(
+                reader.decode(stored.clone()).await.unwrap_err().to_string().contains("does not match its checksum")
+            );
         }
     }
 }
@@ -130,7 +132,7 @@ async fn a_plain_task_that_waits_for_its_codec_doubles_its_pause_up_to_five_minu
     rig.client.submit_json("job", &7).await.unwrap();
     rig.pass(Duration::from_mins(9)).await;
     for seconds in [5, 10, 20, 40, 80, 160, 300] {
-        log.has(1, &[&format!("given back for {seconds} s")]);
+        log.has(1, &[&format!("requeuing a task to run in {seconds} s")]);
     }
 }
 

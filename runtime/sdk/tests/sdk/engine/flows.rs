@@ -89,8 +89,8 @@ async fn what_cannot_become_a_flow_is_refused_and_leaves_nothing() {
     let elsewhere = ExecutionId::from_parts(0, Uuid::from_u128(1));
     let nowhere = ExecutionId::from_parts(1, Uuid::from_u128(1));
     for (flow, expected) in [
-        (flow().after(["a"]).node("a", node("a")), "after: no node is declared before it"),
-        (flow().any_of(OnSatisfied::LetRun).node("a", node("a")), "policy: no node is declared before it"),
+        (flow().after(["a"]).node("a", node("a")), "after: add a node to the flow before"),
+        (flow().any_of(OnSatisfied::LetRun).node("a", node("a")), "policy: add a node to the flow before"),
         (flow().node("a", node("a")).after(["b"]), "edges[0]: there is no node b"),
         (flow().node("a", node("a")).after(["a"]), "self_referencing_edge"),
         (flow().node("a", node("a")).after(["b"]).node("b", node("b")).after(["a"]), "cycle_detected"),

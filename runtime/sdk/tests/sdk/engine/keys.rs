@@ -74,8 +74,8 @@ async fn a_wrong_key_is_refused_with_its_remedy() {
     for (submission, remedy) in [
         (submit().singleton(""), "singleton: the key has 0 bytes; give 1 to 251"),
         (submit().replacing("x".repeat(252)), "replacing: the key has 252 bytes"),
-        (submit().singleton("a").debounce("a", SECOND), "singleton and debounce: give one of them"),
-        (submit().replacing("a").idempotency_key("b"), "replacing and idempotency_key: give one of them"),
+        (submit().singleton("a").debounce("a", SECOND), "singleton and debounce cannot be combined"),
+        (submit().replacing("a").idempotency_key("b"), "replacing and idempotency_key cannot be combined"),
         (submit().debounce_max(SECOND), "needs on_duplicate `debounce`"),
         (submit().quota_key("a"), "needs a quota policy"),
         (submit().fair_by("a", 0), "must be 1 to 64"),

@@ -74,7 +74,7 @@ async fn waiting_in_the_wrong_way_fails_the_attempt_for_good_and_says_why() {
     };
     rig.worker().on("spawned", spawned).on("twice", twice).on("both", both).on("much", much).start().await.unwrap();
     for (kind, says) in [
-        ("spawned", "not from one it spawned"),
+        ("spawned", "cannot suspend from a spawned Tokio task"),
         ("twice", "named twice"),
         ("both", "takes Waits once"),
         ("much", "keep less of them"),

@@ -92,7 +92,7 @@ async fn a_fair_lane_cuts_the_prefetch_to_the_slots() {
     assert_eq!(states.iter().filter(|state| **state == Some(PublicState::Active)).count(), 4);
     let seen = std::iter::from_fn(|| events.next().now_or_never()).count();
     assert!((4..8).contains(&seen), "{seen} events; no further task is claimed, not even to be given back");
-    log.has(1, &["the prefetch is cut"]);
+    log.has(1, &["prefetch is limited"]);
 }
 
 #[tokio::test]

@@ -111,7 +111,7 @@ async fn a_waiting_task_does_not_start_once_its_time_is_over() {
 #[tokio::test]
 async fn too_large_a_prefetch_is_refused() {
     let error = Rig::start().await.worker().prefetch(SLOTS_MAX + 1).start().await.unwrap_err();
-    assert!(error.to_string().contains("prefetch: 65537, 0 to 65536"), "{error}");
+    assert!(error.to_string().contains("prefetch: must be 0 to 65536, got 65537"), "{error}");
 }
 
 #[tokio::test]

@@ -135,14 +135,14 @@ async fn a_step_that_a_timer_gave_up_stays_pending_on_later_runs_and_replays() {
     rig.client.replay(id, "again").await.unwrap();
     assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
     assert_eq!(world.effects(), ["fallback"]);
-    log.has(1, &["dropped before its end", "primary", file!()]);
+    log.has(1, &["dropped while running", "primary", file!()]);
 
     rig.until(worker.drain(Duration::ZERO)).await;
     let unlimited = |world: Data<World>, steps: Steps| async move { world.act(&steps, "primary", 0).await };
     rig.worker().data(world).on("job", unlimited).start().await.unwrap();
     rig.client.replay(id, "new code").await.unwrap();
     rig.pass(Duration::from_millis(100)).await;
-    assert!(misuse(&rig, id).await.contains("gave it up"));
+    assert!(misuse(&rig, id).await.contains("an earlier run abandoned"));
 }
 
 #[tokio::test]
@@ -183,7 +183,7 @@ async fn a_timeout_is_a_failed_try_and_spares_a_shielded_body_for_the_grace() {
     assert_eq!(rig.failures(id).await, [Some("step_timeout".to_owned())]);
     let reason = rig.attempts(id).await.remove(0).failure_reason.unwrap();
     assert!(reason.contains("after 2 tries; the task's retries do not apply to steps"), "{reason}");
-    log.has(1, &["dropped before its end", "hung"]);
+    log.has(1, &["dropped while running", "hung"]);
 }
 
 #[tokio::test]
@@ -298,7 +298,7 @@ async fn a_step_that_an_error_has_dropped_goes_on_unless_a_fallback_ran() {
         rig.client.replay(id, "mended").await.unwrap();
         rig.pass(Duration::from_millis(100)).await;
         if falls_back {
-            assert!(misuse(&rig, id).await.contains("gave it up"));
+            assert!(misuse(&rig, id).await.contains("an earlier run abandoned"));
         } else {
             assert_eq!(entries(&rig, id, EntryKind::Error).await, []);
             assert!(rig.outcome(id).await.is_success());

@@ -85,7 +85,7 @@ async fn a_second_delay_on_one_stored_failure_is_logged() {
     begin(&rig, "job").await;
     log.has(0, &[]);
     rig.pass(Duration::from_secs(100)).await;
-    log.has(1, &["delays again", "on_error"]);
+    log.has(1, &["delayed again", "on_error"]);
 }
 
 #[tokio::test]

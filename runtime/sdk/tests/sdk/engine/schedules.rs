@@ -52,7 +52,7 @@ async fn a_wrong_schedule_or_worker_starts_and_declares_nothing() {
         (rig.worker(), daily("a"), "a is taken"),
         (rig.worker(), daily("b").lane(""), "schedule b: lane"),
         (rig.worker(), daily("b").ends_at(TimestampMs(1_800_000_000)), "as seconds"),
-        (rig.worker(), daily("b").namespace("other"), "give all the same"),
+        (rig.worker(), daily("b").namespace("other"), "must use the same namespace"),
         (rig.worker().slots(0), daily("b"), "slots"),
     ] {
         let error = rig.until(worker.schedules("app", [daily("a"), second]).start()).await.unwrap_err();

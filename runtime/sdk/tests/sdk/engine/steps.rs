@@ -100,7 +100,7 @@ async fn misuse_names_its_line_and_its_remedy() {
     rig.worker().on("spawned", spawned).on("long", long).on("both", both).start().await.unwrap();
     let reason = misuse(&rig, begin(&rig, "spawned").await).await;
     assert!(reason.contains(file!()) && reason.contains("spawned task"), "{reason}");
-    assert!(misuse(&rig, begin(&rig, "long").await).await.contains("257 bytes"));
+    assert!(misuse(&rig, begin(&rig, "long").await).await.contains("got 257"));
     assert!(misuse(&rig, begin(&rig, "both").await).await.contains("Steps or Waits"));
 }
 

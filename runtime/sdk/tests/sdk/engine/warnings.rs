@@ -34,7 +34,7 @@ async fn a_limit_that_does_not_exist_is_logged_once() {
         rig.client.submit("job", "").quota(known.into()).budget(budget.into()).await.unwrap();
     }
     for (count, id) in [(0, known), (1, quota), (1, budget)] {
-        log.has(count, &["a submission names", &id.to_string()]);
+        log.has(count, &["a submission refers to", &id.to_string()]);
     }
 }
 
@@ -95,7 +95,7 @@ async fn a_replay_that_keeps_a_step_after_an_undone_one_is_logged() {
     rig.pass(Duration::from_millis(200)).await;
     rig.client.replay_from(ids[0], "create").await.unwrap();
     rig.client.replay(ids[1], "again").await.unwrap();
-    log.has(1, &["a replay may not", "firewall"]);
+    log.has(1, &["a replay returned a warning", "firewall"]);
 }
 
 #[tokio::test]
@@ -118,6 +118,6 @@ async fn a_node_that_would_get_one_of_several_results_is_logged() {
     let flow = flow.node("all", job()).takes(["a", "b"]).with_results();
     let flow = flow.node("first", job()).takes(["a", "b"]).any_of(leasehold_sdk::OnSatisfied::LetRun);
     flow.node("lossy", job()).takes(["a", "b"]).await.unwrap();
-    log.has(1, &["several results"]);
+    log.has(1, &["results of several members"]);
     log.has(1, &["lossy", "with_results"]);
 }

@@ -108,7 +108,7 @@ async fn a_duplicate_that_differs_is_logged_or_refused_from_the_answer() {
     for kind in ["order", "order", "refund"] {
         keyed(kind).await.unwrap();
     }
-    log.has(1, &["but it differs", "kind"]);
+    log.has(1, &["although it differs", "kind"]);
     assert!(keyed("refund").refuse_different().await.unwrap_err().to_string().contains("differs (kind)"));
 }
 

@@ -38,7 +38,7 @@ async fn a_follower_ends_as_it_would_alone() {
         Ok(())
     }
     let (rig, mut asked) = (Rig::start().await, Vec::new());
-    let cases = [(0, ""), (1, "at least 1 s"), (2, "97 changes"), (3, ""), (FAILS, "down"), (PANICS, "a bug")];
+    let cases = [(0, ""), (1, "at least 1 s"), (2, "97 reminder changes"), (3, ""), (FAILS, "down"), (PANICS, "a bug")];
     for (case, _) in cases {
         // The batches hold one, three and then all other messages.
         let list = rig.list(&case.to_string());

@@ -110,7 +110,7 @@ async fn each_kind_of_reminder_keeps_its_time_until_the_actor_is_deleted() {
 async fn a_wrong_definition_is_refused_at_the_start() {
     let rig = Rig::start().await;
     for (worker, cause) in [
-        (rig.worker().pure_method(Method::new(""), push), "give it a name"),
+        (rig.worker().pure_method(Method::new(""), push), "name must not be empty"),
         (rig.worker().pure_method(PUSH.options(|message| message.lane("")), push), "list.push: lane"),
         (rig.worker().pure_method(Method::<AnyActor>::new("a"), |_, ()| Ok(())), "mailbox.name"),
     ] {

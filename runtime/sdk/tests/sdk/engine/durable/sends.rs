@@ -31,7 +31,7 @@ async fn a_repeated_ask_says_that_its_error_is_stored() {
     for item in [FAILS, REJECTS] {
         for is_repeat in [false, true] {
             let error = rig.at_once(rig.list("a").ask(PUSH, item).idempotency_key(item.to_string())).await.unwrap_err();
-            assert_eq!(error.to_string().contains("a new key tries again"), is_repeat, "{error}");
+            assert_eq!(error.to_string().contains("use a new key to retry"), is_repeat, "{error}");
         }
     }
 }
@@ -41,7 +41,7 @@ async fn the_messages_of_steps_and_methods_run_once_under_one_idempotency_key() 
     async fn task(Payload(item): Payload<i32>, steps: Steps) -> Ended<usize> {
         steps.spawn("tell", List::at("told").message(PUSH, item).idempotency_key("k").detached());
         let refused = steps.spawn("task", Child::json("task", &0).idempotency_key("k")).await.unwrap_err();
-        assert!(refused.reason.contains("only a message to an actor"), "{refused}");
+        assert!(refused.reason.contains("only supported on messages to actors"), "{refused}");
         let undone = steps.ask("undone", List::at("a"), PUSH, 0).idempotency_key("u").undo(PUSH).await.unwrap_err();
         assert!(undone.reason.contains("no undo"), "{undone}");
         steps.ask("relay", List::at("b"), ACT, item).no_undo().await?;
@@ -107,7 +107,7 @@ async fn only_bytes_bound_the_tells_of_a_method() {
         Ok(())
     });
     worker.start().await.unwrap();
-    assert!(failure(rig.until(rig.list("a").ask(ACT, 17_000)).await).contains("let a further message send the rest"));
+    assert!(failure(rig.until(rig.list("a").ask(ACT, 17_000)).await).contains("send the rest from a later method"));
     rig.until(rig.list("a").ask(ACT, 300)).await.unwrap();
     let mut watch = rig.list("1").watch().await.unwrap();
     while rig.until(watch.next()).await.unwrap().unwrap().state.items.len() < 150 {}

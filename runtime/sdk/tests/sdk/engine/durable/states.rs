@@ -64,7 +64,7 @@ async fn a_state_is_migrated_and_keeps_what_this_code_does_not_know() {
         }
         assert_eq!(rig.stored(key).await, Some((after, 2)));
     }
-    log.has(1, &["unknown members", "a/b"]);
+    log.has(1, &["unknown fields", "a/b"]);
 }
 
 #[tokio::test]
@@ -74,7 +74,7 @@ async fn a_state_that_this_code_would_damage_parks_its_message() {
     for (key, schema, state, cause) in [
         ("newer", 3, json!({}), "deploy the newer code"),
         ("type", 2, json!({"notes": {"a": {"text": 7}}}), "notes.a.text: invalid type"),
-        ("deep", 2, json!({"notes": {"a": {"by": "ann"}}}), "lose its member /notes/a/by"),
+        ("deep", 2, json!({"notes": {"a": {"by": "ann"}}}), "lose the stored field /notes/a/by"),
         ("error", 1, json!({}), "no items"),
         ("panic", 1, json!({"items": ["x"]}), "a number"),
     ] {
@@ -91,7 +91,7 @@ async fn newer_code_takes_the_message_that_older_code_has_parked() {
     let rig = Rig::start().await;
     let old = rig.worker().pure_method(PUSH, push).start().await.unwrap();
     rig.store("a", &json!({"sum": 1}), 2).await;
-    assert!(rig.list("a").state().await.unwrap_err().to_string().contains("the schema 2"));
+    assert!(rig.list("a").state().await.unwrap_err().to_string().contains("stored with schema 2"));
     let id = rig.list("a").tell(PUSH, 2).await.unwrap();
     rig.settle().await;
     rig.until(old.drain(Duration::ZERO)).await;
@@ -112,7 +112,7 @@ async fn a_state_that_cannot_be_stored_fails_its_message_and_the_old_one_stays()
     }
     assert_eq!(rig.stored("a").await, Some((json!({"sum": 0.0}), 2)));
     rig.until(total.ask(ADD, 500_000)).await.unwrap();
-    log.has(1, &["half of its limit", "remedy"]);
+    log.has(1, &["half of its size limit", "remedy"]);
     let poison = total.tell(ADD, -1).await.unwrap();
     rig.outcome(poison).await;
     assert_eq!(rig.mailbox("a").await.paused.unwrap().poison, Some(poison));
