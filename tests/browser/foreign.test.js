@@ -80,7 +80,7 @@ test("it follows the state of an actor through the kill of its node, and so does
   await cart.add("milk").then(() => shown("milk"));
 
   await shop.kill();
-  await board.getByText("No answer since").waitFor();
+  await board.getByText("No response since").waitFor();
   await shop.restart();
   assert.equal(await cart.add("honey"), 3);
   assert.deepEqual(await watched, [

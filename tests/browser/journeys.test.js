@@ -124,7 +124,7 @@ test("the failed step of a child is found from its parent", async (t) => {
   await shop.advance(1, LANES);
   const page = await visit(t, shop.url);
   await page.goto(`${shop.url}/ui/executions/${order.id}`);
-  await page.press(/^Open book-carrier/);
+  await page.press(/^Expand book-carrier/);
   await page.press(/^print-label/);
   await page.getByRole("heading", { name: "print-label" }).waitFor();
   await page.sees("No carrier serves 99999");
@@ -140,12 +140,12 @@ test("a page keeps its data while the server is away, and goes on after it", asy
   await page.waitForURL(/lanes/);
   await page.sees("media");
   front.down();
-  await page.sees(/No answer since .*Trying again/);
+  await page.sees(/No response since .*Trying again/);
   await page.sees("media");
   await sendMails(shop, 1);
   front.up();
   await page.sees("mail");
-  assert.equal(await page.getByText("No answer since").count(), 0);
+  assert.equal(await page.getByText("No response since").count(), 0);
 });
 
 test("a choice of rows and a folded payload outlast an update, and the copy is whole", async (t) => {
@@ -161,7 +161,7 @@ test("a choice of rows and a folded payload outlast an update, and the copy is w
   assert.deepEqual(await page.locator("tr:has(:checked) .lead .name").allTextContents(), ["order.pack"]);
 
   await page.press("order.pack");
-  await page.getByRole("button", { name: "Fold" }).nth(1).click();
+  await page.getByRole("button", { name: "Collapse" }).nth(1).click();
   await run.cancel();
   await page.sees("Cancelled after");
   assert.equal(await page.getByText('"tea"').isVisible(), false);

@@ -76,7 +76,7 @@
     if (mine !== turn) return;
     if (response?.redirected) return location.reload();
     if (response?.status < 500 && one("#dialog", page)) show(page, holds);
-    else one("#away").textContent ||= `No answer since ${one("#pulse a").textContent}. Trying again.`;
+    else one("#away").textContent ||= `No response since ${one("#pulse a").textContent}. Trying again.`;
     plan();
   }
 
@@ -100,7 +100,7 @@
   // Dialogs
 
   const dialog = one("#dialog");
-  const NO_ANSWER = "No answer. The change may or may not have been made.";
+  const NO_ANSWER = "No response from the server. The change may or may not have been made.";
 
   /** Shows the question or the error of a page in the dialog. Returns false if it has neither. */
   function offer(page) {

@@ -44,7 +44,7 @@ impl Fields {
 
     /// Reads a value that must be there.
     pub fn need<T: FromStr<Err: Display>>(&self, name: &str) -> EngineResult<T> {
-        self.parse(name)?.ok_or_else(|| refused(name, &"give a value"))
+        self.parse(name)?.ok_or_else(|| refused(name, &"a value is required"))
     }
 }
 

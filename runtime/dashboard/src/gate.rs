@@ -45,10 +45,12 @@ pub(crate) fn foreign(request: &Parts, access: &Access, options: &Options) -> Op
         } else {
             "Add it to http.hosts, or set http.token."
         };
-        return Some(format!("The host `{host}` is not a name of this server. {remedy}"));
+        return Some(format!("The host `{host}` is not allowed on this server. {remedy}"));
     }
-    (request.method == Method::POST && !is_own_form(request))
-        .then(|| "This form was not sent from a page of the dashboard, so nothing has changed.".to_owned())
+    (request.method == Method::POST && !is_own_form(request)).then(|| {
+        "This form was not sent from the dashboard, so nothing has changed. Open the dashboard and try again."
+            .to_owned()
+    })
 }
 
 fn name_of(host: &str) -> &str {
@@ -91,6 +93,6 @@ pub(crate) async fn caller(request: &Parts, access: &Access) -> EngineResult<Cal
     match cookies::session_names(access).await?.iter().find_map(|name| cookies::get(&request.headers, name)) {
         Some(cookie) => access.resolve_cookie(&cookie, peer).await,
         // A first visit is no denial, and must not be counted as one.
-        None => Err(Denial::Unauthorized.error("log in with a key")),
+        None => Err(Denial::Unauthorized.error("log in with an API key")),
     }
 }

@@ -100,8 +100,8 @@ fn heading(status: StatusCode) -> &'static str {
     match status.as_u16() {
         404 => "Not found",
         401 | 403 => "Not allowed",
-        400..=499 | 501 => "That cannot be done",
-        _ => "The server has no answer",
+        400..=499 | 501 => "The request was rejected",
+        _ => "The request failed",
     }
 }
 
@@ -285,15 +285,15 @@ fn keys() -> Markup {
         ("f", "Filter the list"),
         ("j", "Next row"),
         ("k", "Previous row"),
-        ("x", "Choose the row"),
+        ("x", "Select the row"),
         ("Enter", "Open the row"),
-        ("?", "Show these keys"),
+        ("?", "Show these shortcuts"),
     ];
     html! {
-        dialog #keys aria-label="Keys" {
+        dialog #keys aria-label="Keyboard shortcuts" {
             form.card.question method="dialog" {
                 div {
-                    h2 { "Keys" }
+                    h2 { "Keyboard shortcuts" }
                     dl.facts { @for (key, effect) in KEYS { dt { kbd { (key) } } dd { (effect) } } }
                     div.row { button.button.end { "Close" } }
                 }

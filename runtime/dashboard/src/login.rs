@@ -24,11 +24,11 @@ pub(crate) fn form(visit: &Visit, back: &Link, refusal: Option<(StatusCode, &str
                 p.soft { "An API key or the server's token logs you in for 12 hours." }
                 @if let Some((_, text)) = refusal { div role="alert" { (notice(Tone::Bad, html! { (text) })) } }
                 label.field {
-                    span { "Key" }
+                    span { "API key" }
                     input type="password" name="key" placeholder="lh_…" autocomplete="current-password" required autofocus;
                 }
                 button.button.main { "Log in" }
-                small { "No key yet? Whoever has the token can create one:" }
+                small { "No API key yet? Anyone with the server's token can create one:" }
             }
             (shell(&command(&["api-key", "create", "NAME", "--role", "operator"])))
         }
@@ -53,7 +53,7 @@ pub(crate) async fn enter(
             response
         }
         Err(error) if status(&error) == StatusCode::UNAUTHORIZED => {
-            let text = "This key is wrong, revoked or expired. Paste it whole, or ask for a new one.";
+            let text = "This API key is wrong, revoked or expired. Paste the complete key, or ask for a new one.";
             form(visit, back, Some((StatusCode::UNAUTHORIZED, text)))
         }
         Err(error) => form(visit, back, Some((status(&error), &sentence(&error)))),

@@ -26,12 +26,12 @@ impl Options {
         let is_made_of = |text: &str, signs: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || signs.contains(c));
         if !is_made_of(&self.prefix, "/-_.~") || self.prefix.split('/').any(|segment| [".", ".."].contains(&segment)) {
             let given = shown(&self.prefix);
-            return Err(EngineError::invalid_input(format!("prefix: `{given}` is no plain path; give one like /ui")));
+            return Err(EngineError::invalid_input(format!("prefix: `{given}` is not a plain path; use one like /ui")));
         }
         let is_origin = |text: &&String| *text == "'self'" || !text.is_empty() && is_made_of(text, ":/.-*[]");
         match self.frame_ancestors.iter().find(|text| !is_origin(text)) {
             Some(text) => Err(EngineError::invalid_input(format!(
-                "frame_ancestors: `{}` is no origin; give one like https://portal.example, or 'self'",
+                "frame_ancestors: `{}` is not an origin; use one like https://portal.example, or 'self'",
                 shown(text)
             ))),
             None => Ok(()),

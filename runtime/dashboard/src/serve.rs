@@ -100,7 +100,7 @@ impl Dashboard {
             Ok(caller) => self.context(request, caller, &visit.links, here, query).await,
             Err(error) if status(&error) != StatusCode::UNAUTHORIZED || !self.access.has_token() => Err(error),
             Err(_) if is_post => {
-                let text = "The login has ended, so nothing has changed. Log in, and do it again.";
+                let text = "Your login has expired, so nothing has changed. Log in and try again.";
                 return login::form(&visit, &back, Some((StatusCode::UNAUTHORIZED, text)));
             }
             Err(_) => return go(&visit.links.bare("/login").back_to(&here)),
@@ -171,7 +171,7 @@ impl Dashboard {
         match scope {
             Some(_) if cx.caller.is_read_only() => return Err(Denial::ReadOnly.error("this server is read-only")),
             Some(scope) if scope != Scope::Any && !cx.has(scope) => {
-                return Err(Denial::ScopeMissing.error(format!("this needs the scope `{scope}`")));
+                return Err(Denial::ScopeMissing.error(format!("this action needs the scope `{scope}`")));
             }
             _ => {}
         }
@@ -190,7 +190,7 @@ async fn form(body: Body, bytes_max: usize) -> EngineResult<Fields> {
     match tokio::time::timeout(FORM_TIME_MAX, to_bytes(body, bytes_max)).await {
         Ok(Ok(bytes)) => Ok(Fields::decode(&bytes)),
         _ => Err(EngineError::invalid_input(format!(
-            "the form has not arrived whole within 30 s, or holds more than {} KiB; send less",
+            "the form took over 30 s to upload, or exceeds {} KiB; try again with less data",
             bytes_max >> 10
         ))),
     }
@@ -234,7 +234,7 @@ async fn respond(visit: &Visit, cx: &Cx, answer: Answer) -> Response {
         }
         Err(error) => {
             if status(&error) == StatusCode::INTERNAL_SERVER_ERROR {
-                tracing::warn!(page = cx.here.path(), %error, "a page failed");
+                tracing::warn!(page = cx.here.path(), %error, "could not render a dashboard page");
             }
             layout::trouble(cx, status(&error), &sentence(&error))
         }

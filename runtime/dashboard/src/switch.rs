@@ -22,7 +22,8 @@ pub(crate) struct Choices {
 impl Choices {
     pub fn refusal(&self) -> EngineError {
         let names: Vec<_> = self.granted.iter().map(|name| format!("`{name}`")).collect();
-        Denial::NamespaceRefused.error(format!("choose the namespace {}; you see no other", listed(&names, "or")))
+        Denial::NamespaceRefused
+            .error(format!("you do not have access to this namespace; choose {}", listed(&names, "or")))
     }
 }
 
@@ -49,7 +50,7 @@ pub(crate) async fn show(cx: &Cx, path: &str) -> Markup {
     let present = chosen.as_deref().unwrap_or("All namespaces");
     html! {
         @if !has_all && granted.len() < 2 {
-            p.switch.fixed title="You see one namespace" { small { "Namespace" } b { (present) } }
+            p.switch.fixed title="You have access to one namespace" { small { "Namespace" } b { (present) } }
         } @else {
             details.menu.switch.chosen[chosen.is_some()] {
                 summary.button { span { (present) } (icon("down")) }
@@ -63,7 +64,9 @@ pub(crate) async fn show(cx: &Cx, path: &str) -> Markup {
                             label.field {
                                 span { "Another namespace" }
                                 input name="namespace" autocomplete="off" autocapitalize="none" required;
-                                @if let Err(error) = &known { small title=(sentence(error)) { "The list is unknown." } }
+                                @if let Err(error) = &known {
+                                    small title=(sentence(error)) { "Could not load the namespaces." }
+                                }
                             }
                             button.button.main { "Switch" }
                         }

@@ -16,7 +16,7 @@ pub(super) const ROUTES: &[Route] = &[
 ];
 
 const ROWS: usize = 25;
-const HEADINGS: [&str; 7] = ["Job", "~Filter", "Progress", "~>Changed", "~>Refused", "~>Started", "~_Actions"];
+const HEADINGS: [&str; 7] = ["Job", "~Filter", "Progress", "~>Changed", "~>Rejected", "~>Started", "~_Actions"];
 
 /// Returns the name of a job's change, and the word for an execution that it has changed.
 pub(super) const fn words(action: BulkAction) -> (&'static str, &'static str) {
@@ -31,7 +31,7 @@ const fn job_look(job: &BulkReport) -> (&'static str, Tone, &'static str) {
     match job.state {
         BulkState::Preview | BulkState::Running => ("active", Tone::Run, "Running"),
         BulkState::Stopping => ("active", Tone::Late, "Stopping"),
-        BulkState::Completed if job.refused > 0 => ("warning", Tone::Late, "Done, with refusals"),
+        BulkState::Completed if job.refused > 0 => ("warning", Tone::Late, "Done, with rejections"),
         BulkState::Completed => ("completed", Tone::Good, "Done"),
         BulkState::Cancelled => ("cancelled", Tone::Idle, "Stopped"),
         BulkState::Failed => ("failed", Tone::Bad, "Failed"),
@@ -48,7 +48,7 @@ fn progress(job: &BulkReport) -> Markup {
                 (gauge(done, whole, job_look(job).1)) (grouped(done)) span.faint { " of " (grouped(whole)) }
             },
             None => {
-                (grouped(done)) span.faint { @if job.state.is_open() { " so far" } @else { " before its end" } }
+                (grouped(done)) span.faint { @if job.state.is_open() { " so far" } @else { " before it stopped" } }
             },
         }
     }
@@ -92,7 +92,7 @@ async fn list(cx: &Cx) -> Answer {
                     small { (word) span.narrow { " · " (cx.ago(job.created_at.0)) } }
                 }
                 td.clip.part.extra {
-                    @if terms.is_empty() { span.soft { "all in its states" } } @else { (tags(&terms, 4)) }
+                    @if terms.is_empty() { span.soft { "no further filter" } } @else { (tags(&terms, 4)) }
                 }
                 td { (progress(job)) }
                 td.num.extra { (count(job.changed)) }
@@ -104,11 +104,12 @@ async fn list(cx: &Cx) -> Answer {
     };
     let body = html! {
         (title("Bulk jobs", html! {}, html! {
-            "A job cancels, replays or reprioritises all matches of a filter. The last 100 are kept."
+            "A bulk job cancels, replays or reprioritises all executions that match a filter. The last 100 jobs are \
+             kept."
         }))
         @if jobs.is_empty() {
             section.card {
-                (empty("No bulk job yet.", html! {
+                (empty("No bulk jobs yet.", html! {
                     a.link href=(cx.links.executions()) { "Filter the executions to start one" }
                 }))
             }
@@ -137,17 +138,21 @@ async fn one(cx: &Cx) -> Answer {
         None => format!("{verb} all matches"),
     };
     let cells = [
-        ("Matched", count(job.matched), html! { @if job.state.is_open() { "so far" } @else { "by its filter" } }),
+        ("Matched", count(job.matched), html! { @if job.state.is_open() { "so far" } @else { "by the filter" } }),
         (past, count(job.changed), html! { (percent(job.changed, job.matched)) " of the matches" }),
-        ("Skipped", count(job.skipped), html! { "needed no change at their turn" }),
-        ("Refused", html! { span.late.toned[job.refused > 0] { (count(job.refused)) } }, html! { "stay as they were" }),
+        ("Skipped", count(job.skipped), html! { "no longer needed the change" }),
+        (
+            "Rejected",
+            html! { span.late.toned[job.refused > 0] { (count(job.refused)) } },
+            html! { "could not be changed" },
+        ),
     ];
     // No search finds the executions of one job, and a change takes them out of its states and times.
     let mut alike = job.filter.clone();
     (alike.state, alike.error, alike.since, alike.until) = (None, None, None, None);
     let all = match (&alike.kind, &alike.lane) {
         (Some(kind), _) if kind.len() <= 24 => format!("Show all {kind}"),
-        (None, Some(_)) => "Show all of its lane".to_owned(),
+        (None, Some(_)) => "Show all in this lane".to_owned(),
         _ => "Show similar executions".to_owned(),
     };
     let body = html! {
@@ -160,7 +165,7 @@ async fn one(cx: &Cx) -> Answer {
         (figures(&cells))
         div.split {
             div.stack {
-                (card("Refusals", html! {
+                (card("Rejected changes", html! {
                     @if job.refused > job.examples.len() as u64 {
                         small { "with the first " (job.examples.len()) " as examples" }
                     }
@@ -193,7 +198,7 @@ fn parent(refusal: &BulkRefusal) -> Option<ExecutionId> {
 
 fn refusals(cx: &Cx, job: &BulkReport) -> Markup {
     if job.refused == 0 {
-        return empty(if job.state.is_open() { "None so far." } else { "Nothing was refused." }, html! {});
+        return empty(if job.state.is_open() { "None so far." } else { "No changes were rejected." }, html! {});
     }
     let rows = html! {
         @for refusal in &job.examples {
@@ -203,7 +208,9 @@ fn refusals(cx: &Cx, job: &BulkReport) -> Markup {
                 }
                 td.wrap.soft {
                     @match parent(refusal) {
-                        Some(id) => { "It is a child. " a.link href=(cx.links.execution(id)) { "Open its parent" } },
+                        Some(id) => {
+                            "This is a child execution. " a.link href=(cx.links.execution(id)) { "Open its parent" }
+                        },
                         None => (refusal.error),
                     }
                 }
@@ -213,11 +220,11 @@ fn refusals(cx: &Cx, job: &BulkReport) -> Markup {
     html! {
         @if job.examples.iter().any(|refusal| parent(refusal).is_some()) {
             (notice(Tone::Late, html! {
-                "A child runs again only with its parent. Replay the parents, which keep their finished steps."
+                "A child can only be replayed through its parent. Replay the parents, which keep their finished steps."
             }))
         }
         ul.list { @for (code, number) in &job.refusals { li { code { (code) } b { (grouped(*number)) } } } }
-        (table("Refused executions", &["Execution", "Cause"], rows))
+        (table("Unchanged executions", &["Execution", "Cause"], rows))
     }
 }
 
@@ -227,7 +234,7 @@ fn incomplete(cx: &Cx, job: &BulkReport) -> Markup {
         html! { small { (grouped(job.incomplete_flows)) } },
         html! {
             (notice(Tone::Late, html! {
-                "Other members of these flows stay failed or skipped. Replay each flow to complete it."
+                "Other members of these flows are still failed or skipped. Replay each flow to complete it."
             }))
             ul.list {
                 @for id in &job.incomplete_examples { li { a.link href=(cx.links.flow(*id)) { code { (id) } } } }
@@ -241,22 +248,23 @@ async fn question(cx: &Cx) -> Answer {
     let (verb, past) = words(job.action);
     let body = html! {
         p {
-            "It has " (past.to_lowercase()) " " b { (plural(job.changed, "execution")) } ", and that stays. "
-            span.soft { "It finishes the turn in hand, and leaves all other matches alone." }
+            "The job has " (past.to_lowercase()) " " b { (plural(job.changed, "execution")) }
+            ", which will not be undone. "
+            span.soft { "It finishes the current batch, and leaves the remaining matches unchanged." }
         }
         (conditions(cx, &job.filter))
     };
     let line = command(&["bulk", "stop", &job.bulk_id.to_string()]);
     let heading =
-        format!("Stop the job that began to {} at {}?", verb.to_lowercase(), cx.format(job.created_at.0, "%H:%M"));
+        format!("Stop the {} job that started at {}?", verb.to_lowercase(), cx.format(job.created_at.0, "%H:%M"));
     Confirm::new(heading, "Stop the job", cx.links.bulk(job.bulk_id), body).command(line).reply(cx, Section::Bulk)
 }
 
 async fn stop(cx: &Cx) -> Answer {
     let job = cx.engine.cancel_bulk(CancelBulk::new(cx.path.need("id")?)).await?;
     let said = match job.state {
-        BulkState::Completed | BulkState::Failed => "The job had ended already.",
-        _ => "The job stops. What it has changed stays.",
+        BulkState::Completed | BulkState::Failed => "The job had already finished.",
+        _ => "The job is stopping. Changes that it has already made are kept.",
     };
     Reply::done(cx.back(cx.links.bulk(job.bulk_id)), said)
 }

@@ -43,30 +43,30 @@ async fn show(cx: &Cx) -> Answer {
     let choices = WINDOWS.each_ref().map(|it| (it.tab, to(it.word), it.word == window.word));
     let earlier = html! {
         @if let more @ 1.. = of_day.saturating_sub(page.total) {
-            a.link href=(to("24h")) { "Show " (plural(more.into(), "earlier group")) " of the last 24 hours" }
+            a.link href=(to("24h")) { "Show " (plural(more.into(), "earlier group")) " from the last 24 hours" }
         }
     };
     let (lost, retried) = page.items.iter().fold((0, 0), |sum, group| (sum.0 + group.failed, sum.1 + group.retried));
     let lead = html! {
         @if page.items.is_empty() {
-            "Equal failures stand here as one row."
+            "Similar failures are grouped into one row here."
         } @else {
-            (plural(lost, "execution")) " failed for good in " (window.phrase) ". "
+            (plural(lost, "execution")) " failed permanently in " (window.phrase) ". "
             @if retried > 0 { (plural(retried, "further failure")) " led to a retry. " }
         }
         @if let Some(lane) = cx.query.get("lane") {
             " Only the lane " b { (lane) }
-            " counts. " a.link href=(cx.here.clone().without("lane")) { "Show all lanes" }
+            " is included. " a.link href=(cx.here.clone().without("lane")) { "Show all lanes" }
         }
     };
     let wanted = cx.query.get("group");
     let named = page.items.iter().find(|group| Some(group.id.as_str()) == wanted);
     let (shown, foot) = by_number(cx, page.items.len(), ROWS)?;
     let body = html! {
-        (title("Errors", tabs("Time to look back", &choices), lead))
+        (title("Errors", tabs("Time range", &choices), lead))
         (gaps(cx, &page))
         @if wanted.is_some() && named.is_none() {
-            (notice(Tone::Idle, html! { "The chosen group has no failure in " (window.phrase) "." }))
+            (notice(Tone::Idle, html! { "The selected group has no failures in " (window.phrase) "." }))
         }
         @if let Some(chosen) = named.or(page.items.get(shown.start)) {
             div.split.chooses[named.is_some()] {
@@ -106,18 +106,18 @@ fn gaps(cx: &Cx, page: &ErrorPage) -> Markup {
     html! {
         @if !page.missing_nodes.is_empty() {
             (notice(Tone::Late, html! {
-                "No answer from " (page.missing_nodes.join(", ")) ", so these counts are too low."
+                "No response from " (page.missing_nodes.join(", ")) ", so these counts are too low."
             }))
         }
         @if page.known_since_at.0 > page.start_at.0 {
             (notice(Tone::Idle, html! {
-                "Counted since " (cx.minute(page.known_since_at.0)) ", because a restart empties the counts. "
+                "Counted since " (cx.minute(page.known_since_at.0)) ", because a restart resets the counts. "
                 a.link href=(cx.links.executions().with("state", "failed,expired")) { "Search all failed executions" }
             }))
         }
         @if page.ungrouped > 0 {
             (notice(Tone::Late, html! {
-                "A node keeps 200 groups. Those of " (plural(page.ungrouped, "failure")) " were dropped."
+                "Each node keeps at most 200 error groups, so this list omits " (plural(page.ungrouped, "failure")) "."
             }))
         }
         @if page.next.is_some() {
@@ -189,10 +189,10 @@ fn row(cx: &Cx, group: &ErrorGroup, is_chosen: bool) -> Markup {
 
 fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
     html! {
-        section #group .card.panel aria-label="The chosen group" {
+        section #group .card.panel aria-label="The selected group" {
             header { (sign(group)) h2.name { (group.kind) } (more("Show executions", &members(cx, group))) }
             dl.facts {
-                dt { "Failed" } dd { (count(group.failed)) span.faint { " for good" } }
+                dt { "Failed" } dd { (count(group.failed)) span.faint { " permanently" } }
                 dt { "Retried" }
                 dd {
                     (count(group.retried))
@@ -227,17 +227,19 @@ fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
             @if !group.sample.is_empty() { pre.sample.(tone(group)) tabindex="0" { (group.sample) } }
             @if group.is_misuse() {
                 (notice(Tone::Late, html! {
-                    "The handler misuses a step. Its executions go on once corrected code runs."
+                    "The workflow has a bug. Its executions continue once you deploy a fix."
                 }))
             } @else if group.failed == 0 {
                 (notice(Tone::Idle, html! { "Each of these led to a retry, so there is nothing to replay." }))
             } @else if group.is_undo {
-                (notice(Tone::Bad, html! { "These are undos, so their steps are not reversed." }))
+                (notice(Tone::Bad, html! { "These undos failed, so their steps were not reversed." }))
             } @else if group.is_rejection() {
-                (notice(Tone::Idle, html! { "These messages were rejected, so they are replayed only one by one." }))
+                (notice(Tone::Idle, html! {
+                    "The actor rejected these messages. You can only replay them one by one."
+                }))
             } @else if cx.may(Scope::Operate) {
                 (notice(Tone::Idle, html! {
-                    "A replay takes those that are still failed. It does not lower these counts."
+                    "Replay all only affects executions that are still failed. It does not lower these counts."
                 }))
             }
         }
@@ -277,13 +279,13 @@ fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup
     let every = (all.len() / 6).max(1);
     let phase = (start.0.unsigned_abs() / step_ms) as usize;
     let beside = html! {
-        small { "each " (rough(step_ms)) }
-        small.end { span.key.(tone(chosen)) { "Chosen group" } " " span.key.others { "Others" } }
+        small { "per " (rough(step_ms)) }
+        small.end { span.key.(tone(chosen)) { "Selected group" } " " span.key.others { "Others" } }
     };
     let picture = html! {
         div.plot {
             svg.minutes.low.(tone(chosen)) role="img"
-            aria-label={ "Failures over time: " (grouped(all.iter().sum())) " in all." } {
+            aria-label={ "Failures over time: " (grouped(all.iter().sum())) " in total." } {
                 @for half in 0..=2 {
                     @let y = HEIGHT - half * HEIGHT / 2;
                     line.rule x2="100%" y1={ (y) ".5" } y2={ (y) ".5" } {}
@@ -303,7 +305,7 @@ fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup
                         g {
                             title {
                                 (time(index)) ": " (plural(*number, "failure")) ", " (grouped(own[index]))
-                                " of the chosen group"
+                                " in the selected group"
                             }
                             (bar(index, *number, "others")) (bar(index, own[index], "fill"))
                         }

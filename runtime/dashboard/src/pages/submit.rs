@@ -126,11 +126,11 @@ fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&Tas
         @if let Some(original) = original {
             "This creates a new execution. " a.link href=(cx.links.execution(original.id)) {
                 "The original"
-            } " stays as it is."
+            } " is not changed."
         } @else if let Some(task) = task {
-            (task.description.as_deref().unwrap_or("The form has the options that its worker has declared."))
+            (task.description.as_deref().unwrap_or("The form is prefilled with the options that the worker declared."))
         } @else {
-            "Try a handler: name its kind and its lane, and give it a payload."
+            "To try a handler, enter its kind, its lane and a payload."
         }
     };
     let body = html! {
@@ -140,7 +140,7 @@ fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&Tas
             div {
                 input type="hidden" name="id" value=(id);
                 div.fields {
-                    (field("Kind", "kind", value("kind"), "It selects the handler."))
+                    (field("Kind", "kind", value("kind"), "The name of the task."))
                     (field("Lane", "lane", lane, ""))
                     (field("Namespace", "in", namespace, ""))
                     (field("Priority", "priority", fields.get("priority").unwrap_or("0"), "From 0 to 9000."))
@@ -152,8 +152,8 @@ fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&Tas
                 } @else {
                     @let is_hidden = original.is_some_and(|it| it.payload.is_none());
                     (area("Payload", "payload", 6, if is_hidden {
-                        "Copying it needs the scope payloads."
-                    } else { "JSON, or nothing." }))
+                        "To copy the payload, you need the scope payloads."
+                    } else { "Optional JSON." }))
                     label.check {
                         input type="checkbox" name="text" checked[fields.get("text").is_some()]; "Send it as plain text"
                     }
@@ -187,7 +187,7 @@ fn payload(cx: &Cx, original: Option<&Original>) -> EngineResult<(Bytes, Option<
         return Ok((Bytes::new(), None));
     }
     serde_json::from_str::<serde::de::IgnoredAny>(json).map_err(|error| {
-        refused("payload", &format!("that is not JSON ({error}); mend it, or send it as plain text"))
+        refused("payload", &format!("invalid JSON ({error}); correct it, or send it as plain text"))
     })?;
     Ok((json.to_owned().into(), Some("json".to_owned())))
 }
@@ -239,9 +239,10 @@ async fn submit(cx: &Cx) -> Answer {
         Ok(CreateOutcome::Created { execution_id, .. }) => {
             Reply::done(cx.links.execution(execution_id), "Submitted the execution.")
         }
-        Ok(CreateOutcome::Duplicate { execution_id }) => {
-            Reply::done(cx.links.execution(execution_id), "That form was sent before, and created this execution.")
-        }
+        Ok(CreateOutcome::Duplicate { execution_id }) => Reply::done(
+            cx.links.execution(execution_id),
+            "This form was already submitted, and created this execution.",
+        ),
         Err(error) => {
             let alert = html! { div role="alert" { (notice(Tone::Bad, html! { (sentence(&error)) })) } };
             page(cx, &cx.form, original.as_ref(), task.as_ref(), &alert).status(status(&error)).reply()

@@ -12,7 +12,7 @@ pub(super) const ROUTES: &[Route] = &[Route::get("/system", |cx| Box::pin(show(c
 async fn show(cx: &Cx) -> Answer {
     if cx.is_confined() {
         return Err(
-            Denial::NamespaceRefused.error("this page shows the whole server, and you are confined to one namespace")
+            Denial::NamespaceRefused.error("this page shows the whole server, so it requires access to all namespaces")
         );
     }
     let (cluster, stats, retention, tree) = futures::join!(
@@ -26,8 +26,8 @@ async fn show(cx: &Cx) -> Answer {
         (title("System", html! {}, html! { "The nodes and the store behind all namespaces." }))
         @if !stats.missing_nodes.is_empty() {
             (notice(Tone::Bad, html! {
-                b { "No answer from " (stats.missing_nodes.join(", ")) "." }
-                " The others take over its partitions once its lease has lapsed."
+                b { "No response from " (stats.missing_nodes.join(", ")) "." }
+                " The other nodes take over a node's partitions once its lease expires."
             }))
         }
         @match &cluster {
@@ -60,9 +60,9 @@ fn summary(cluster: &ClusterDescription, stats: &EngineStats) -> Markup {
         @if away > 0 {
             span.toned.bad { (grouped(away)) " missing" }
         } @else if cluster.is_cluster {
-            "all answer"
+            "all responding"
         } @else {
-            "it runs alone"
+            "single node"
         }
     };
     let owned = html! {
@@ -75,7 +75,7 @@ fn summary(cluster: &ClusterDescription, stats: &EngineStats) -> Markup {
         ("Nodes", count(cluster.items.len() as u64 - away), answering),
         ("Partitions", count(cluster.partitions.into()), owned),
         ("Store", html! { (store) }, html! { "format " (cluster.format) }),
-        ("Version", html! { (cluster.version) }, html! { "of the node that answers" }),
+        ("Version", html! { (cluster.version) }, html! { "of the node serving this page" }),
     ])
 }
 
@@ -87,7 +87,7 @@ const fn node_look(state: NodeState) -> (&'static str, Tone, &'static str) {
         NodeState::Leaving => ("active", Tone::Late, "Leaving"),
         NodeState::Drained => ("cancelled", Tone::Idle, "Drained"),
         NodeState::Outside => ("warning", Tone::Late, "Outside the cluster"),
-        NodeState::Silent => ("failed", Tone::Bad, "Does not answer"),
+        NodeState::Silent => ("failed", Tone::Bad, "Not responding"),
         NodeState::Lost => ("expired", Tone::Bad, "Lost"),
         other => ("info", Tone::Idle, other.as_str()),
     }
@@ -104,7 +104,7 @@ fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
                     @if node.label.is_empty() {
                         "This node"
                     } @else {
-                        (node.label) @if node.is_self { " " (pill(Tone::Idle, "Answers you")) }
+                        (node.label) @if node.is_self { " " (pill(Tone::Idle, "This node")) }
                     }
                     small {
                         (word) @if let Some(at) = node.lost_at { " " (cx.ago(at.0)) }
@@ -114,7 +114,7 @@ fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
                 td {
                     (gauge(node.partitions.into(), cluster.partitions.into(), Tone::Run))
                     (count(node.partitions.into()))
-                    @if node.share != node.partitions { span.faint { " · its share is " (node.share) } }
+                    @if node.share != node.partitions { span.faint { " · target " (node.share) } }
                 }
                 @if cluster.is_cluster { td.extra { code { (text(&node.address)) } } td.extra { (text(&node.zone)) } }
                 td.extra { (text(&node.version)) }
@@ -129,15 +129,18 @@ fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
     };
     card(
         "Nodes",
-        html! { @if cluster.is_cluster { small { "a lost one stays listed for ten minutes" } } },
+        html! { @if cluster.is_cluster { small { "lost nodes stay listed for ten minutes" } } },
         html! {
             @if let Some(hold) = &cluster.hold { (notice(Tone::Late, html! { "Balancing is on hold: " (hold) })) }
             @if cluster.free_partitions > 0 {
                 (notice(Tone::Bad, html! {
-                    "Work in a partition without an owner waits. " code { "leasehold cluster why" } " names the cause."
+                    "Work in a partition cannot run until a node owns the partition. "
+                    code { "leasehold cluster why" } " shows the cause."
                 }))
             }
-            @if cluster.items.is_empty() { (empty("The answering node has no lease, and knows no others.", html! {})) }
+            @if cluster.items.is_empty() {
+                (empty("This node has no cluster lease, so it cannot list the other nodes.", html! {}))
+            }
             @else { (table("Nodes", headings, rows)) }
         },
     )
@@ -164,19 +167,19 @@ fn supervised(cx: &Cx, tree: &SupervisionTree) -> Markup {
         @if !tree.missing_nodes.is_empty() {
             (notice(Tone::Late, html! { "The counts of " (tree.missing_nodes.join(", ")) " are missing." }))
         }
-        (table("Supervision", &["Beneath the node", ">Running", ">Restarts", "~>In 10 min"], rows))
+        (table("Supervision", &["Component", ">Running", ">Restarts", "~>In 10 min"], rows))
         (shell("leasehold supervision"))
     }
 }
 
 fn stuck(stats: &EngineStats) -> Markup {
     let meaning = |reason: &str| match reason {
-        "not_queued" => "It needs a place in a queue, and has none.",
-        "no_timer" => "It needs a timer, and has none.",
-        "timer_overdue" => "A timer was due over a minute ago. The store is slow, or the node catches up.",
-        "commit_overdue" => "A change has waited a minute for the store. Look for locks and a hanging disk.",
-        "partition_unavailable" => "Its partition is reloading, or does not answer.",
-        _ => "The watchdog reports it.",
+        "not_queued" => "The execution should be in a queue, but is not.",
+        "no_timer" => "The execution's timer is missing.",
+        "timer_overdue" => "A timer was due over a minute ago. The store is slow, or the node is catching up.",
+        "commit_overdue" => "A write has waited a minute for the store. Check for locks or a stalled disk.",
+        "partition_unavailable" => "The execution's partition is reloading or not responding.",
+        _ => "Reported by the watchdog.",
     };
     let body = html! {
         @if !stats.stuck.is_empty() {
@@ -194,7 +197,7 @@ fn stuck(stats: &EngineStats) -> Markup {
                 "Work that waits for a worker, a signal or a limit does not count as stuck."
             }))
         } @else {
-            (empty("Still counting.", html! { "Nothing is stuck in the partitions that are counted." }))
+            (empty("Still counting.", html! { "Nothing is stuck in the partitions counted so far." }))
         }
     };
     card("Stuck work", html! {}, body)
@@ -207,7 +210,7 @@ fn kept(rules: &RetentionSettings) -> Markup {
                 th scope="row" { (what) }
                 td.wrap {
                     @match (keep.max_age_ms, keep.max_count) {
-                        (None, None) => "For ever",
+                        (None, None) => "Forever",
                         (Some(ms), None) => (duration(ms)),
                         (None, Some(most)) => { "The newest " (grouped(most)) },
                         (Some(ms), Some(most)) => { (duration(ms)) ", at most " (grouped(most)) },
@@ -218,9 +221,9 @@ fn kept(rules: &RetentionSettings) -> Markup {
         }
     };
     html! {
-        @if let Some(trouble) = &rules.trouble { (notice(Tone::Bad, html! { "Removal has stopped: " (trouble) })) }
+        @if let Some(trouble) = &rules.trouble { (notice(Tone::Bad, html! { "Cleanup has stopped: " (trouble) })) }
         (table("Retention", &["What", "Kept"], html! {
-            (row(html! { "Ended executions" }, rules.executions, rules.keep_failed_ms))
+            (row(html! { "Finished executions" }, rules.executions, rules.keep_failed_ms))
             @for lane in &rules.lanes {
                 @let keep = Keep { max_age_ms: lane.max_age_ms, max_count: lane.max_count };
                 @let failed_ms = rules.lanes_keep_failed_ms.get(lane.lane_id.as_str()).copied();

@@ -34,14 +34,14 @@ async fn list(cx: &Cx) -> Answer {
     let served = html! {
         @match some(unserved.map(|lane| lane.id.as_str())) {
             names if names.is_empty() => (some(lanes.iter().map(|lane| lane.as_str()))),
-            names => a.toned.late href=(cx.links.lanes()) { "none serves " (names) },
+            names => a.toned.late href=(cx.links.lanes()) { "no worker for " (names) },
         }
     };
     let cells = [
         (
             "Workers",
             count(all.len() as u64),
-            html! { @if resting == 0 { "all take work" } @else { (grouped(resting)) " taking no new work" } },
+            html! { @if resting == 0 { "all accepting work" } @else { (grouped(resting)) " not accepting work" } },
         ),
         (
             "Busy slots",
@@ -56,7 +56,7 @@ async fn list(cx: &Cx) -> Answer {
         ),
     ];
     let lead = html! {
-        "The processes that run handlers, as of the last ten seconds. "
+        "The processes that run your handlers. The data can be up to ten seconds old. "
         @if let Some(lane) = &lane {
             "These serve the lane " b { (lane) } ". " a.link href=(cx.links.workers()) { "Show all" }
         }
@@ -66,7 +66,7 @@ async fn list(cx: &Cx) -> Answer {
         @if page.next.is_some() {
             (notice(Tone::Late, html! {
                 "Only the first " (grouped(page.items.len() as u64))
-                " workers are read. Choose a namespace to see others."
+                " workers were loaded. Choose a namespace to see others."
             }))
         }
         @if page.is_partial {
@@ -74,7 +74,7 @@ async fn list(cx: &Cx) -> Answer {
         }
         @if all.is_empty() {
             section.card {
-                (empty("No worker is listed.", html! { "A worker appears here some seconds after its start." }))
+                (empty("No workers are registered.", html! { "A worker appears here a few seconds after it starts." }))
             }
         } @else {
             (figures(&cells))
@@ -104,7 +104,7 @@ fn load(worker: &WorkerEntry) -> Markup {
 }
 
 fn heard(cx: &Cx, worker: &WorkerEntry) -> Markup {
-    html! { @match worker.last_heartbeat_at { Some(at) => (cx.ago(at.0)), None => span.faint { "within a node" }, } }
+    html! { @match worker.last_heartbeat_at { Some(at) => (cx.ago(at.0)), None => span.faint { "runs in a node" }, } }
 }
 
 /// Draws a table of workers.
@@ -122,7 +122,7 @@ pub(super) fn rows(cx: &Cx, workers: &[&WorkerEntry]) -> Markup {
                 th.two scope="row" {
                     a.name href=(to) title=(worker.worker_instance_id) { (worker.worker_id) }
                     @if names[worker.worker_id.as_str()] > 1 { " " code.name.faint { (worker.worker_instance_id) } }
-                    @if worker.resting { " " (pill(Tone::Late, "Resting")) }
+                    @if worker.resting { " " (pill(Tone::Late, "Not accepting work")) }
                     small.name {
                         (worker.namespace) @if let Some(version) = &worker.version { " · version " (version) }
                     }
@@ -150,7 +150,7 @@ async fn one(cx: &Cx) -> Answer {
         let body = html! {
             (title("Worker", html! {}, html! {}))
             section.card {
-                (empty("This worker is not listed any more.", html! {
+                (empty("This worker is no longer registered.", html! {
                     a.link href=(cx.links.workers()) { "Show the live workers" }
                 }))
             }
@@ -165,9 +165,9 @@ async fn one(cx: &Cx) -> Answer {
     let work = cx.cached::<Vec<(ExecutionId, ExecutionStatus)>>(instance, SHARED_MS, read).await;
     let in_hand = match &work {
         Err(error) => failed(error),
-        Ok(work) if work.is_empty() => empty("It runs nothing now.", html! {}),
+        Ok(work) if work.is_empty() => empty("This worker is idle.", html! {}),
         Ok(work) => table(
-            "Work in hand",
+            "Running executions",
             &["Execution", "~Lane", "~Progress", ">Started"],
             html! {
                 @for (id, status) in work.iter() {
@@ -198,13 +198,13 @@ async fn one(cx: &Cx) -> Answer {
         }
     };
     let lead = html! {
-        @if worker.resting { "It finishes its work, and takes no new. " } code { (instance) }
-        " " (copy("Copy the instance", instance))
+        @if worker.resting { "This worker is finishing its current work and not accepting more. " } code { (instance) }
+        " " (copy("Copy the instance id", instance))
     };
     let body = html! {
         (title(worker.worker_id.as_str(), html! {}, lead))
         div.split {
-            (card("Work in hand", beside, in_hand))
+            (card("Running executions", beside, in_hand))
             section.card.panel {
                 header { h2 { "Details" } }
                 dl.facts {

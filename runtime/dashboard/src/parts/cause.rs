@@ -6,21 +6,21 @@ use leasehold_core::explain::Cause;
 /// Returns the heading of a cause, or `None` if the execution's state says it better.
 pub(crate) const fn heading(cause: Cause) -> Option<(&'static str, Tone)> {
     Some(match cause {
-        Cause::ApprovalMissing => ("Waits for approval", Tone::Ask),
-        Cause::NeedsReview => ("Waits for an operator's review", Tone::Ask),
-        Cause::SignalMissing => ("Waits for a signal", Tone::Ask),
+        Cause::ApprovalMissing => ("Waiting for approval", Tone::Ask),
+        Cause::NeedsReview => ("Waiting for an operator's review", Tone::Ask),
+        Cause::SignalMissing => ("Waiting for a signal", Tone::Ask),
         Cause::WaitsForMessage => ("Waiting for a message", Tone::Ask),
         Cause::Paused => ("Paused", Tone::Ask),
         Cause::Held => ("Held by an operator", Tone::Late),
         Cause::Sleeping => ("Sleeping", Tone::Idle),
-        Cause::Delayed => ("Waits for its start time", Tone::Idle),
-        Cause::WaitsForChildren => ("Waits for children", Tone::Idle),
-        Cause::WaitsForPredecessor => ("Waits for the execution before it", Tone::Idle),
-        Cause::DependencyOpen => ("Waits for members of its flow", Tone::Idle),
+        Cause::Delayed => ("Waiting for its start time", Tone::Idle),
+        Cause::WaitsForChildren => ("Waiting for children", Tone::Idle),
+        Cause::WaitsForPredecessor => ("Waiting for the previous execution", Tone::Idle),
+        Cause::DependencyOpen => ("Waiting for members of its flow", Tone::Idle),
         Cause::FlowIncomplete => ("Its flow is incomplete", Tone::Late),
-        Cause::Queued | Cause::Granted => ("Waits for its turn", Tone::Idle),
-        Cause::RetryBackoff => ("Waits for a retry", Tone::Late),
-        Cause::StepBackoff => ("Waits to try a step again", Tone::Late),
+        Cause::Queued | Cause::Granted => ("Waiting for its turn", Tone::Idle),
+        Cause::RetryBackoff => ("Waiting for a retry", Tone::Late),
+        Cause::StepBackoff => ("Waiting to retry a step", Tone::Late),
         Cause::LeaseExpired | Cause::LeaseRevoked => ("Its worker lost the lease", Tone::Late),
         Cause::NoWorker
         | Cause::NoWorkerForKind
@@ -28,15 +28,15 @@ pub(crate) const fn heading(cause: Cause) -> Option<(&'static str, Tone)> {
         | Cause::CapabilityMissing
         | Cause::WorkersDraining => ("No worker can run it", Tone::Late),
         Cause::WorkersBusy => ("All its workers are busy", Tone::Late),
-        Cause::BudgetSpent | Cause::BudgetReserved | Cause::StoppedByBudget => ("Waits for a budget", Tone::Late),
-        Cause::ConcurrencyLimit | Cause::RateLimit | Cause::LimitQueue => ("Waits for a limit", Tone::Late),
+        Cause::BudgetSpent | Cause::BudgetReserved | Cause::StoppedByBudget => ("Waiting for a budget", Tone::Late),
+        Cause::ConcurrencyLimit | Cause::RateLimit | Cause::LimitQueue => ("Waiting for a limit", Tone::Late),
         Cause::LimitStopped => ("One of its limits is stopped", Tone::Late),
         Cause::LanePaused => ("Its lane is paused", Tone::Late),
         Cause::LaneDisabled => ("Its lane is disabled", Tone::Late),
-        Cause::DependencyFailed => ("Skipped, because an upstream did not succeed", Tone::Idle),
-        Cause::StepMisused => ("Waits for corrected code", Tone::Late),
-        Cause::CodecFailing => ("Waits for its worker's codec", Tone::Late),
-        Cause::BehindInMailbox => ("Waits in its mailbox", Tone::Idle),
+        Cause::DependencyFailed => ("Skipped, because a dependency did not succeed", Tone::Idle),
+        Cause::StepMisused => ("Waiting for a code fix", Tone::Late),
+        Cause::CodecFailing => ("Waiting for its worker's codec", Tone::Late),
+        Cause::BehindInMailbox => ("Waiting in its mailbox", Tone::Idle),
         Cause::MailboxPaused => ("Its mailbox is paused", Tone::Late),
         Cause::Blocked
         | Cause::ChildInTransit

@@ -48,7 +48,7 @@ pub(crate) fn value(bytes: &[u8], download: Option<&Link>) -> Markup {
         @if !bytes.is_empty() { div.value { pre tabindex="0" { (shown) } @if !is_cut { (copy("Copy", "")) } } }
         @if is_cut {
             (notice(Tone::Idle, html! {
-                "This is the start of " (size(bytes.len())) ". "
+                "Truncated. The full value is " (size(bytes.len())) ". "
                 @if let Some(link) = download { a.link href=(link) download { "Download all" } }
             }))
         }
@@ -112,7 +112,7 @@ fn indented(json: &str) -> (Markup, bool) {
         space[..space.len().min(room)].render_to(&mut out.0);
         match shown {
             "{" | "[" if depth < FOLDS_MAX => {
-                html! { button.hinge type="button" aria-label="Fold" aria-expanded="true" { (shown) } }
+                html! { button.hinge type="button" aria-label="Collapse" aria-expanded="true" { (shown) } }
                     .render_to(&mut out.0);
                 outer.push(std::mem::take(&mut out));
             }

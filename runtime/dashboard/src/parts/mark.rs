@@ -42,7 +42,7 @@ pub(crate) const fn look(state: PublicState) -> (&'static str, Tone, &'static st
         PublicState::Delayed => ("delayed", Tone::Idle, "Delayed"),
         PublicState::Suspended => ("suspended", Tone::Ask, "Suspended"),
         PublicState::RateLimited => ("rate_limited", Tone::Late, "Rate limited"),
-        PublicState::WaitingChildren => ("waiting_children", Tone::Idle, "Waits for others"),
+        PublicState::WaitingChildren => ("waiting_children", Tone::Idle, "Waiting for others"),
         PublicState::Completed => ("completed", Tone::Good, "Completed"),
         PublicState::Failed => ("failed", Tone::Bad, "Failed"),
         PublicState::Expired => ("expired", Tone::Bad, "Expired"),

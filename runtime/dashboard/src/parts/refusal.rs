@@ -11,7 +11,7 @@ use maud::{Markup, html};
 pub(crate) fn sentence(error: &EngineError) -> String {
     let root = error.root();
     let text = match root {
-        EngineError::Unavailable { op } if !op.contains(' ') => format!("this server does not offer `{op}`"),
+        EngineError::Unavailable { op } if !op.contains(' ') => format!("this server does not support `{op}`"),
         EngineError::Unavailable { op } => (*op).to_owned(),
         _ => root.to_string(),
     };
@@ -35,9 +35,9 @@ pub(crate) fn failed(error: &EngineError) -> Markup {
     notice(if is_denied { Tone::Idle } else { Tone::Late }, html! { (sentence(error)) })
 }
 
-/// Stands in a card in place of data for which a scope is missing: `Payloads need the scope payloads.`
+/// Stands in a card in place of data for which a scope is missing: `To see payloads, you need the scope payloads.`
 pub(crate) fn needs(things: &str, scope: Scope) -> Markup {
-    notice(Tone::Idle, html! { (things) " need the scope " code { (scope.name()) } "." })
+    notice(Tone::Idle, html! { "To see " (things) ", you need the scope " code { (scope.name()) } "." })
 }
 
 /// The context that marks the error of [`absent`].

@@ -43,6 +43,6 @@ pub(crate) fn field(cx: &Cx, list: &Link, by: &str) -> Markup {
 
 /// Says that the filter has kept no row.
 pub(crate) fn nothing(list: &Link, has_pages: bool) -> Markup {
-    let text = if has_pages { "Nothing matches in this stretch." } else { "Nothing matches." };
-    empty(text, html! { a.link href=(list) { "Drop the filter" } })
+    let text = if has_pages { "Nothing matches in the range searched." } else { "Nothing matches." };
+    empty(text, html! { a.link href=(list) { "Clear the filter" } })
 }

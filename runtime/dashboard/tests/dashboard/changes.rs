@@ -131,7 +131,7 @@ async fn a_repeated_term_is_refused_wherever_it_comes_from() {
         root.get(&format!("/executions?{both}")).await,
         root.post(&format!("/matches/cancel?{both}"), &[("job", "00000000-0000-4000-8000-000000000001")]).await,
     ] {
-        page.says("takes the term tag once, but has `a.customer=7` and `a.region=eu`");
+        page.says("filter tag can only be used once, but got `a.customer=7` and `a.region=eu`");
         assert_eq!(page.status, StatusCode::BAD_REQUEST);
     }
     find(&root, "lane:a lane:b").await.says("join them with a comma");
@@ -151,7 +151,7 @@ async fn chosen_rows_are_changed_and_each_that_is_not_is_named() {
     let [priority, replay, cancel] = [0, 1, 2].map(|place| format!("{}{rows}", buttons[place]));
 
     let question = operator.get(&priority).await;
-    question.says("Reprioritise 2 executions?").says("This leaves out 1 chosen row");
+    question.says("Reprioritise 2 executions?").says("This leaves out 1 selected row");
     assert_eq!(operator.confirm(&question, &[("priority", "-1")]).await.status, StatusCode::BAD_REQUEST);
     site.complete("b", "").await;
     let answer = operator.confirm(&question, &[("priority", "7")]).await;
@@ -159,7 +159,7 @@ async fn chosen_rows_are_changed_and_each_that_is_not_is_named() {
 
     assert_eq!(changed(&site, &operator, &cancel).await, [ids[2].clone()].into());
     assert_eq!(changed(&site, &operator, &replay).await, ids[..3].iter().cloned().collect());
-    operator.get(&buttons[0]).await.says("Choose 1 to 50 rows");
+    operator.get(&buttons[0]).await.says("Select 1 to 50 rows");
     assert!(listed(&site.role("viewer").await.get("/executions").await).is_empty());
 }
 

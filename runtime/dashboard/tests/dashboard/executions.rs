@@ -46,7 +46,7 @@ async fn typed_terms_become_chips_and_the_words_of_a_search() {
     let page = find(&root, "\u{feff}Lane: mail  since:2h no ROUTE").await;
     assert_eq!(page.address, format!("{PREFIX}/executions?lane=mail&since=2h&error=%28%3Fi%29no+ROUTE"));
     assert_eq!((kinds(&page), page.all(".chip").len()), (vec!["mail.send".to_owned()], 3));
-    assert_eq!(kinds(&root.get(&page.link("Drop since: 2h")).await), ["mail.send", "old"]);
+    assert_eq!(kinds(&root.get(&page.link("Remove since: 2h")).await), ["mail.send", "old"]);
 
     let short = &id.plain()[id.plain().len() - 8..];
     for (text, found) in [
@@ -67,11 +67,11 @@ async fn typed_terms_become_chips_and_the_words_of_a_search() {
     }
     let none = find(&root, "kind:old since:2h").await;
     assert_eq!(
-        kinds(&root.get(&none.says("Nothing matches in the last 2 h.").link("Search all times")).await),
+        kinds(&root.get(&none.says("Nothing matches in the last 2 h.").link("Remove the time filter")).await),
         ["old"]
     );
     for (text, remedy) in
-        [("since:soon", "give a time ago like 2h"), ("since:5", "give a time ago"), ("state:red", "is none of waiting")]
+        [("since:soon", "enter an age like 2h"), ("since:5", "enter an age"), ("state:red", "is none of waiting")]
     {
         let page = find(&root, text).await;
         assert_eq!((page.says(remedy).status, page.all(".chip").len()), (StatusCode::BAD_REQUEST, 1));
@@ -86,10 +86,10 @@ async fn pages_and_payloads_are_read_in_portions_that_miss_nothing() {
     submit_many(&site, 520, |index| format!("number {}", index % 8)).await;
     let root = site.root().await;
     let page = find(&root, "payload:ZOË").await;
-    page.says("Nothing matches in this stretch.").says("Read 500 payloads.").says("Searched back to 22:14");
+    page.says("Nothing matches in the range searched.").says("Searched 500 payloads.").says("Searched back to 22:14");
     assert!(page.attrs("#page", "data-poll").is_empty());
     let page = root.get(&page.link("Search further")).await;
-    assert_eq!(kinds(page.says("No bulk job takes the term payload")), ["first"]);
+    assert_eq!(kinds(page.says("Bulk jobs cannot filter by payload")), ["first"]);
 
     for (query, count) in [("payload=number+3", 65), ("kind=many", 520)] {
         let mut page = root.get(&format!("/executions?{query}")).await;
@@ -133,7 +133,7 @@ async fn a_job_changes_what_its_preview_has_named_and_no_more() {
     let is_idle = async || site.engine.list_bulks(ListBulks { open: true }).await.unwrap().items.is_empty();
 
     let question = root.get(&list.link("Set priority")).await;
-    root.confirm(question.says("Reprioritise 60 executions?"), &[]).await.says("Priority: give a value.");
+    root.confirm(question.says("Reprioritise 60 executions?"), &[]).await.says("Priority: a value is required.");
     root.confirm(&question, &[("priority", "7")]).await;
     eventually("the job has ended", is_idle).await;
     let found =
@@ -163,7 +163,7 @@ async fn a_job_changes_what_its_preview_has_named_and_no_more() {
     for query in ["payload=x", "held=true", "lanes=mail"] {
         let refused =
             root.post(&format!("/matches/cancel?{query}"), &[("job", "00000000-0000-4000-8000-000000000001")]).await;
-        assert_eq!(refused.says("a bulk job does not take this term").status, StatusCode::BAD_REQUEST);
+        assert_eq!(refused.says("bulk jobs do not support this filter").status, StatusCode::BAD_REQUEST);
     }
 }
 
@@ -174,7 +174,7 @@ async fn json_keeps_its_digits_and_its_order_and_is_cut_at_64_kib() {
     let shown = async |payload: Vec<u8>| {
         let id = site.submit(site.client.submit("job", payload)).await;
         let page = root.get(&format!("/executions/{}", id.plain())).await;
-        (page.select("pre")[0].text().collect::<String>(), page.page().contains("This is the start of"))
+        (page.select("pre")[0].text().collect::<String>(), page.page().contains("Truncated. The full value is"))
     };
     let json = br#" {"z":12345678901234567890.10,"a":[ ],"<":["\\\"}",null]}"#;
     let lines = [

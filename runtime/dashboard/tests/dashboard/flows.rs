@@ -52,7 +52,7 @@ async fn the_graph_shows_stacks_joins_and_the_failed_branch_and_replays_from_a_m
         "fetch: Completed",
         "resize ×6: 1 done, 1 running, 4 waiting",
         "index: Failed",
-        "sheet: Waits for others · collage",
+        "sheet: Waiting for others · collage",
         "tell: Skipped",
     ];
     assert_eq!(boxes(&page), expected);

@@ -18,7 +18,7 @@ async fn a_login_returns_to_the_wanted_page_and_ends_after_twelve_hours() {
     let form = visitor.get("/executions?lane=mail").await;
     let action = &form.says("Log in").attrs("form", "action")[0];
     let wrong = visitor.post(action, &[("key", "lh_wrong")]).await;
-    assert_eq!(wrong.says("This key is wrong, revoked or expired.").status, StatusCode::UNAUTHORIZED);
+    assert_eq!(wrong.says("This API key is wrong, revoked or expired.").status, StatusCode::UNAUTHORIZED);
     assert!(!wrong.body.contains("lh_wrong"));
 
     let entered = visitor.send(visitor.request(Method::POST, action, &[("key", &format!("\u{feff}{key}\r\n"))])).await;
@@ -76,7 +76,7 @@ async fn a_login_leads_nowhere_outside_and_is_secure_under_tls() {
     assert!(from("https://localhost:7420").await.header("set-cookie").ends_with("; Secure"));
     assert_eq!(from("https://evil.example").await.header("set-cookie"), "");
     let long = visitor.post("/login", &[("key", &"k".repeat(9000))]).await;
-    assert_eq!(long.says("more than 8 KiB").status, StatusCode::BAD_REQUEST);
+    assert_eq!(long.says("exceeds 8 KiB").status, StatusCode::BAD_REQUEST);
 }
 
 #[tokio::test]
@@ -172,7 +172,7 @@ async fn the_pages_work_nested_merged_and_at_the_root() {
     for (prefix, ancestor) in [("/{x}", "'self'"), ("/a/../b", "'self'"), ("/ui", "a; script-src *")] {
         let mut options = Options::default();
         (options.prefix, options.frame_ancestors) = (prefix.to_owned(), vec![ancestor.to_owned()]);
-        assert!(options.check().unwrap_err().to_string().contains("give one like"));
+        assert!(options.check().unwrap_err().to_string().contains("use one like"));
     }
 }
 

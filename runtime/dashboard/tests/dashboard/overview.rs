@@ -52,7 +52,7 @@ async fn a_new_store_shows_the_first_steps_until_work_arrives() {
     }
     site.submit(site.client.submit("greet", "")).await;
     site.complete("default", "").await;
-    root.get("").await.says("All is well One lane keeps up. Nothing is stuck.").says("Nobody is waiting for you.");
+    root.get("").await.says("All is well One lane is keeping up. Nothing is stuck.").says("No pending approvals.");
 }
 
 #[tokio::test]
@@ -73,10 +73,10 @@ async fn each_count_leads_to_its_list() {
     let root = site.root().await;
     let page = root.get("").await;
     assert_eq!(page.all(".counts strong"), ["4", "2", "1", "0", "3", "1"]);
-    page.says("oldest for 2 min").says("25 % of the last 2 min").says("Not counted before 22:13");
+    page.says("oldest for 2 min").says("25 % in the last 2 min").says("Not counted before 22:13");
     assert_eq!(
         page.attrs(".minutes", "aria-label"),
-        ["Executions each minute. In all: 11 created, 3 completed, 1 failed."]
+        ["Executions per minute. In total: 11 created, 3 completed, 1 failed."]
     );
     for (link, count) in page.attrs(".counts a", "href").iter().zip(page.all(".counts strong")) {
         assert_eq!(root.get(link).await.all("tbody tr").len().to_string(), count, "{link}");
@@ -166,7 +166,7 @@ async fn a_lost_store_is_a_finding_and_nothing_is_called_well() {
             backend.faults().random(Rates { read_busy: 1.0, ..Rates::NONE }, Arc::new(SeededEntropy::new(1)));
             let page = site.person("ann", &[], "viewer").get("").await;
             let text = page.says("Calls to the store fail.").says("Schedules could not be checked.").page();
-            assert!(!text.contains("keeps up") && !text.contains("Nothing is stuck"), "{text}");
+            assert!(!text.contains("keeping up") && !text.contains("Nothing is stuck"), "{text}");
         }
         gauge(&site, r#"{code="store_failing",level="failure"} 1"#).await;
     }

@@ -50,14 +50,14 @@ fn person_fields(key: Option<&ApiKeyView>) -> Markup {
     html! {
         div.fields {
             label.field {
-                span { "Holder" }
+                span { "Used by" }
                 select name="holder" {
                     option value="program" { "A program" }
                     option value="person" selected[key.is_some_and(|key| key.personal)] { "One person" }
                 }
                 small { "A program may vote under any name." }
             }
-            (field("Groups", "groups", &groups, "A person may vote for these."))
+            (field("Groups", "groups", &groups, "Approver groups that this person may vote for."))
         }
     }
 }
@@ -68,19 +68,19 @@ fn tenant_fields(key: Option<&ApiKeyView>) -> Markup {
         [joined(&key.lanes), joined(&key.budget_ids), joined(key.quota_policy_id), joined(key.max_priority), retention]
     });
     html! {
-        (field("Shared lanes", "lanes", &lanes, "It may also submit to these. Separate them by commas."))
-        (field("Budgets", "budgets", &budgets, "The names or ids of budgets that all its work draws on."))
-        (field("Quota", "quota", &quota, "The name or id of the quota that admits all its work."))
+        (field("Shared lanes", "lanes", &lanes, "Extra lanes that this key may submit to, separated by commas."))
+        (field("Budgets", "budgets", &budgets, "Names or ids of budgets that apply to all work from this key."))
+        (field("Quota", "quota", &quota, "Name or id of the quota that applies to all work from this key."))
         div.fields {
             (field("Highest priority", "priority", &priority, "Empty means 9000."))
-            (field("Longest retention", "retention", &retention, "Such as 30d. Empty means any."))
+            (field("Longest retention", "retention", &retention, "Such as 30d. Empty means no limit."))
         }
     }
 }
 
 pub(super) fn ask_create(cx: &Cx) -> Answer {
     let body = html! {
-        (field("Name", "name", "", "The audit and votes show it."))
+        (field("Name", "name", "", "Shown in the audit log and on votes."))
         label.field {
             span { "Role" }
             select name="role" {
@@ -89,13 +89,13 @@ pub(super) fn ask_create(cx: &Cx) -> Answer {
         }
         div.fields {
             @let chosen = cx.namespace.as_ref().map_or("", Namespace::as_str);
-            (field("Namespace", "confined", chosen, "Empty means all of them."))
+            (field("Namespace", "confined", chosen, "Empty means all namespaces."))
             (field("Expires after", "expires", "90d", "Empty means never."))
         }
         (person_fields(None))
-        details.further { summary { "More for a key of one namespace" } (tenant_fields(None)) }
+        details.further { summary { "Options for a namespace-scoped key" } (tenant_fields(None)) }
     };
-    Confirm::new("Create a key", "Create", cx.links.access(), body).reply(cx, Section::Access)
+    Confirm::new("Create an API key", "Create", cx.links.access(), body).reply(cx, Section::Access)
 }
 
 pub(super) async fn create(cx: &Cx) -> Answer {
@@ -118,7 +118,7 @@ fn facts(cx: &Cx, key: &ApiKeyView) -> Markup {
     html! {
         dl.facts {
             dt { "Role" } dd { (role(key)) span.faint { " · " (key.scopes) } }
-            dt { "Reach" } dd { (reach(cx, key)) }
+            dt { "Access to" } dd { (reach(cx, key)) }
             dt { "Last used" } dd { (last_use(cx, key)) }
             dt { "Expires" }
             dd { @match key.expires_at { Some(at) => (cx.minute(at.0)), None => span.faint { "never" }, } }
@@ -131,7 +131,7 @@ fn issued(cx: &Cx, issued: &ApiKeyIssued) -> Answer {
     let lanes: Vec<_> = issued.private_lanes.iter().map(ToString::to_string).collect();
     let body = html! {
         (title(&format!("The secret of {}", key.name), html! {}, html! {
-            "Copy it now. It is not stored, and nobody can show it again."
+            "Copy the secret now. It is not stored and cannot be shown again."
         }))
         section.card.issued {
             div.secret {
@@ -143,7 +143,7 @@ fn issued(cx: &Cx, issued: &ApiKeyIssued) -> Answer {
                 (notice(Tone::Idle, html! { "The old secret works until " (cx.minute(at.0)) "." }))
             }
             @if !lanes.is_empty() {
-                (notice(Tone::Idle, html! { "It reaches all work in these lanes: " (tags(&lanes, 100)) }))
+                (notice(Tone::Idle, html! { "This key can access all work in these lanes: " (tags(&lanes, 100)) }))
             }
             @for warning in &issued.warnings { (notice(Tone::Late, html! { (warning) })) }
             div.foot {
@@ -162,10 +162,10 @@ async fn read(cx: &Cx) -> EngineResult<ApiKeyView> {
 pub(super) async fn ask_update(cx: &Cx) -> Answer {
     let key = read(cx).await?;
     let body = html! {
-        p.soft { "Its secret and its role stay. Existing work and schedules keep their limits." }
+        p.soft { "The secret and the role do not change. Existing work and schedules keep their limits." }
         (person_fields(Some(&key)))
         @if key.namespace.is_some() { (tenant_fields(Some(&key))) }
-        (field("Expires after", "expires", "", "Empty keeps its expiry."))
+        (field("Expires after", "expires", "", "Leave empty to keep the expiry."))
     };
     Confirm::new(format!("Change the key {}", key.name), "Save", cx.links.access(), body).reply(cx, Section::Access)
 }
@@ -186,22 +186,22 @@ pub(super) async fn ask_rotate(cx: &Cx) -> Answer {
     let key = read(cx).await?;
     let ends_soon = key.expires_at.is_some_and(|at| at.0.since(cx.now) < SOON_MS);
     let body = html! {
-        p.soft { "It gets a new secret, and keeps its name and its rights." }
+        p.soft { "The key gets a new secret, and keeps its name and permissions." }
         (facts(cx, &key))
         @if key.old_secret_expires_at.is_some() {
-            (notice(Tone::Late, html! { "The secret from before its last rotation ends at once." }))
+            (notice(Tone::Late, html! { "The secret from before the last rotation stops working immediately." }))
         }
-        @if is_own(cx, &key) { (notice(Tone::Late, html! { "Your own login ends with the present secret." })) }
+        @if is_own(cx, &key) { (notice(Tone::Late, html! { "Your login ends when the current secret expires." })) }
         div.fields {
             label.field {
-                span { "The present secret works" }
+                span { "The current secret expires" }
                 select name="grace" {
-                    option value="1d" { "For another day" }
-                    option value="1h" { "For another hour" }
-                    option value="0" { "No longer: it has leaked" }
+                    option value="1d" { "In one day" }
+                    option value="1h" { "In one hour" }
+                    option value="0" { "Immediately (if it has leaked)" }
                 }
             }
-            (field("Expires after", "expires", if ends_soon { "90d" } else { "" }, "Empty keeps its expiry."))
+            (field("Expires after", "expires", if ends_soon { "90d" } else { "" }, "Leave empty to keep the expiry."))
         }
     };
     let question = Confirm::new(format!("Rotate the key {}?", key.name), "Rotate", cx.links.access(), body);
@@ -218,8 +218,8 @@ pub(super) async fn ask_revoke(cx: &Cx) -> Answer {
     let key = read(cx).await?;
     let body = html! {
         p {
-            "Every node refuses it within five seconds. This cannot be taken back. "
-            span.soft { "Its work and its schedules go on." }
+            "The key stops working on every node within five seconds. This cannot be undone. "
+            span.soft { "Executions and schedules created with this key keep running." }
         }
         (facts(cx, &key))
         @if is_own(cx, &key) { (notice(Tone::Late, html! { "You are logged in with this key." })) }

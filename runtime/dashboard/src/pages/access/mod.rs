@@ -54,19 +54,22 @@ fn framed(cx: &Cx, is_audit: bool, content: EngineResult<Markup>) -> Answer {
     };
     let buttons = html! {
         (tabs("Access", &[("Keys", cx.links.access(), !is_audit), ("Audit", cx.links.access().at("audit"), is_audit)]))
-        @if cx.may(Scope::Admin) { a.button.main href=(cx.links.access().at("create")) data-dialog { "Create a key…" } }
+        @if cx.may(Scope::Admin) {
+            a.button.main href=(cx.links.access().at("create")) data-dialog { "Create an API key…" }
+        }
     };
     let lead = if is_audit {
-        "Logins, cancels, votes, schedules and the changes of operators and admins. An entry never holds a payload."
+        "A log of logins, cancellations, votes, and changes to schedules or by operators and admins. Entries never \
+         contain payloads."
     } else {
-        "A key lets a program or a person in. It has a role, and may be confined to one namespace."
+        "An API key gives a program or a person access. Each key has a role, and can be restricted to one namespace."
     };
     let body = html! {
         (title("Access", buttons, html! { (lead) }))
         @if cx.caller.kind() == CallerKind::Anybody {
             (notice(Tone::Late, html! {
-                b { "This server asks for no key." }
-                " Whoever reaches it may do everything. Keys count once " code { "http.token" } " is set."
+                b { "This server does not require authentication." }
+                " Anyone who can reach it has full access. API keys are enforced once " code { "http.token" } " is set."
             }))
         }
         (content)
@@ -83,11 +86,13 @@ async fn list(cx: &Cx) -> Answer {
             section.card {
                 @if !page.items.is_empty() {
                     header { h2 { "Keys" } small { "by name" } }
-                    (table("Keys", &["Key", "~Role", "~Reach", "~Last used", "~Expires", "_Actions"], rows))
+                    (table("Keys", &["Key", "~Role", "~Access to", "~Last used", "~Expires", "_Actions"], rows))
                 } @else if page.next.is_some() || cx.query.get("cursor").is_some() {
-                    (empty("No key on this page.", html! {}))
+                    (empty("No API keys on this page.", html! {}))
                 } @else {
-                    (empty("No key yet.", html! { "Give each program its own, and keep the root token for yourself." }))
+                    (empty("No API keys yet.", html! {
+                        "Give each program its own key, and keep the root token for yourself."
+                    }))
                     (shell("leasehold api-key create checkout --role producer --expires 90d"))
                 }
                 (by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display)))
@@ -98,7 +103,7 @@ async fn list(cx: &Cx) -> Answer {
 }
 
 fn role(key: &ApiKeyView) -> &'static str {
-    key.role.map_or("own scopes", Role::name)
+    key.role.map_or("custom scopes", Role::name)
 }
 
 fn last_use(cx: &Cx, key: &ApiKeyView) -> Markup {
@@ -120,7 +125,7 @@ fn reach(cx: &Cx, key: &ApiKeyView) -> Markup {
         @for id in key.budget_ids.iter().take(3) { " " a.link href=(cx.links.budget(id)) { "budget" } }
         @if let Some(id) = key.quota_policy_id { " " a.link href=(cx.links.quota(id)) { "quota" } }
         @if let Some(most) = key.max_priority { span.faint { " · priority up to " (most) } }
-        @if let Some(most) = key.max_retention_ms { span.faint { " · kept up to " (keys::exact(most)) } }
+        @if let Some(most) = key.max_retention_ms { span.faint { " · retention up to " (keys::exact(most)) } }
         @if !key.groups.is_empty() { span.faint { " · votes for " } (tags(&key.groups, 3)) }
     }
 }
@@ -131,7 +136,7 @@ fn key_row(cx: &Cx, key: &ApiKeyView) -> Markup {
         tr id={ "key-" (key.key_id) } {
             th.two scope="row" {
                 a.name href=(cx.links.access().at("audit").with("caller", &key.name))
-                title="Show its calls" { (key.name) }
+                title="Show this key's audit log" { (key.name) }
                 @if key.is_expired { " " (pill(Tone::Bad, "Expired")) }
                 @if key.personal { " " (pill(Tone::Idle, "Personal")) }
                 @if keys::is_own(cx, key) { " " (pill(Tone::Idle, "Yours")) }
@@ -183,11 +188,13 @@ async fn audit(cx: &Cx) -> Answer {
                 @if !page.items.is_empty() {
                     (table("Audit", &["Operation", "Caller", "~Target", "~Address", "~Outcome", "~>Time"], rows))
                 } @else if page.next.is_some() {
-                    (empty("Nothing matches among these 10,000 entries.", html! { "The next page reads older ones." }))
+                    (empty("Nothing matches among these 10,000 entries.", html! {
+                        "Go to the next page to search older ones."
+                    }))
                 } @else if is_narrowed {
-                    (empty("Nothing matches.", html! { "A term must equal the whole name or id." }))
+                    (empty("Nothing matches.", html! { "Filters must match the whole name or id." }))
                 } @else {
-                    (empty("Nothing has been audited yet.", html! {}))
+                    (empty("The audit log is empty.", html! {}))
                 }
                 (by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display)))
             }

@@ -21,7 +21,7 @@ fn poison(mailbox: &MailboxView) -> Option<ExecutionId> {
 }
 
 fn passed() -> EngineError {
-    EngineError::invalid_input("that message no longer pauses the mailbox, so nothing has changed; load the page again")
+    EngineError::invalid_input("that message no longer pauses the mailbox, so nothing has changed; reload the page")
 }
 
 /// Draws the choice that a replay needs once the state of an actor has changed.
@@ -39,10 +39,10 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         "pause" => {
             let body = html! {
                 p {
-                    "It holds " (waiting) ". "
-                    span.soft { "The first goes on. All others, and new ones, wait until a resume." }
+                    "The mailbox contains " (waiting) ". "
+                    span.soft { "The first message continues. All others, including new ones, wait until you resume." }
                 }
-                (field("Reason", "reason", "", "Optional. Everybody who looks at the mailbox sees it."))
+                (field("Reason", "reason", "", "Optional. Shown on the mailbox's page."))
             };
             Confirm::new(format!("Pause {address}?"), "Pause", back, body).command(line(mailbox, &[action])?)
         }
@@ -55,8 +55,8 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             let info = cx.engine.read_execution_info(id).await?;
             let body = html! {
                 p {
-                    @if skips { "It stays failed. " } @else { "It runs again, before all others. " }
-                    (address) " then goes on with " (waiting) "."
+                    @if skips { "The message stays failed. " } @else { "The message runs again, before all others. " }
+                    (address) " then continues with " (waiting) "."
                 }
                 @if !skips && mailbox.name != ORDERED { (keep_steps()) }
                 input type="hidden" name="poison" value=(id.plain());
@@ -77,7 +77,7 @@ pub(super) async fn change(cx: &Cx) -> Answer {
         args.poison = poison;
         cx.engine.resume_mailbox(args)
     };
-    let retried = "The message runs again. Resumed";
+    let retried = "The message will run again. Resumed";
     let done = match action {
         "pause" => {
             let mut args = PauseMailbox::new(&mailbox.name, &mailbox.key).in_namespace(mailbox.namespace.clone());

@@ -41,7 +41,7 @@ const ROWS: u32 = 50;
 
 /// Describes the mailbox that the query names. One that has no record is empty.
 async fn read(cx: &Cx) -> EngineResult<MailboxView> {
-    let text = |name| cx.query.raw(name).ok_or_else(|| refused(name, &"give a value"));
+    let text = |name| cx.query.raw(name).ok_or_else(|| refused(name, &"a value is required"));
     let namespace = cx.query.parse("in")?.or_else(|| cx.namespace.clone());
     cx.engine.describe_mailbox(DescribeMailbox::new(text("name")?, text("key")?).in_namespace(namespace)).await
 }
@@ -66,7 +66,7 @@ const fn label(mailbox: &MailboxView) -> (&'static str, Tone, &'static str) {
         Some(_) => ("suspended", Tone::Late, "Paused"),
         None if mailbox.stuck_since.is_some() => ("warning", Tone::Late, "Stuck"),
         None if mailbox.count > 0 => ("active", Tone::Run, "Has messages"),
-        None => ("waiting", Tone::Idle, "At rest"),
+        None => ("waiting", Tone::Idle, "Idle"),
     }
 }
 
@@ -97,26 +97,29 @@ async fn list(cx: &Cx) -> Answer {
         html! {
             @if !listed.items.is_empty() {
                 header {
-                    h2 { @if is_stuck { "Paused or held up" } @else { "Actors and ordered keys" } }
+                    h2 { @if is_stuck { "Paused or blocked" } @else { "Actors and ordered keys" } }
                     small { @if has_pages { "sorted within this page" } @else { "by name and key" } }
                 }
                 (table("Actors", &headings, html! { @for mailbox in &listed.items { (row(cx, mailbox)) } }))
             } @else if typed.is_some() {
                 (sieve::nothing(&to(is_stuck), has_pages))
             } @else if has_pages {
-                (empty("No actor on this page.", html! {}))
+                (empty("No actors on this page.", html! {}))
             } @else if is_stuck {
                 (empty("No mailbox is stuck.", html! {}))
             } @else {
-                (empty("No actor yet.", html! { "An actor comes with the first message to its key." }))
+                (empty("No actors yet.", html! { "An actor is created when you send it its first message." }))
             }
             (by_cursor(cx, "cursor", listed.next.as_ref().map(|next| next as &dyn Display)))
         }
     });
     let body = html! {
-        (title("Actors", html! {}, html! { "Each keeps a state, and takes its messages one at a time, in order." }))
+        (title("Actors", html! {}, html! {
+            "Each actor stores a state and handles its messages one at a time, in order."
+        }))
         div.sieve {
-            (tabs("Mailboxes", &choices)) (sieve::field(cx, &to(is_stuck), "name and key, as cart, cart/an or /an"))
+            (tabs("Mailboxes", &choices))
+            (sieve::field(cx, &to(is_stuck), "name and key, such as cart, cart/an or /an"))
         }
         section.card { (content) }
     };

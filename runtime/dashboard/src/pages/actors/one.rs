@@ -39,7 +39,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                 }
             }
             p {
-                @if is_actor { "An actor" } @else { "Ordered tasks" } " of the namespace " (mailbox.namespace) ". "
+                @if is_actor { "An actor" } @else { "Ordered tasks" } " in the namespace " (mailbox.namespace) ". "
                 (owner)
                 @if let Some(at) = mailbox.changed_at { " Its state changed " (cx.ago(at.0)) "." }
             }
@@ -63,7 +63,7 @@ async fn cause(cx: &Cx, id: ExecutionId) -> Markup {
     let text = match &read {
         // The page of the message has the stack trace.
         Ok(found) => {
-            as_sentence(found.blockers.first().and_then(|it| it.detail.lines().next()).unwrap_or("it still runs"))
+            as_sentence(found.blockers.first().and_then(|it| it.detail.lines().next()).unwrap_or("it is still running"))
         }
         Err(error) => format!("The cause is unknown. {}", sentence(error)),
     };
@@ -77,13 +77,13 @@ async fn why(cx: &Cx, mailbox: &MailboxView) -> Markup {
     let (heading, text, buttons) = match (pause, pause.and_then(|pause| pause.poison), mailbox.front) {
         (_, Some(poison), _) => {
             let buttons = html! { (asks(cx, mailbox, "Skip it", "skip")) (asks(cx, mailbox, "Retry it", "retry")) };
-            ("A message has failed, and nothing passes it", cause(cx, poison).await, buttons)
+            ("A failed message is blocking this mailbox", cause(cx, poison).await, buttons)
         }
         (Some(pause), ..) => {
-            let text = pause.reason.as_deref().unwrap_or("It takes new messages, and starts none.");
-            ("An operator has paused it", html! { (text) }, asks(cx, mailbox, "Resume", "resume"))
+            let text = pause.reason.as_deref().unwrap_or("New messages are accepted, but do not start.");
+            ("An operator paused this mailbox", html! { (text) }, asks(cx, mailbox, "Resume", "resume"))
         }
-        (.., Some(front)) => ("Its first message does not end", cause(cx, front).await, html! {}),
+        (.., Some(front)) => ("The first message has not finished", cause(cx, front).await, html! {}),
         _ => return html! {},
     };
     html! {
@@ -116,7 +116,7 @@ async fn messages(cx: &Cx, mailbox: &MailboxView, line: &str) -> Markup {
                 (plural(mailbox.count, "message")) ", in order"
             }
         } @else {
-            small { "No message waits." }
+            small { "No messages are waiting." }
         }
     };
     card("Mailbox", beside, body)
@@ -125,9 +125,9 @@ async fn messages(cx: &Cx, mailbox: &MailboxView, line: &str) -> Markup {
 fn message(cx: &Cx, status: &ExecutionStatus) -> Markup {
     let (id, state) = (status.info.execution_id, status.info.public_state);
     let word = match state {
-        PublicState::WaitingChildren => "In line",
-        PublicState::Delayed if status.failure_reason.is_some() => "Waits for a retry",
-        PublicState::Delayed => "Waits within its steps",
+        PublicState::WaitingChildren => "Queued",
+        PublicState::Delayed if status.failure_reason.is_some() => "Waiting for a retry",
+        PublicState::Delayed => "Waiting in a step",
         _ => look(state).2,
     };
     html! {

@@ -52,7 +52,7 @@ pub(super) async fn messages(cx: &Cx, mailbox: &MailboxView) -> Markup {
             table("Last messages", &["Message", "~>Took", ">Ended"], html! { @for one in &all { (row(cx, one)) } })
         }
     };
-    card("Last messages", more("All its messages", &history(cx, mailbox)), body)
+    card("Last messages", more("All messages", &history(cx, mailbox)), body)
 }
 
 fn row(cx: &Cx, message: &FoundExecution) -> Markup {
@@ -82,7 +82,7 @@ pub(super) async fn owner(cx: &Cx, mailbox: &MailboxView) -> Markup {
 async fn place(cx: &Cx, mailbox: &MailboxView) -> EngineResult<Markup> {
     let cluster = cx.cluster().await?;
     if !cluster.is_cluster {
-        return Ok(html! { "It lives on " a.link href=(cx.links.system()) { "the only node" } "." });
+        return Ok(html! { "It is stored on " a.link href=(cx.links.system()) { "the only node" } "." });
     }
     let stats = async { cx.engine.read_stats(ReadStats { limit: Some(1), ..ReadStats::default() }).await };
     let count = *cx.cached("partitions", SHARED_MS, async { Ok(stats.await?.partitions) }).await?;
@@ -90,7 +90,7 @@ async fn place(cx: &Cx, mailbox: &MailboxView) -> EngineResult<Markup> {
     let address = MailboxAddress::new(mailbox.namespace.clone(), &mailbox.name, &mailbox.key)?;
     let partition = address.place(FlowId::new().as_uuid(), &config).partition();
     Ok(html! {
-        "It lives in partition " (partition)
+        "It is stored in partition " (partition)
         @if let Some(node) = cluster.items.iter().find(|node| node.flow_partitions.contains(&partition)) {
             " on the node " a.link href=(cx.links.system()) { (node.label) }
         }

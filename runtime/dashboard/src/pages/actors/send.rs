@@ -18,15 +18,15 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let methods = methods(cx, mailbox).await?;
     let body = html! {
         p.soft {
-            @if mailbox.count > 0 { "It waits behind " (plural(mailbox.count, "message")) ". " }
-            "The page of the message shows its result. A failure does not pause the mailbox."
+            @if mailbox.count > 0 { "Your message will wait behind " (plural(mailbox.count, "message")) ". " }
+            "The result appears on the message's page. A failure does not pause the mailbox."
         }
         @if methods.is_empty() {
             (notice(Tone::Late, html! {
-                "No declaration of this actor is known. A message that no worker takes holds up all later ones."
+                "No worker is known to declare this actor. A message that no worker handles blocks all later ones."
             }))
             (field("Method", "method", "", ""))
-            (field("Lane", "lane", "", "Optional. By default it is the lane of all actors."))
+            (field("Lane", "lane", "", "Optional. Defaults to the lane that all actors share."))
         } @else {
             label.field {
                 span { "Method" }
@@ -41,7 +41,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         label.field {
             span { "Argument" }
             textarea.code name="argument" rows="4" spellcheck="false" {}
-            small { "JSON, or nothing." }
+            small { "Optional JSON." }
         }
         // The form names the key, so that posting it twice sends one message.
         input type="hidden" name="once" value=(FlowId::new());
@@ -53,9 +53,9 @@ pub(super) async fn question(cx: &Cx) -> Answer {
 
 fn argument(cx: &Cx) -> EngineResult<Option<JsonText>> {
     let Some(text) = cx.form.get("argument") else { return Ok(None) };
-    let text =
-        json::compact(text).map_err(|error| refused("argument", &format!("that is not JSON ({error}); mend it")))?;
-    JsonText::new(text).map(Some).ok_or_else(|| refused("argument", &"give JSON"))
+    let text = json::compact(text)
+        .map_err(|error| refused("argument", &format!("invalid JSON ({error}); correct it and try again")))?;
+    JsonText::new(text).map(Some).ok_or_else(|| refused("argument", &"enter valid JSON"))
 }
 
 pub(super) async fn send(cx: &Cx) -> Answer {
@@ -72,13 +72,16 @@ pub(super) async fn send(cx: &Cx) -> Answer {
             message.policy = task.policy;
         }
         None if cx.form.raw("lane").is_some() => message.lane_id = cx.form.parse("lane")?,
-        None => return Err(refused("method", &"no worker declares it; load the page again")),
+        None => return Err(refused("method", &"no worker declares this method; reload the page")),
     }
     let mut args = SendToActor::new(&mailbox.name, &mailbox.key).in_namespace(mailbox.namespace.clone());
     args.items.push(message);
     let sent = cx.engine.send_to_actor(args).await?.items.pop();
     let sent = sent.ok_or(EngineError::OutcomeUnknown { op: "send_to_actor" })??;
-    let done =
-        if sent.duplicate { "That form was sent before, and made this message for" } else { "Sent the message to" };
+    let done = if sent.duplicate {
+        "This form was already submitted, and sent this message to"
+    } else {
+        "Sent the message to"
+    };
     Reply::done(cx.links.execution(sent.execution_id), format!("{done} {}.", address(mailbox)))
 }

@@ -14,7 +14,7 @@ async fn stored(cx: &Cx, mailbox: &MailboxView) -> EngineResult<ActorSnapshot> {
 
 pub(super) async fn show(cx: &Cx, mailbox: &MailboxView) -> Markup {
     if !cx.has(Scope::Payloads) {
-        return card("State", html! {}, needs("States", Scope::Payloads));
+        return card("State", html! {}, needs("the state", Scope::Payloads));
     }
     match stored(cx, mailbox).await {
         Ok(ActorSnapshot { state: Some(state), schema, version, .. }) => {
@@ -29,7 +29,11 @@ pub(super) async fn show(cx: &Cx, mailbox: &MailboxView) -> Markup {
             };
             card("State", beside, json::value(state.bytes(), Some(&link)))
         }
-        Ok(_) => card("State", html! {}, empty("No state is stored.", html! { "A method begins with the default." })),
+        Ok(_) => card(
+            "State",
+            html! {},
+            empty("No state is stored.", html! { "The next message starts with the default state." }),
+        ),
         Err(error) => card("State", html! {}, failed(&error)),
     }
 }
@@ -54,8 +58,8 @@ fn schema_field(stored: Option<u32>, declared: u32) -> Markup {
             span { "Schema" }
             input name="schema" value=[value] autocomplete="off" required[value.is_none()];
             small {
-                "The number of its layout in the code."
-                @if declared > 1 { " Its workers write schema " (declared) ", and migrate a state with a lower one." }
+                "The version of the state's structure in your code."
+                @if declared > 1 { " The workers write schema " (declared) ", and migrate older states." }
             }
         }
     }
@@ -67,7 +71,10 @@ pub(super) async fn ask_edit(cx: &Cx) -> Answer {
     let declared = declared_schema(cx, mailbox).await?;
     let text = stored.state.as_ref().map_or_else(|| "{}".to_owned(), |state| json::editable(state.bytes()));
     let body = html! {
-        p.soft { "Its code must be able to read the new state. Nothing is saved if a message changes it meanwhile." }
+        p.soft {
+            "The actor's code must be able to read the new state. If a message changes the state while you edit, \
+             your edit is not saved."
+        }
         label.field {
             span { "State" }
             textarea.code name="state" rows=(text.lines().count().clamp(6, 16)) spellcheck="false" required { (text) }
@@ -75,7 +82,7 @@ pub(super) async fn ask_edit(cx: &Cx) -> Answer {
         }
         (schema_field(stored.schema, declared))
         @if mailbox.count > 0 {
-            label.check { input type="checkbox" name="force"; "Save even if the first message has begun" }
+            label.check { input type="checkbox" name="force"; "Save even if the first message has started" }
         }
         input type="hidden" name="version" value=[stored.version];
     };
@@ -86,8 +93,8 @@ pub(super) async fn ask_edit(cx: &Cx) -> Answer {
 pub(super) async fn edit(cx: &Cx) -> Answer {
     let mailbox = &read(cx).await?;
     let text = json::compact(cx.form.raw("state").unwrap_or_default());
-    let text = text.map_err(|error| refused("state", &format!("that is not JSON ({error}); mend it")))?;
-    let state = JsonText::new(text).ok_or_else(|| refused("state", &"give a JSON object"))?;
+    let text = text.map_err(|error| refused("state", &format!("invalid JSON ({error}); correct it and try again")))?;
+    let state = JsonText::new(text).ok_or_else(|| refused("state", &"enter a JSON object"))?;
     let mut args = PutActor::new(&mailbox.name, &mailbox.key, state).in_namespace(mailbox.namespace.clone());
     (args.schema, args.if_version) = (cx.form.parse("schema")?, cx.form.parse("version")?);
     args.force = cx.form.get("force").is_some();
@@ -95,7 +102,8 @@ pub(super) async fn edit(cx: &Cx) -> Answer {
         && args.if_version.is_none()
         && let declared @ 2.. = declared_schema(cx, mailbox).await?
     {
-        let remedy = format!("give {declared} for a state in the workers' layout, or a lower one to migrate from");
+        let remedy =
+            format!("enter {declared} if the state matches the current code, or a lower version to migrate from");
         return Err(refused("schema", &remedy));
     }
     cx.engine.put_actor(args).await?;
@@ -108,13 +116,15 @@ pub(super) async fn ask_delete(cx: &Cx) -> Answer {
     let body = html! {
         @if mailbox.count > 0 {
             p {
-                "It still has " b { (plural(mailbox.count, "message")) } ". Pause it and cancel them first. "
+                "The actor still has " b { (plural(mailbox.count, "message")) }
+                ". Pause the actor and cancel its messages first. "
                 a.link href=(history(cx, mailbox).with("state", "open")) { "Show them" }
             }
         } @else {
             p {
-                "This removes its state and " (plural(mailbox.reminders.len() as u64, "reminder")) " for good. "
-                span.soft { "A later message begins with the default state." }
+                "This deletes the actor's state and "
+                (plural(mailbox.reminders.len() as u64, "reminder")) " permanently. "
+                span.soft { "A later message starts with the default state." }
             }
             input type="hidden" name="version" value=[version];
         }

@@ -43,14 +43,14 @@ async fn matter(cx: &Cx, item: &PendingApproval) -> EngineResult<Arc<Matter>> {
             let context = cx.engine.read_execution_context(id).await?;
             let bytes = &context.input_payload;
             let payload = if bytes.len() > PAYLOAD_BYTES_MAX {
-                notice(Tone::Idle, html! { "The payload has " (size(bytes.len())) ". Open the execution to read it." })
+                notice(Tone::Idle, html! { "The payload is " (size(bytes.len())) ". Open the execution to read it." })
             } else {
                 json::value(bytes, None)
             };
             (context.tags, payload)
         } else {
             let found = cx.engine.describe_execution(id).await?.ok_or(EngineError::execution_not_found())?;
-            (found.tags, needs("Payloads", Scope::Payloads))
+            (found.tags, needs("payloads", Scope::Payloads))
         };
         Ok(Matter { tags: tags.iter().map(|(key, value)| format!("{key}={value}")).collect(), payload })
     };
@@ -73,16 +73,16 @@ async fn inbox(cx: &Cx) -> Answer {
     let matters = join_all(items.iter().map(|item| Box::pin(matter(cx, item)))).await;
     let lead = html! {
         @match page.total {
-            0 => "Executions that wait for a person stand here.",
-            1 => "One execution waits for an answer.",
-            total => { (grouped(total.into())) " executions wait for an answer. The most urgent comes first." },
+            0 => "Executions that need a person's approval appear here.",
+            1 => "One execution is waiting for a decision.",
+            total => { (grouped(total.into())) " executions are waiting for a decision. The most urgent comes first." },
         }
-        @if page.total > 0 && !cx.has(Scope::Approve) { " A vote needs the scope " code { "approve" } "." }
+        @if page.total > 0 && !cx.has(Scope::Approve) { " To vote, you need the scope " code { "approve" } "." }
     };
     let body = html! {
         (title("Approvals", approvers(cx, &all, approver), lead))
         @if page.is_partial {
-            (notice(Tone::Late, html! { "More than 100,000 executions are suspended, and only that many were read." }))
+            (notice(Tone::Late, html! { "Only the first 100,000 suspended executions were searched for approvals." }))
         }
         @if page.next.is_some() {
             (notice(Tone::Idle, html! {
@@ -91,7 +91,7 @@ async fn inbox(cx: &Cx) -> Answer {
         }
         @if items.is_empty() {
             section.card {
-                (empty("Nobody is waiting for you.", html! {
+                (empty("No pending approvals.", html! {
                     a.link href=(cx.links.executions().with("state", "suspended")) { "Show all suspended executions" }
                 }))
             }
@@ -150,7 +150,7 @@ fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<Matter>>) ->
                 (pill(tone, &left))
                 small.end {
                     code { (short_id(item.execution_id)) }
-                    " · " (item.namespace) " · asked " (cx.ago(item.suspended_at.0))
+                    " · " (item.namespace) " · requested " (cx.ago(item.suspended_at.0))
                 }
             }
             div.matter {
@@ -166,8 +166,8 @@ fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<Matter>>) ->
             div.ballot {
                 @if item.needs_review {
                     p {
-                        b { "Waits for an operator's review" }
-                        span.soft { "An operator resumes or cancels it on its page." }
+                        b { "Waiting for an operator's review" }
+                        span.soft { "An operator can resume or cancel the execution from its page." }
                     }
                 } @else {
                     p { b { (vote::wanted(item)) } span.soft { (terms(cx, item)) } }

@@ -32,11 +32,11 @@ fn own_keys<'a>(cx: &Cx, item: &'a PendingApproval) -> Vec<&'a str> {
 pub(super) fn wanted(item: &PendingApproval) -> String {
     let (keys, missing) = (&item.waiting_for, item.missing as usize);
     match keys.len() {
-        0 => "Waits for an operator".to_owned(),
-        all if all > NAMED_MAX => format!("Waits for {missing} of {all} approvers"),
-        all if missing >= all => format!("Waits for {}", listed(keys, "and")),
-        _ if missing <= 1 => format!("Waits for {}", listed(keys, "or")),
-        _ => format!("Waits for {missing} of {}", listed(keys, "and")),
+        0 => "Waiting for an operator".to_owned(),
+        all if all > NAMED_MAX => format!("Waiting for {missing} of {all} approvers"),
+        all if missing >= all => format!("Waiting for {}", listed(keys, "and")),
+        _ if missing <= 1 => format!("Waiting for {}", listed(keys, "or")),
+        _ => format!("Waiting for {missing} of {}", listed(keys, "and")),
     }
 }
 
@@ -53,11 +53,11 @@ pub(crate) fn terms(cx: &Cx, item: &PendingApproval) -> Markup {
                     TimeoutBehavior::Fail => "fails.",
                     TimeoutBehavior::Cancel => "is cancelled.",
                     TimeoutBehavior::Expire => "expires.",
-                    TimeoutBehavior::AutoResumeWithTimeoutSignal => "goes on without an answer.",
-                    TimeoutBehavior::Escalate => "goes to an operator.",
+                    TimeoutBehavior::AutoResumeWithTimeoutSignal => "continues without a decision.",
+                    TimeoutBehavior::Escalate => "is escalated to an operator.",
                 })
             },
-            None => "It waits without a deadline.",
+            None => "There is no deadline.",
         }
     }
 }
@@ -100,9 +100,9 @@ pub(crate) fn buttons(cx: &Cx, item: &PendingApproval, back: &Link) -> Markup {
     html! {
         @if !cx.may(Scope::Approve) {
         } @else if has_voted(cx, item) {
-            small { "Your vote has counted." }
+            small { "Your vote was counted." }
         } @else if keys.is_empty() {
-            small { "You are " (cx.caller.name()) ", and not among its approvers." }
+            small { "You are logged in as " (cx.caller.name()) ", who is not an approver." }
         } @else {
             (ask("Reject", &to("reject")))
             @if keys.len() > BUTTONS_MAX {
@@ -143,7 +143,7 @@ async fn open(cx: &Cx) -> EngineResult<Option<PendingApproval>> {
 
 fn closed() -> EngineError {
     EngineError::invalid_input(
-        "this wait has ended, so this click has changed nothing; the execution shows the votes that have counted",
+        "this approval has already closed, so nothing has changed; open the execution to see the counted votes",
     )
 }
 
@@ -151,7 +151,9 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let (signal, verb) = answer(cx)?;
     let item = open(cx).await?.ok_or_else(closed)?;
     let keys = own_keys(cx, &item);
-    let Some(first) = keys.first() else { return Err(Denial::VoteRefused.error("you are not among its approvers")) };
+    let Some(first) = keys.first() else {
+        return Err(Denial::VoteRefused.error("you are not an approver of this execution"));
+    };
     let id = item.execution_id.plain();
     let waitpoints = ListPendingWaitpoints { execution_id: item.execution_id, after: None, limit: Some(1000) };
     let counts = cx.engine.list_pending_waitpoints(waitpoints).await?.entries.iter().any(|waitpoint| {
@@ -162,9 +164,9 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         p.soft {
             (wanted(&item)) ". "
             @if counts {
-                "Its handler learns of your vote, which cannot be taken back."
+                "Your vote is passed to the handler, and cannot be undone."
             } @else {
-                "Your vote is recorded, but does not end this wait. To end it, cancel the execution."
+                "Your vote is recorded, but the execution keeps waiting. To stop it, cancel the execution."
             }
         }
         @if keys.len() == 1 {
@@ -182,11 +184,11 @@ pub(super) async fn question(cx: &Cx) -> Answer {
 pub(super) async fn cast(cx: &Cx) -> Answer {
     let (signal, _) = answer(cx)?;
     let execution_id: ExecutionId = cx.path.need("id")?;
-    let key = cx.form.raw("at").or(cx.query.raw("at")).ok_or_else(|| refused("at", &"name the approver"))?;
+    let key = cx.form.raw("at").or(cx.query.raw("at")).ok_or_else(|| refused("at", &"choose an approver"))?;
     let said = match deliver(cx, execution_id, key, signal).await {
         Ok(said) => said,
         Err(_) if has_counted(cx, execution_id, key, signal).await? => {
-            format!("You had already {signal} it, and that vote has counted.")
+            format!("You had already {signal} it, and that vote was counted.")
         }
         Err(error) => return Err(error),
     };
@@ -213,7 +215,7 @@ async fn deliver(cx: &Cx, execution_id: ExecutionId, key: &str, signal: &str) ->
     let waitpoint = waitpoints.iter().find(|it| it.waitpoint_key == key && it.activated_at.is_some());
     let waitpoint = waitpoint.filter(|it| item.waiting_for.contains(&it.waitpoint_key));
     let waitpoint = waitpoint
-        .ok_or_else(|| refused("at", &"this approver has voted already, or is not asked; load the page again"))?;
+        .ok_or_else(|| refused("at", &"this approver has already voted, or was not asked; reload the page"))?;
     let (name, lane) = (WaitpointName::Id(waitpoint.waitpoint_id), item.lane_id.clone());
     let mut vote = DeliverApproval::new(execution_id, lane, name, SignalId::new(), signal, cx.caller.name());
     cx.caller.name().clone_into(&mut vote.source_identity);
@@ -221,7 +223,7 @@ async fn deliver(cx: &Cx, execution_id: ExecutionId, key: &str, signal: &str) ->
     // The vote stands even if this read fails.
     let rest = match open(cx).await {
         Ok(Some(item)) => format!(" It still needs {}.", plural(item.missing.into(), "vote")),
-        Ok(None) => " It goes on.".to_owned(),
+        Ok(None) => " The execution continues.".to_owned(),
         Err(_) => String::new(),
     };
     let already = if matches!(outcome, SignalOutcome::Duplicate { .. }) { "had already " } else { "" };

@@ -114,7 +114,7 @@ fn requested(cx: &Cx) -> EngineResult<(ExecutionId, Action)> {
     if cx.may(scope) {
         Ok((id, action))
     } else {
-        Err(Denial::ScopeMissing.error(format!("that needs the scope `{scope}`")))
+        Err(Denial::ScopeMissing.error(format!("this action needs the scope `{scope}`")))
     }
 }
 
@@ -134,8 +134,9 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             &[],
             html! {
                 p {
-                    "This one execution ends at once. Its open children are cancelled, and the undos of its steps run."
-                    @if subject.status.info.flow_id.is_some() { " Members of its flow that need it are skipped." }
+                    "The execution and its unfinished children are cancelled immediately, and the undos of its steps \
+                     run."
+                    @if subject.status.info.flow_id.is_some() { " Flow members that depend on it are skipped." }
                 }
                 (reason_field())
             },
@@ -145,7 +146,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             "Run now",
             &["--now"],
             html! {
-                p { "This ends its delay, its backoff or its next sleep." }
+                p { "This skips the execution's delay, retry backoff or next sleep." }
             },
         ),
         Action::Reschedule => (
@@ -153,7 +154,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             "Reschedule",
             &["--in", "10m"],
             html! {
-                (field("Start", "start", "10m", "A time from now or a date: 1h30m, 2027-01-05T09:00+01:00."))
+                (field("Start", "start", "10m", "A delay or a date, such as 1h30m or 2027-01-05T09:00+01:00."))
             },
         ),
         Action::Priority => (
@@ -161,7 +162,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             "Change the priority",
             &[&priority],
             html! {
-                (field("Priority", "priority", &priority, "From 0 to 9000. A higher one runs first."))
+                (field("Priority", "priority", &priority, "From 0 to 9000. Higher priorities run first."))
             },
         ),
         Action::Hold => (
@@ -169,7 +170,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             "Hold",
             &[],
             html! {
-                p { "It does not start until somebody releases it. Its deadline still applies." }
+                p { "The execution will not start until you release it. Its deadline still applies." }
                 (reason_field())
             },
         ),
@@ -178,7 +179,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             "Release",
             &[],
             html! {
-                p { "It returns to its place in the queue." }
+                p { "The execution returns to its place in the queue." }
             },
         ),
         Action::Resume => (
@@ -186,14 +187,14 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             "Resume",
             &[],
             html! {
-                p { "It goes on without the signals or the votes that it waits for." }
+                p { "The execution continues without the signals or votes that it is waiting for." }
             },
         ),
         Action::Send => {
             let shown = if topic.is_empty() { "TOPIC" } else { &topic };
             let body = html! {
                 (field("Topic", "topic", &topic, ""))
-                label.field { span { "Value" } textarea.code name="value" rows="4" {} small { "JSON, or nothing." } }
+                label.field { span { "Value" } textarea.code name="value" rows="4" {} small { "Optional JSON." } }
                 // The key makes a form that is sent twice count once.
                 input type="hidden" name="key" value=(SignalId::new());
             };
@@ -232,7 +233,7 @@ fn message(cx: &Cx, id: ExecutionId) -> EngineResult<SendMessage> {
     let mut message = SendMessage::new(id, cx.form.need::<String>("topic")?);
     if let Some(text) = cx.form.get("value") {
         let json = JsonText::new(text.replace("\r\n", "\n"));
-        message.value = Some(json.ok_or_else(|| refused("value", &"that is not JSON; put a text in double quotes"))?);
+        message.value = Some(json.ok_or_else(|| refused("value", &"invalid JSON; put strings in double quotes"))?);
     }
     message.idempotency_key = cx.form.parse("key")?;
     Ok(message)
@@ -266,7 +267,7 @@ pub(super) async fn change(cx: &Cx) -> Answer {
                 }
                 None => engine.replay_execution(ReplayExecution { execution_id, requested_by, reason }).await?,
             };
-            "The execution runs again."
+            "The execution will run again."
         }
         Action::Promote => {
             engine.reschedule_execution(RescheduleExecution { execution_id, delay_until: None }).await?;
@@ -283,7 +284,7 @@ pub(super) async fn change(cx: &Cx) -> Answer {
             "Changed the priority."
         }
         Action::Hold => {
-            engine.hold_execution(HoldExecution { execution_id, reason }).await.map(|_| "The execution is held.")?
+            engine.hold_execution(HoldExecution { execution_id, reason }).await.map(|_| "The execution is on hold.")?
         }
         Action::Release => engine.release_hold(ReleaseHold { execution_id }).await.map(|_| "Released the hold.")?,
         Action::Resume => {

@@ -26,7 +26,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
 
 fn panel((symbol, tone, word): Look, name: &str, beside: Markup, facts: Markup, below: Markup) -> Markup {
     html! {
-        section #chosen .card aria-label="The chosen row" {
+        section #chosen .card aria-label="The selected row" {
             header { (mark(symbol, tone, word)) h2.wrap { (name) } (beside) }
             dl.facts { (facts) }
             (below)
@@ -47,7 +47,7 @@ async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, st
     };
     let attempt = history.attempts.get(history.attempt_of(step)).filter(|_| is_own && step.kind != Kind::Undo);
     let facts = html! {
-        dt { @if step.is_timed && step.kind != Kind::Try { "Began" } @else { "Stored" } }
+        dt { @if step.is_timed && step.kind != Kind::Try { "Started" } @else { "Stored" } }
         dd {
             (cx.precise(step.stored_at))
             @if let Some(attempt) = attempt { span.faint { " in attempt " (u64::from(attempt.attempt_index.0) + 1) } }
@@ -80,7 +80,7 @@ async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, st
             Ok(Some(entry)) => {
                 @if let Some(text) = error(entry, usize::MAX) { pre.error tabindex="0" { (text) } }
                 @else if let Some(bytes) = entry.bytes() { (json::value(bytes, Some(&download))) }
-                @else if !cx.has(Scope::Payloads) && step.kind != Kind::Sleep { (needs("Values", Scope::Payloads)) }
+                @else if !cx.has(Scope::Payloads) && step.kind != Kind::Sleep { (needs("values", Scope::Payloads)) }
             },
         }
     };
@@ -98,14 +98,14 @@ async fn worker_version(cx: &Cx, attempt: &AttemptView) -> Markup {
         @match worker.map(|worker| &worker.version) {
             Some(Some(version)) => (version),
             Some(None) => span.faint { "Not reported" },
-            None => span.faint { "Unknown, because the process is not listed" },
+            None => span.faint { "Unknown, because the worker is not registered" },
         }
     }
 }
 
 async fn attempt(cx: &Cx, subject: &Subject, attempt: &AttemptView) -> Markup {
     let origin = match attempt.attempt_type {
-        AttemptType::Initial => "the first",
+        AttemptType::Initial => "first attempt",
         AttemptType::Reclaim => "after a lost lease",
         other => other.as_str(),
     };
@@ -133,7 +133,7 @@ async fn attempt(cx: &Cx, subject: &Subject, attempt: &AttemptView) -> Markup {
 fn wait(cx: &Cx, wait: &SuspensionView) -> Markup {
     let ((look, name), signals) = (wait_look(wait), || wait.signals.iter().take(SIGNALS_MAX));
     let facts = html! {
-        dt { "Began" } dd { (cx.precise(wait.created_at)) }
+        dt { "Started" } dd { (cx.precise(wait.created_at)) }
         @if let Some(timeout) = wait.timeout { dt { "Deadline" } dd { (cx.exact(timeout.at)) } }
         @if let Some(closed) = wait.closed {
             dt { "Ended" } dd { (cx.precise(closed.at)) span.faint { " " (closed.reason.as_str().replace('_', " ")) } }
@@ -145,7 +145,7 @@ fn wait(cx: &Cx, wait: &SuspensionView) -> Markup {
                 @if !keyed.signal.source_identity.is_empty() { span.faint { " by " (keyed.signal.source_identity) } }
             }
         }
-        @if wait.signals.len() > SIGNALS_MAX { dt { "Further" } dd { (wait.signals.len() - SIGNALS_MAX) } }
+        @if wait.signals.len() > SIGNALS_MAX { dt { "More signals" } dd { (wait.signals.len() - SIGNALS_MAX) } }
     };
     let below = html! {
         @for bytes in signals().filter_map(|keyed| keyed.signal.payload.as_ref()) { (json::value(bytes, None)) }

@@ -13,7 +13,7 @@ use leasehold_core::state::PublicState;
 /// Draws the cards of the result and the payload. Also returns the payload, if the caller may see it.
 pub(super) async fn values(cx: &Cx, subject: &Subject) -> (Markup, Option<Bytes>) {
     if !cx.has(Scope::Payloads) {
-        return (card("Payload", html! {}, needs("Payloads", Scope::Payloads)), None);
+        return (card("Payload", html! {}, needs("payloads", Scope::Payloads)), None);
     }
     let value = |heading: &str, what: &str, read: EngineResult<Bytes>| match read {
         Ok(bytes) => {
@@ -105,7 +105,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
                     Some(lease) => {
                         (lease.worker_instance_id.as_str()) span.faint { " until " (cx.exact(lease.expires_at)) }
                     },
-                    None => { "None" span.faint { " · it holds no slot" } },
+                    None => { "None" span.faint { " · not using a worker slot" } },
                 }
             }
         }
@@ -177,7 +177,7 @@ async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
             } @else if is_readable { a.link href=(link) { code { (name) } } } @else { code { (name) } }
             @if let Some(Err(error)) = &status { span.faint title=(sentence(error)) { " · usage unknown" } }
             @if let Some(key) = &limit.key { span.faint { " key " } (key) }
-            @if !limit.exists { span.faint { " does not exist, and limits nothing" } }
+            @if !limit.exists { span.faint { " does not exist, so it has no effect" } }
         }
     }
 }
@@ -193,11 +193,11 @@ pub(super) fn policy(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
                 dt { "Deadline" } dd { @if let Some(at) = terms.deadline_at { (cx.exact(at.0)) } @else { "None" } }
                 @if let Some(key) = &terms.idempotency_key { dt { "Idempotency key" } dd.wrap { code { (key) } } }
                 @if !terms.required_capabilities.is_empty() {
-                    dt { "A worker needs" } dd.wrap { (terms.required_capabilities.join(", ")) }
+                    dt { "Required capabilities" } dd.wrap { (terms.required_capabilities.join(", ")) }
                 }
             }
             @if terms.policy.is_null() {
-                (notice(Tone::Idle, html! { "It was submitted without a policy." }))
+                (notice(Tone::Idle, html! { "This execution was submitted without a policy." }))
             } @else {
                 (json::value(json::tidied(&terms.policy).to_string().as_bytes(), None))
             }

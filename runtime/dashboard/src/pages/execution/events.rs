@@ -29,7 +29,7 @@ fn list(cx: &Cx, page: &ExecutionEvents) -> Markup {
             (notice(Tone::Idle, html! { "Retention has removed the events up to " (cx.minute(at.0)) "." }))
         }
         @if rows.0.is_empty() {
-            (empty(if later.is_some() { "No event in this part of the log." } else { "No events." }, html! {}))
+            (empty(if later.is_some() { "No events in this part of the log." } else { "No events." }, html! {}))
         } @else {
             div.events { (table("Events", &["Time", "Event", "Details"], rows)) }
         }

@@ -9,7 +9,7 @@ use leasehold_core::record::group::GROUP_TAG;
 /// Returns the name of its group.
 pub(super) fn of(subject: &Subject) -> EngineResult<&str> {
     let name = subject.snapshot.tags.get(GROUP_TAG).map(String::as_str);
-    name.ok_or_else(|| EngineError::invalid_input("this execution is in no group; cancel it by itself"))
+    name.ok_or_else(|| EngineError::invalid_input("this execution is not in a group; cancel it individually"))
 }
 
 pub(super) fn question(cx: &Cx, subject: &Subject) -> Answer {
@@ -17,8 +17,9 @@ pub(super) fn question(cx: &Cx, subject: &Subject) -> Answer {
     let namespace = subject.status.info.namespace.as_str();
     let body = html! {
         p {
-            "All open work of this group in the namespace " code { (namespace) } " ends, with all its descendants. "
-            "The undos of its steps run. Work that is submitted later goes on."
+            "All unfinished work of this group in the namespace " code { (namespace) }
+            " is cancelled, including all descendants. "
+            "The undos of finished steps run. Work that is submitted later is not affected."
         }
         (reason_field())
     };

@@ -81,12 +81,12 @@ pub(super) async fn read(cx: &Cx, subject: &Subject) -> EngineResult<(History, M
     let notices = html! {
         @if let Some(error) = error { (failed(&error)) }
         @if left_out > 0 {
-            (notice(Tone::Idle, html! { "This leaves out the first " (plural(left_out.into(), "attempt")) "." }))
+            (notice(Tone::Idle, html! { "This view omits the first " (plural(left_out.into(), "attempt")) "." }))
         }
-        @if floor > 1 { (notice(Tone::Idle, html! { "It has restarted, which deleted its earlier steps." })) }
+        @if floor > 1 { (notice(Tone::Idle, html! { "The workflow restarted, which deleted its earlier steps." })) }
         @if is_partial {
             (notice(Tone::Idle, html! {
-                "This covers the entries " (grouped(from)) " to " (grouped(read_to)) " of " (grouped(length)) ". "
+                "Showing journal entries " (grouped(from)) " to " (grouped(read_to)) " of " (grouped(length)) ". "
                 @if from > floor { a.link href=(to(from.saturating_sub(ENTRIES_MAX))) { "Earlier entries" } " " }
                 @if read_to < length { a.link href=(to(read_to + 1)) { "Later entries" } }
             }))

@@ -192,7 +192,7 @@ impl Journal {
     fn begin(&mut self, entry: &StepEntry, kind: Kind) {
         let is_open = matches!(kind, Kind::Sleep | Kind::Child | Kind::Undo);
         let outcome = if entry.kind == EntryKind::Error { PublicState::Failed } else { PublicState::Completed };
-        let unnamed = if kind == Kind::Restart { "Restart" } else { "Misuse of steps" };
+        let unnamed = if kind == Kind::Restart { "Restart" } else { "Workflow bug" };
         let mut step = Step {
             seq: entry.seq,
             first_seq: entry.seq,

@@ -116,7 +116,7 @@ fn id(cx: &Cx) -> Option<ExecutionId> {
 }
 
 fn reason_field() -> Markup {
-    field("Reason", "reason", "", "Optional. It is kept with the execution.")
+    field("Reason", "reason", "", "Optional. Stored with the execution.")
 }
 
 async fn show(cx: &Cx) -> Answer {
@@ -202,18 +202,18 @@ async fn parents(cx: &Cx, subject: &Subject) -> EngineResult<Vec<(String, Link)>
 /// Answers for an id that the store does not have, with the rule that may have removed it.
 async fn unknown(cx: &Cx) -> Answer {
     let rule = match id(cx) {
-        None => "That is not the id of an execution, which looks like fp7-01937c1e-52d0-7f06-8b1d-5e2a90c4d7f3.".into(),
-        Some(_) if cx.is_confined() => "It may have ended and been removed.".to_owned(),
+        None => "That is not an execution id. Ids look like fp7-01937c1e-52d0-7f06-8b1d-5e2a90c4d7f3.".into(),
+        Some(_) if cx.is_confined() => "It may have finished and been removed by retention.".to_owned(),
         Some(_) => {
             let retention = cx.engine.get_retention(GetRetention { lane_id: None }).await?;
             let kept = match (retention.executions.max_age_ms, retention.executions.max_count) {
                 (Some(ms), _) if ms % 86_400_000 == 0 => format!("for {}", plural(ms / 86_400_000, "day")),
                 (Some(ms), _) => format!("for {}", duration(ms)),
-                (None, Some(count)) => format!("until {} newer ones have ended", grouped(count)),
-                (None, None) => "for ever".to_owned(),
+                (None, Some(count)) => format!("until {} newer ones have finished", grouped(count)),
+                (None, None) => "forever".to_owned(),
             };
             let others = if retention.lanes.is_empty() { "" } else { ", unless their lane has its own rule" };
-            format!("Ended executions are kept {kept}{others}.")
+            format!("Finished executions are kept {kept}{others}.")
         }
     };
     let body = html! {

@@ -29,7 +29,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
     let body = if cx.has(Scope::Payloads) {
         stored(cx, subject).await.unwrap_or_else(|error| failed(&error))
     } else {
-        needs("Output and payloads", Scope::Payloads)
+        needs("output and payloads", Scope::Payloads)
     };
     card("Output", switch, body)
 }
@@ -68,9 +68,10 @@ async fn stored(cx: &Cx, subject: &Subject) -> EngineResult<Markup> {
     let replays = subject.terms.as_ref().map_or(0, |terms| terms.replays);
     Ok(html! {
         pre.output id={ "output-" (replays) } tabindex="0" role="log" aria-label="Output" hx-morph-skip
-            data-follow=(page.clone().at("follow")) data-empty="No output. A handler writes it by emitting frames." {
+            data-follow=(page.clone().at("follow"))
+            data-empty="No output. Anything that the handler streams appears here." {
             span { (kept.0) }
-            @if kept.1 { span.remark { "The download has the rest." } }
+            @if kept.1 { span.remark { "Download the output to see the rest." } }
         }
         @if let Some(summary) = summary {
             header { h2 { "Summary" } small { "version " (summary.version) } }
@@ -130,7 +131,7 @@ fn described(item: FollowItem, unfinished: &mut Vec<u8>) -> EngineResult<(&'stat
         FollowItem::Skipped { count } => ("remark", json!({"text": format!("Trimmed: {}.", plural(count, "frame"))})),
         FollowItem::Closed { attempt_index, fenced, reason } => {
             unfinished.clear();
-            let how = if fenced { "was cut off" } else { "ended" };
+            let how = if fenced { "was interrupted" } else { "ended" };
             let text = format!("Attempt {} {how}.", u64::from(attempt_index.0) + 1);
             ("remark", json!({"text": text, "hasFailed": reason != StreamCloseReason::AttemptSuccess}))
         }

@@ -37,7 +37,7 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
             (notice(Tone::Bad, html! { (as_sentence(&warning.detail)) }))
         }
         @if again.iter().any(|step| step.note == Some(KEPT)) {
-            (notice(Tone::Bad, html! { "This replay repeats a step that is not reversed. Replay its undo first." }))
+            (notice(Tone::Bad, html! { "This replay repeats a step that was not reversed. Replay its undo first." }))
         }
         @for warning in warnings("replay_skips_steps").filter(|_| advised.is_none_or(|(seq, _)| seq < first)) {
             (notice(Tone::Late, html! { (as_sentence(&warning.detail)) }))
@@ -47,7 +47,7 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
         }
         @if again.is_empty() {
             p {
-                "This one execution runs again with the same payload, and has all its retries again."
+                "The execution runs again with the same payload, and its retry count is reset."
                 @if kept > 0 { " " (at_least) (plural(kept as u64, "stored step")) " will not run again." }
             }
         } @else {
@@ -67,7 +67,7 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
             p.soft { "A step that had a result gets a new idempotency key, so its effect happens again." }
         }
         @if subject.mailbox(cx).is_some() {
-            p.soft { "It joins the end of its mailbox, unless its failure has paused that." }
+            p.soft { "It goes to the back of its mailbox, unless its failure paused the mailbox." }
         }
         @if from.is_none() && (has_stale_child || kept > 0 && subject.is_for_actor()) { (actors::keep_steps()) }
         (reason_field())

@@ -14,7 +14,9 @@ pub(super) fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
             "The handler on " (lease.worker_instance_id.as_str()) " is cancelled, and the next free worker runs it again. "
             "Finished steps are kept, no undo runs, and no retry is used."
         }
-        p.soft { "Code that ignores the cancellation keeps running beside the new attempt, but cannot store a result." }
+        p.soft {
+            "Code that ignores the cancellation keeps running alongside the new attempt, but cannot store a result."
+        }
         (reason_field())
         // A form that is sent late or twice must not interrupt the next attempt.
         input type="hidden" name="lease" value=(lease.lease_id);

@@ -91,7 +91,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, (history, notices): &(Histo
     let has_failure = |page: &&[Row]| page.iter().any(|row| matches!(row.item, Item::StepError(..)));
     let before: usize = pages[..number - 1].iter().map(|page| page.len()).sum();
     let beside = html! {
-        small { (duration(end.since(created))) @if ruler.is_folded() { " · long waits are folded" } }
+        small { (duration(end.since(created))) @if ruler.is_folded() { " · long waits are shortened" } }
         (switch)
     };
     let body = html! {
@@ -141,7 +141,7 @@ pub(super) fn step_look(step: &Step, child: Option<&ExecutionInfo>) -> Look {
         (Kind::Message, _) => ("mail", Tone::Idle, "Arrived"),
         (Kind::Restart, _) => ("undo", Tone::Idle, "Restarted"),
         (Kind::GaveUp, _) => look(PublicState::Skipped),
-        (Kind::Misuse, _) => ("warning", Tone::Late, "Misused"),
+        (Kind::Misuse, _) => ("warning", Tone::Late, "Bug"),
         (_, Some(outcome)) => look(outcome),
         (Kind::Sleep, None) => ("delayed", Tone::Idle, "Sleeping"),
         (_, None) => child.map_or(("waiting_children", Tone::Idle, "Open"), |child| look(child.public_state)),
@@ -170,7 +170,7 @@ pub(super) fn wait_look(wait: &SuspensionView) -> (Look, &'static str) {
         SuspensionReason::WaitingForOperatorReview => "Review",
         SuspensionReason::WaitingForSignal => "Signal",
         SuspensionReason::WaitingForCallback => "Callback",
-        SuspensionReason::WaitingForToolResult => "Result of a tool",
+        SuspensionReason::WaitingForToolResult => "Tool result",
         _ => "Pause",
     };
     (look(state), name)
@@ -184,8 +184,8 @@ pub(super) const fn noun(kind: Kind) -> &'static str {
         Kind::Child => "child",
         Kind::Undo => "undo",
         Kind::Message => "message",
-        Kind::Receive => "took a message",
-        Kind::GaveUp => "given up",
+        Kind::Receive => "received a message",
+        Kind::GaveUp => "abandoned",
         Kind::Close => "closed a topic",
     }
 }
@@ -215,7 +215,7 @@ impl Timeline<'_> {
                 let text = html! {
                     "The worker lost its lease"
                     @if let Some(at) = attempt.ended_at { ", and the work was reclaimed at " (self.cx.exact(at)) }
-                    ". That used no retry."
+                    ". This does not count as a retry."
                 };
                 return Drawn::Remark(Tone::Late, text);
             }
@@ -380,12 +380,12 @@ impl Timeline<'_> {
                     }
                     @if let Some(id) = line.child_id {
                         a.tool.extra href=(cx.links.execution(id)) aria-label={ "Page of " (line.name) }
-                            title="Its own page" {
+                            title="Open this execution" {
                             (icon("external"))
                         }
                     }
                     @if let Some((key, is_open)) = &line.hinge {
-                        @let verb = if *is_open { "Close" } else { "Open" };
+                        @let verb = if *is_open { "Collapse" } else { "Expand" };
                         a.tool href=(self.turning(key)) data-soft aria-label={ (verb) " " (line.name) } title=(verb) {
                             (icon(if *is_open { "down" } else { "right" }))
                         }

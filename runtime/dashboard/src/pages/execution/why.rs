@@ -64,17 +64,17 @@ impl<'a> Reason<'a> {
             (Some("approval_missing"), Some(approval)) => {
                 let more = if approval.votes.iter().any(|vote| vote.counted) { "more " } else { "" };
                 match approval.missing {
-                    1 => format!("Waits for one {more}approval"),
-                    missing => format!("Waits for {missing} {more}approvals"),
+                    1 => format!("Waiting for one {more}approval"),
+                    missing => format!("Waiting for {missing} {more}approvals"),
                 }
             }
             (Some("sleeping"), _) => match blockers[0].changes_at {
                 Some(at) => format!("Sleeping until {}", cx.dated_text(at.0, "%H:%M")),
                 None => words.to_owned(),
             },
-            (Some("waits_for_children"), _) if children == 1 => "Waits for 1 child".to_owned(),
+            (Some("waits_for_children"), _) if children == 1 => "Waiting for 1 child".to_owned(),
             (Some("waits_for_children"), _) if children > 1 => {
-                format!("Waits for {} children", grouped(children as u64))
+                format!("Waiting for {} children", grouped(children as u64))
             }
             (None, _) if state == PublicState::Active => match history.attempts.last() {
                 Some(attempt) => format!("Running on {}", attempt.worker_id),
@@ -129,7 +129,7 @@ impl<'a> Reason<'a> {
                                 (Some(approval), ..) if !approval.needs_review => (approvals::terms(cx, approval)),
                                 _ if error.is_some() => code.error { (error.map_or("", |text| readable(text))) },
                                 (_, Some(blocker), _) => (detail(cx, blocker)),
-                                (_, None, Some(at)) => { "It ended at " (cx.exact(at)) "." },
+                                (_, None, Some(at)) => { "It finished at " (cx.exact(at)) "." },
                                 (_, None, None) => (progress(cx, subject)),
                             }
                             @if let Some(at) = deadline { " It expires " (cx.ago(at.0)) "." }
@@ -179,12 +179,12 @@ fn detail(cx: &Cx, blocker: &Blocker) -> Markup {
     html! {
         @match topics.map(|topics| topics.split_once("; ").unwrap_or((topics, ""))) {
             Some((topics, rest)) => {
-                "Its handler listens on " code.tag.wrap { (topics) } ". "
+                "The handler is listening on " code.tag.wrap { (topics) } ". "
                 @if !rest.is_empty() { (as_sentence(rest)) }
             },
             None => (as_sentence(&blocker.detail)),
         }
-        @if let Some(at) = blocker.changes_at { " That lasts until " (cx.minute(at.0)) ", " (cx.ago(at.0)) "." }
+        @if let Some(at) = blocker.changes_at { " This lasts until " (cx.minute(at.0)) ", " (cx.ago(at.0)) "." }
     }
 }
 

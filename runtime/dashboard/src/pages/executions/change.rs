@@ -23,15 +23,16 @@ pub(super) const fn words(action: BulkAction) -> (&'static str, &'static str) {
     match action {
         BulkAction::Cancel => (
             "Cancel",
-            "They end at once, and their handlers are told to stop. Open children are cancelled, and undos run.",
+            "The executions and their unfinished children are cancelled immediately. Running handlers are asked to \
+             stop, and undos run.",
         ),
         BulkAction::Replay => (
             "Replay",
-            "Each runs again, and keeps the results of its finished steps. One that has completed repeats them all. \
-             One that another execution has started is left out: replay that parent.",
+            "Each execution runs again and keeps its finished steps, except that a completed execution repeats all \
+             steps. Child executions are left out: replay their parents instead.",
         ),
         BulkAction::Priority => {
-            ("Reprioritise", "A higher priority starts sooner. Running and suspended executions stay as they are.")
+            ("Reprioritise", "Higher priorities start sooner. Running and suspended executions are not changed.")
         }
     }
 }
@@ -46,7 +47,7 @@ pub(super) fn counted(verb: &str, number: u64) -> (String, Option<String>) {
 
 pub(super) fn fields(action: BulkAction) -> Markup {
     if action != BulkAction::Priority {
-        return field("Reason", "reason", "", "Optional. Each execution keeps it.");
+        return field("Reason", "reason", "", "Optional. Stored with each execution.");
     }
     html! { label.field { span { "Priority" } input type="number" name="priority" min="0" required autofocus; } }
 }
@@ -57,7 +58,7 @@ fn order(cx: &Cx) -> EngineResult<StartBulk> {
     if let Some((word, _)) =
         cx.query.pairs().iter().find(|(word, _)| word != "back" && !OF_JOBS.contains(&word.as_str()))
     {
-        return Err(refused(&leasehold_input::shown(word), &"a bulk job does not take this term; drop it"));
+        return Err(refused(&leasehold_input::shown(word), &"bulk jobs do not support this filter; remove it"));
     }
     let mut filter = Filter::read(cx)?.search.search();
     filter.state.get_or_insert_with(|| if action == BulkAction::Replay { "failed,expired" } else { "open" }.to_owned());
@@ -89,7 +90,7 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
         (conditions(cx, filter))
         @if has_list {
             (notice(Tone::Late, html! {
-                "A bulk job takes one lane and one kind. It reads a comma as part of the name."
+                "Bulk jobs support only one lane and one kind. A comma is treated as part of the name."
             }))
         }
         @if !is_counted {
@@ -202,5 +203,5 @@ pub(super) async fn start(cx: &Cx) -> Answer {
     order.reason = cx.form.get("reason").map(str::to_owned);
     order.priority = if order.action == BulkAction::Priority { Some(cx.form.need("priority")?) } else { None };
     let report = cx.engine.start_bulk(order).await?;
-    Reply::done(cx.links.bulk(report.bulk_id), "The job has started. It goes on if you leave this page.")
+    Reply::done(cx.links.bulk(report.bulk_id), "The job has started. It continues if you leave this page.")
 }

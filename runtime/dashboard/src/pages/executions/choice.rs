@@ -29,7 +29,7 @@ pub(super) fn cell(row: &FoundExecution) -> Markup {
     html! {
         td.box { label {
             input.choice id={ "choose-" (row.id) } type="checkbox" form="choice" name="row" value=(row.id)
-                aria-label={ "Choose " (row.kind) " " (short_id(row.execution_id)) };
+                aria-label={ "Select " (row.kind) " " (short_id(row.execution_id)) };
         } }
     }
 }
@@ -39,8 +39,8 @@ pub(super) fn bar(cx: &Cx, rows: &[FoundExecution]) -> Markup {
     let offers =
         [(BulkAction::Priority, "Set priority…"), (BulkAction::Replay, "Replay…"), (BulkAction::Cancel, "Cancel…")];
     html! {
-        form #choice .card.row aria-label="Chosen rows" {
-            b { "chosen" } (hidden(&cx.links.executions().back_to(&cx.here)))
+        form #choice .card.row aria-label="Selected rows" {
+            b { "selected" } (hidden(&cx.links.executions().back_to(&cx.here)))
             button.button.scripted type="button" data-choose-all { "Whole page" }
             button.button type="reset" { "Clear" }
             @for (action, text) in offers {
@@ -55,7 +55,7 @@ pub(super) fn bar(cx: &Cx, rows: &[FoundExecution]) -> Markup {
 fn chosen(fields: &Fields) -> EngineResult<Vec<ExecutionId>> {
     let (given, mut ids) = (fields.all("row"), Vec::new());
     if !(1..=ROWS_MAX).contains(&given.len()) {
-        return Err(EngineError::invalid_input(format!("choose 1 to {ROWS_MAX} rows of the list")));
+        return Err(EngineError::invalid_input(format!("select 1 to {ROWS_MAX} rows in the list")));
     }
     for text in given {
         let id = text.parse::<ExecutionId>().map_err(|error| refused("row", &error))?;
@@ -97,7 +97,8 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         }
         @if taken.len() < ids.len() {
             (notice(Tone::Idle, html! {
-                "This leaves out " (plural(ids.len() as u64 - number, "chosen row")) ", whose state or role does not allow it."
+                "This leaves out " (plural(ids.len() as u64 - number, "selected row"))
+                ", to which this action does not apply."
             }))
         }
         @if number > 0 { (fields(action)) }

@@ -14,11 +14,11 @@ pub(super) const TERMS: [(&str, &str, &str); 16] = [
     ("lane", "lane", "One or more lanes"),
     ("kind", "kind", "One or more kinds"),
     ("tag", "tag", "A key, key=value or *=value"),
-    ("error", "error", "A part of the error"),
+    ("error", "error", "Text in the error"),
     ("waits_for", "waits_for", "The cause of a wait"),
     ("since", "since", "2h, 13:20 or 2027-01-05"),
     ("until", "until", "2h, 13:20 or 2027-01-05"),
-    ("payload", "payload", "A part of the payload; reads 500 at a time"),
+    ("payload", "payload", "Text in the payload; searches 500 at a time"),
     ("namespace", "in", "A namespace"),
     ("id", "id", "A part of the id"),
     ("flow", "flow_id", "The id of a flow"),
@@ -91,7 +91,7 @@ pub(super) fn repeated(word: &str, first: &str, second: &str) -> EngineError {
     let further =
         if ["state", "lane", "kind"].contains(&name) { ", or join them with a comma to get both" } else { "" };
     EngineError::invalid_input(format!(
-        "the filter takes the term {name} once, but has `{first}` and `{second}`; drop one{further}"
+        "the filter {name} can only be used once, but got `{first}` and `{second}`; remove one{further}"
     ))
 }
 
@@ -117,7 +117,7 @@ pub(in crate::pages) fn instant(cx: &Cx, name: &str, text: &str) -> EngineResult
         local(today).filter(|at| *at <= cx.now).or_else(|| local(today.yesterday().ok()?))
     };
     let read = if is_number { None } else { text.parse().ok().and_then(local).or_else(of_day) };
-    let remedy = "give a time ago like 2h, a time of day like 13:20, or a date like 2027-01-05T09:00";
+    let remedy = "enter an age like 2h, a time of day like 13:20, or a date like 2027-01-05T09:00";
     read.ok_or_else(|| refused(name, &format!("`{}` is not a time; {remedy}", leasehold_input::shown(text))))
 }
 

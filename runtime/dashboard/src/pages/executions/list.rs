@@ -53,7 +53,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
 async fn searched(cx: &Cx) -> EngineResult<(Filter, Arc<Found>)> {
     let filter = Filter::read(cx)?;
     if filter.payload.is_some() && !cx.has(Scope::Payloads) {
-        return Err(Denial::ScopeMissing.error("payloads need the scope `payloads`; drop that term"));
+        return Err(Denial::ScopeMissing.error("searching payloads needs the scope `payloads`; remove that filter"));
     }
     let run = Box::pin(search::run(cx, &filter));
     let found = if cx.is_poll() { cx.cached(&cx.here.to_string(), 1900, run).await? } else { Arc::new(run.await?) };
@@ -94,14 +94,14 @@ fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>)
                     || if name == "error" { shown_error(value) } else { value.to_owned() },
                     |at: jiff::Timestamp| cx.format(leasehold_core::time::TimestampMs(at.as_millisecond()), "%-d %b %H:%M"),
                 );
-                a.chip href=(first.clone().without(word)) title={ "Drop " (name) ":" (value) } {
-                    span.unseen { "Drop " } span { span.faint { (name) ":" } (value) } (icon("close"))
+                a.chip href=(first.clone().without(word)) title={ "Remove " (name) ":" (value) } {
+                    span.unseen { "Remove " } span { span.faint { (name) ":" } (value) } (icon("close"))
                 }
             }
             (hidden(first))
             input #filter name="q" aria-label="Filter" list="suggested" autocomplete="off" autocapitalize="none"
                 spellcheck="false" hx-morph-skip
-                placeholder=(if terms(cx).is_empty() { "Filter, as lane:mail since:2h" } else { "Add a term" });
+                placeholder=(if terms(cx).is_empty() { "Filter, e.g. lane:mail since:2h" } else { "Add a filter" });
             ul #choices role="listbox" aria-label="Suggestions" hidden hx-morph-skip {}
             datalist #suggested {
                 @for (name, _, hint) in TERMS {
@@ -137,7 +137,7 @@ fn matches(cx: &Cx, first: &Link, filter: &Filter, found: &Found, is_live: bool)
             div.foot {
                 p.soft {
                     @if filter.payload.is_some() {
-                        "Read " (plural(found.payloads_read as u64, "payload")) ". Tags find work faster. "
+                        "Searched " (plural(found.payloads_read as u64, "payload")) ". Searching by tag is faster. "
                     }
                     @if let Some(SearchCursor(at, _)) = reached { "Searched back to " (cx.minute(at)) "." }
                 }
@@ -160,10 +160,10 @@ fn nothing(cx: &Cx, first: &Link, filter: &Filter, is_all: bool) -> Markup {
     let terms = terms(cx);
     let ago = cx.query.get("since").and_then(|since| leasehold_input::duration(since).ok());
     let text = match (ago, cx.query.get("state")) {
-        _ if !is_all => "Nothing matches in this stretch.".to_owned(),
+        _ if !is_all => "Nothing matches in the range searched.".to_owned(),
         (Some(ago), _) => format!("Nothing matches in the last {}.", duration(ago.as_millis() as u64)),
         _ if !terms.is_empty() => "Nothing matches.".to_owned(),
-        (_, Some("open")) => "Nothing is open.".to_owned(),
+        (_, Some("open")) => "No open executions.".to_owned(),
         (_, Some(_)) => "Nothing has failed.".to_owned(),
         (_, None) => "No executions yet.".to_owned(),
     };
@@ -171,8 +171,8 @@ fn nothing(cx: &Cx, first: &Link, filter: &Filter, is_all: bool) -> Markup {
     let as_tag = guessed.filter(|_| !is_all && filter.search.tag.is_none());
     let as_tag = as_tag.map(|text| first.clone().without("error").with("tag", format!("{ANY_KEY}={text}")));
     let (step, to) = match terms.last() {
-        _ if filter.search.since.is_some() => ("Search all times".to_owned(), first.clone().without("since")),
-        Some((name, word, _)) => (format!("Drop the term {name}"), first.clone().without(word)),
+        _ if filter.search.since.is_some() => ("Remove the time filter".to_owned(), first.clone().without("since")),
+        Some((name, word, _)) => (format!("Remove the {name} filter"), first.clone().without(word)),
         None if filter.search.state.is_some() => ("Show all executions".to_owned(), first.clone().without("state")),
         None => ("See the first steps".to_owned(), cx.links.overview()),
     };
@@ -192,10 +192,10 @@ fn changes(cx: &Cx, first: &Link, filter: &Filter, found: &Found) -> Markup {
         return html! {};
     }
     if let Some((name, ..)) = terms(cx).iter().find(|(_, word, _)| !OF_JOBS.contains(word)) {
-        return html! { small { "No bulk job takes the term " (name) } };
+        return html! { small { "Bulk jobs cannot filter by " (name) } };
     }
     if filter.has_list() {
-        return html! { small { "A bulk job takes one lane and one kind" } };
+        return html! { small { "Bulk jobs support only one lane and one kind" } };
     }
     let states = match filter.search.search().filter() {
         _ if found.next.is_none() && filter.search.cursor.is_none() => found.rows.iter().map(|row| row.state).collect(),

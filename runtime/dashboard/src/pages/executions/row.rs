@@ -9,7 +9,7 @@ use leasehold_core::search::is_end;
 use leasehold_core::state::PublicState;
 
 const HEADINGS: [&str; 8] =
-    ["_Choice", "Execution", "~State", "~Error and tags", "~Lane", "~>Attempts", "~>Took", ">Age"];
+    ["_Select", "Execution", "~State", "~Error and tags", "~Lane", "~>Attempts", "~>Took", ">Age"];
 const TAGS_MAX: usize = 3;
 
 /// Draws the table. `list` is the address to which a tag, a lane or a namespace adds its term.
@@ -59,7 +59,7 @@ fn one(cx: &Cx, list: &Link, row: &FoundExecution) -> Markup {
             td.extra {
                 a.name.soft href=(list.clone().with("lane", &row.lane_id)) { (row.lane_id) }
                 @if cx.namespace.is_none() && row.namespace.as_str() != "default" {
-                    " " a.name.faint href=(list.clone().with("in", &row.namespace)) title="Its namespace" {
+                    " " a.name.faint href=(list.clone().with("in", &row.namespace)) title="Filter by this namespace" {
                         "in " (row.namespace)
                     }
                 }

@@ -11,7 +11,7 @@ use leasehold_core::state::PublicState;
 use std::collections::{HashMap, HashSet};
 
 fn reason_field() -> Markup {
-    field("Reason", "reason", "", "Optional. It is kept with the members.")
+    field("Reason", "reason", "", "Optional. Stored with the members.")
 }
 
 /// Counts the members that follow from one.
@@ -39,7 +39,7 @@ pub(super) async fn ask_replay(cx: &Cx) -> Answer {
             let member = &flow.graph.members[at].member;
             let from = format!("--from={}", member.name.clone().unwrap_or_else(|| member.execution_id.plain()));
             let text = match followers(&flow, at) {
-                0 => "This one member runs again, whatever its outcome. No member follows it.".to_owned(),
+                0 => "Only this member runs again, whatever its outcome. No other member depends on it.".to_owned(),
                 count => format!(
                     "This member runs again, whatever its outcome, with up to {} after it.",
                     plural(count, "member")
@@ -49,7 +49,7 @@ pub(super) async fn ask_replay(cx: &Cx) -> Answer {
         }
         (None, None) => {
             let text = format!(
-                "{} ended without success. Those that the flow needs run again, with all that follows from them.",
+                "{} did not succeed. Those that the flow needs run again, along with the members that depend on them.",
                 plural(flow.lost().into(), "member"),
             );
             (format!("Replay {called}?"), text, command(&["flow", "replay", &id]))

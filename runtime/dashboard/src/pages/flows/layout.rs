@@ -69,7 +69,7 @@ impl Shape {
             graph.set_edge_with_label(from.to_string(), to.to_string(), label);
         }
         dugong::layout_controlled(&mut graph, &mut Allowance(WORK_MAX))
-            .inspect_err(|error| tracing::debug!(%error, "a flow is drawn as a grid"))
+            .inspect_err(|error| tracing::debug!(%error, "could not lay out a flow's graph; drawing a grid instead"))
             .ok()?;
         let corner = |at: usize| {
             let node = graph.node(&at.to_string())?;

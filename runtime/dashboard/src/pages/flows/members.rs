@@ -68,28 +68,29 @@ pub(super) fn list(cx: &Cx, flow: &Flow) -> Markup {
                 }
                 td {
                     a.plain href={ (cx.here.clone().with("member", member.execution_id.plain())) "#panel" }
-                        data-soft data-choose aria-label={ "Choose " (name(member)) } title="Choose" { (icon("right")) }
+                        data-soft data-choose aria-label={ "Select " (name(member)) } title="Select" { (icon("right")) }
                 }
             }
         }
     };
     let beside = html! {
         small {
-            (grouped(listed.len() as u64)) @if stack.is_some() { " of one stack" } @if is_long { " · failures first" }
+            (grouped(listed.len() as u64)) @if stack.is_some() { " in the selected stack" }
+            @if is_long { " · failures first" }
         }
         @if stack.is_some() { a.more href=(cx.here.clone().without("stack").without("page")) data-soft { "Show all" } }
     };
     let body = html! {
         @if listed.is_empty() { (empty("No members.", html! {})) } @else {
-            div.members { (table("Members", &["Name", "~Kind", "State", "_Choose"], rows)) }
+            div.members { (table("Members", &["Name", "~Kind", "State", "_Select"], rows)) }
         }
         @if pages > 1 {
             nav.foot aria-label="Pages of members" {
                 small { "Page " (number) " of " (grouped(pages as u64)) }
                 div.row.end {
-                    @if number > 1 { a.button href=(cx.here.clone().with("page", number - 1)) data-soft { "Earlier" } }
+                    @if number > 1 { a.button href=(cx.here.clone().with("page", number - 1)) data-soft { "Previous" } }
                     @if number < pages {
-                        a.button href=(cx.here.clone().with("page", number + 1)) data-soft { "Later" }
+                        a.button href=(cx.here.clone().with("page", number + 1)) data-soft { "Next" }
                     }
                 }
             }
@@ -102,7 +103,7 @@ pub(super) fn chosen(cx: &Cx, flow: &Flow) -> Markup {
     let Some(status) = flow.member(cx, "member").map(|at| &flow.graph.members[at]) else { return html! {} };
     let (member, id) = (&status.member, status.member.execution_id);
     html! {
-        section #chosen .card aria-label="The chosen member" {
+        section #chosen .card aria-label="The selected member" {
             header {
                 (state_mark(member.public_state))
                 h2.wrap { (name(member)) }
@@ -118,7 +119,7 @@ pub(super) fn chosen(cx: &Cx, flow: &Flow) -> Markup {
                 dt { "Kind" } dd.wrap { (member.execution_kind) }
                 dt { "Lane" } dd.wrap { (member.lane_id.as_str()) }
                 @if let Some(group) = &member.edge_group {
-                    dt { "Upstreams" }
+                    dt { "Dependencies" }
                     dd {
                         (grouped(group.satisfied_count.into())) " of " (grouped(group.total_deps.into())) " succeeded"
                         @if let Some(rule) = join(member) { span.faint { " · " (rule) } }

@@ -55,17 +55,20 @@ fn verdict(cx: &Cx, flow: &Flow) -> Markup {
         PublicFlowState::Completed => {
             (format!("Completed after {}", duration(header.last_summary_update_at.since(header.created_at))), tone)
         }
-        PublicFlowState::Failed if failures == 0 => ("A member that it needs did not succeed".to_owned(), tone),
+        PublicFlowState::Failed if failures == 0 => ("A required member did not succeed".to_owned(), tone),
         _ if failures > 0 => (format!("{} failed", plural(failures, "member")), Tone::Bad),
-        _ => (format!("{} of {} ended", grouped(counts.ended().into()), plural(counts.total().into(), "member")), tone),
+        _ => (
+            format!("{} of {} finished", grouped(counts.ended().into()), plural(counts.total().into(), "member")),
+            tone,
+        ),
     };
     html! {
-        section #why .card.why.(tone) aria-label="Verdict" {
+        section #why .card.why.(tone) aria-label="Status" {
             div {
                 div {
                     h2 { (headline) }
                     p.soft {
-                        @if counts.total() == 0 { "It has no members yet." } @else { (tally(counts)) "." }
+                        @if counts.total() == 0 { "The flow has no members yet." } @else { (tally(counts)) "." }
                         @if let Some(cancelled) = header.cancelled.as_ref().filter(|it| !it.reason.is_empty()) {
                             " " (cancelled.reason)
                         }
@@ -112,7 +115,7 @@ fn unknown(cx: &Cx) -> Answer {
     let body = html! {
         (title("No such flow", html! {}, html! { code.wrap { (cx.path.get("id").unwrap_or_default()) } }))
         section.card {
-            (empty("Not found. It may have ended and been removed.", button("Show the flows", &cx.links.flows())))
+            (empty("Not found. It may have finished and been removed.", button("Show the flows", &cx.links.flows())))
         }
     };
     Page::new(Section::Flows, "No such flow", body).status(StatusCode::NOT_FOUND).reply()

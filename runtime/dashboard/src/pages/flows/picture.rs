@@ -41,9 +41,9 @@ pub(super) async fn show(cx: &Cx, flow: &Flow) -> Markup {
             (notice(Tone::Idle, html! {
                 "This shows " (shown.len()) " of " (grouped(graph.nodes.len() as u64)) " boxes, around "
                 (match (chosen, failure) {
-                    (Some(_), _) => "the chosen one.",
-                    (None, Some(_)) => "the failures. Choose a member to see its surroundings.",
-                    (None, None) => "the open work. Choose a member to see its surroundings.",
+                    (Some(_), _) => "the selected member.",
+                    (None, Some(_)) => "the failures. Select a member to see its neighbours.",
+                    (None, None) => "the unfinished members. Select a member to see its neighbours.",
                 })
             }))
         }
@@ -68,7 +68,7 @@ pub(super) async fn show(cx: &Cx, flow: &Flow) -> Markup {
     };
     let stacks = graph.nodes.iter().filter(|node| node.members.len() > 1).count() as u64;
     let beside = html! {
-        small { (plural(graph.members.len() as u64, "member")) @if stacks > 0 { " · equal ones are stacked" } }
+        small { (plural(graph.members.len() as u64, "member")) @if stacks > 0 { " · similar members are stacked" } }
     };
     card("Graph", beside, body)
 }

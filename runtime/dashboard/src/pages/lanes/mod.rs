@@ -40,7 +40,7 @@ async fn list(cx: &Cx) -> Answer {
     let lead = html! {
         "A lane is a queue with its own workers. "
         @if let Some(name) = &cx.namespace { "These are the private lanes of " (name) "." }
-        @else { "A paused one takes new work, and hands none out." }
+        @else { "A paused lane accepts new work, but does not start it." }
     };
     let lanes = &mut lanes[shown];
     if facts.stats.exact {
@@ -65,7 +65,7 @@ async fn list(cx: &Cx) -> Answer {
         @if let Err(error) = &facts.workers { (failed(error)) }
         section.card.lanes {
             @if lanes.is_empty() {
-                (empty("No lane yet.", html! { "A lane comes with the first execution that names it." }))
+                (empty("No lanes yet.", html! { "A lane is created when you first submit work to it." }))
             } @else {
                 header { h2 { "All lanes" } small { "worst first" } }
                 (table("Lanes", &headings, html! { @for lane in lanes.iter() { (row(cx, &facts, lane)) } }))
@@ -87,7 +87,7 @@ fn doubts(stats: &EngineStats) -> Markup {
     html! {
         @if !stats.missing_nodes.is_empty() {
             (notice(Tone::Late, html! {
-                "No answer from " (stats.missing_nodes.join(", ")) ", so these numbers are too low."
+                "No response from " (stats.missing_nodes.join(", ")) ", so these numbers are too low."
             }))
         } @else if !stats.exact {
             (notice(Tone::Late, html! { "Still counting. The numbers may be too low." }))
@@ -138,7 +138,7 @@ fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
             th scope="row" {
                 a.name href=(cx.links.lane(lane.id.as_str())) { (lane.id) }
                 @for (tone, text) in state.into_iter().chain(trouble) { " " (pill(tone, text)) }
-                @if lane.is_fair { " " span.pill.idle title="Its keys take turns" { "Fair" } }
+                @if lane.is_fair { " " span.pill.idle title="Fair keys take turns in this lane" { "Fair" } }
                 @for (number, tone, text) in stopped {
                     @if number > 0 { " " (pill(tone, &format!("{} {text}", grouped(number)))) }
                 }

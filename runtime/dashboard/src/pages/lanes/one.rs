@@ -39,7 +39,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         )
     };
     let oldest = html! {
-        @match total.oldest_runnable_ms { Some(ms) => { "oldest for " (rough(ms)) }, None => "none for a worker", }
+        @match total.oldest_runnable_ms { Some(ms) => { "oldest for " (rough(ms)) }, None => "none ready to run", }
     };
     let cells = [
         cell("Waiting", total.runnable, "waiting,resumable", oldest),
@@ -50,7 +50,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             "Blocked",
             in_states(total, &[RateLimited, WaitingChildren]),
             "rate_limited,waiting_children",
-            html! { "by a limit or by others" },
+            html! { "by a limit or other work" },
         ),
         (
             "Held",
@@ -78,7 +78,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                 page.items.iter().filter(|worker| worker.lanes.contains(&lane)).take(WORKERS_MAX + 1).collect();
             match own.len() {
                 0 if page.next.is_some() => empty("None of the first 1,000 workers serves this lane.", html! {}),
-                0 => empty("No listed worker serves this lane.", html! { "Start one that names it among its lanes." }),
+                0 => empty("No registered worker serves this lane.", html! { "Start a worker that polls this lane." }),
                 all => html! {
                     (workers::rows(cx, &own[..all.min(WORKERS_MAX)]))
                     @if all > WORKERS_MAX { div.foot { small { "These are the first " (WORKERS_MAX) "." } } }
@@ -106,7 +106,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         div.split {
             div.stack {
                 (throughput::show(cx, &series))
-                (card("Workers", more("All of them", &cx.links.workers().with("lane", &lane)), serving))
+                (card("Workers", more("All workers", &cx.links.workers().with("lane", &lane)), serving))
             }
             div.stack { (details(cx, &lane, &about)) (failures) }
         }
@@ -158,9 +158,9 @@ fn details(cx: &Cx, lane: &LaneId, about: &LaneDescription) -> Markup {
                 @if let Some(at) = about.state_set_at { dt { "Since" } dd { (cx.exact(at.0)) } }
                 @if let Some(reason) = &about.reason { dt { "Reason" } dd { (reason) } }
                 dt { "Order" }
-                dd { @if about.fair { "By priority, then keys take fair turns" } @else { "By priority, then by age" } }
+                dd { @if about.fair { "By priority, then fair keys take turns" } @else { "By priority, then by age" } }
                 @if about.fair && !weights.is_empty() {
-                    dt { "Weights" } dd { (tags(&weights, 20)) " " small { "Other keys have 1." } }
+                    dt { "Weights" } dd { (tags(&weights, 20)) " " small { "Other keys have weight 1." } }
                 }
                 dt { "Open" }
                 dd { @match about.open { Some(open) => (plural(open, "execution")), None => "Still counting", } }
@@ -174,7 +174,7 @@ fn details(cx: &Cx, lane: &LaneId, about: &LaneDescription) -> Markup {
                             }
                         }
                         @if about.has_more || about.groups.len() > 10 {
-                            small { "This counts only a part of those that wait." }
+                            small { "Only some of the waiting executions were counted." }
                         }
                     }
                 }

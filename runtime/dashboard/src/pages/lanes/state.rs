@@ -8,10 +8,10 @@ use leasehold_core::state::PublicState::{Active, Delayed};
 
 pub(super) const fn meaning(state: LaneState) -> &'static str {
     match state {
-        LaneState::Active => "It takes new work, and hands it to workers.",
-        LaneState::Paused => "It takes new work, and hands none out.",
-        LaneState::Draining => "It refuses new work, and hands out what it has.",
-        LaneState::Disabled => "It refuses new work, and hands none out.",
+        LaneState::Active => "It accepts new work and hands it to workers.",
+        LaneState::Paused => "It accepts new work, but does not hand any to workers.",
+        LaneState::Draining => "It rejects new work, but still hands existing work to workers.",
+        LaneState::Disabled => "It rejects new work and does not hand any to workers.",
     }
 }
 
@@ -20,7 +20,7 @@ const fn verbs(state: LaneState) -> (&'static str, &'static str) {
     match state {
         LaneState::Active => ("Resume", "Resumed"),
         LaneState::Paused => ("Pause", "Paused"),
-        LaneState::Draining => ("Drain", "Began to drain"),
+        LaneState::Draining => ("Drain", "Started draining"),
         LaneState::Disabled => ("Disable", "Disabled"),
     }
 }
@@ -43,24 +43,24 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             @if state.hands_out() {
                 "Workers may then take " b { (waiting) } ". "
             } @else {
-                "This strands " b { (waiting) } " until a resume. "
+                "This holds back " b { (waiting) } " until you resume the lane. "
             }
             span.soft { (meaning(state).replacen("It", "The lane then", 1)) }
         }
         @if !state.hands_out() {
             dl.facts {
-                dt { "Running" } dd { (count(in_states(total, &[Active]))) span.faint { " · they finish" } }
+                dt { "Running" } dd { (count(in_states(total, &[Active]))) span.faint { " · these keep running" } }
                 dt { "Delayed" }
-                dd { (count(in_states(total, &[Delayed]))) span.faint { " · they wait too, once they are due" } }
+                dd { (count(in_states(total, &[Delayed]))) span.faint { " · these also wait once they are due" } }
                 dt { "New" }
                 dd {
                     (count(total.last_hour.created))
-                    span.faint { " came in the last " (rough(stats.window_ms.max(1000))) }
+                    span.faint { " submitted in the last " (rough(stats.window_ms.max(1000))) }
                 }
             }
         }
         @if state != LaneState::Active {
-            (field("Reason", "reason", "", "Optional. Everybody who looks at the lane sees it."))
+            (field("Reason", "reason", "", "Optional. Shown on the lane's page."))
         }
     };
     let question = Confirm::new(format!("{verb} the lane {lane_id}?"), verb, cx.links.lane(lane_id.as_str()), body);
@@ -77,7 +77,7 @@ pub(super) async fn change(cx: &Cx) -> Answer {
     let done = if change.state == state {
         format!("{} the lane {lane}.", verbs(state).1)
     } else {
-        format!("Somebody has changed the lane {lane} since: it is {}.", change.state)
+        format!("Someone else has just changed the lane {lane}: it is now {}.", change.state)
     };
     let said: Vec<_> = [done, change.effect].into_iter().chain(change.warnings).collect();
     Reply::done(cx.back(cx.links.lane(lane.as_str())), said.join(" "))

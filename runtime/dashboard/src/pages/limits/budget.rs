@@ -107,9 +107,9 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         }
     };
     let amounts = if rows.0.is_empty() {
-        empty("It has no limit and no usage.", html! {})
+        empty("This budget has no limits and no usage.", html! {})
     } else {
-        table("Usage", &["Dimension", "Used", "~>Warns above", "~>Reserved", "~>Did not fit"], rows)
+        table("Usage", &["Dimension", "Used", "~>Warns above", "~>Reserved", "~>Spent over the limit"], rows)
     };
     let body = html! {
         div.title {
@@ -127,7 +127,8 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         }
         @if let Some(dimension) = &budget.spent_dimension {
             (notice(Tone::Bad, html! {
-                b { "It has no room in " (dimension) "." } " Attached work waits for a higher limit or a reset."
+                b { "This budget is out of " (dimension) "." }
+                " Work that uses it waits until you raise the limit or the budget resets."
             }))
         }
         div.split {
@@ -143,22 +144,22 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                             (words::cron(text).as_ref().unwrap_or(text))
                             span.faint { " · " (budget.reset_time_zone.as_deref().unwrap_or("UTC")) }
                         },
-                        (None, 0) => "Only by hand",
+                        (None, 0) => "Only manually",
                         (None, ms) => (words::every(ms)),
                     } }
                     @if let Some(at) = budget.next_reset_at {
                         dt { "Next reset" } dd { (cx.minute(at.0)) span.faint { " · " (cx.ago(at.0)) } }
                     }
-                    dt { "At a breach" }
+                    dt { "When exceeded" }
                     dd { @match budget.stop_work {
                         StopWork::None => "The handler decides",
                         StopWork::Suspend => "The execution is suspended",
                         StopWork::Fail => "The execution fails",
                     } }
-                    dt { "Breaches" }
+                    dt { "Times exceeded" }
                     dd {
                         (count(budget.breach_count))
-                        @if let Some(at) = budget.last_breach_at { span.faint { " · the last " (cx.ago(at.0)) } }
+                        @if let Some(at) = budget.last_breach_at { span.faint { " · most recently " (cx.ago(at.0)) } }
                     }
                     dt { "Created" } dd { (cx.exact(budget.created_at.0)) }
                 }
@@ -177,7 +178,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let question = match action {
         "update" => {
             let body = html! {
-                p.soft { "Waiting work starts as soon as there is room. A 0 removes a limit." }
+                p.soft { "Waiting work starts as soon as the budget allows. Enter 0 to remove a limit." }
                 @for dimension in dimensions(&budget) {
                     div.fields {
                         @let used = format!("{} used", grouped(of(&budget.usage, dimension)));
@@ -192,8 +193,8 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         "reset" => {
             let body = html! {
                 p {
-                    "Its usage goes back to zero, and " b { (plural(budget.waiting, "waiting execution")) }
-                    " may start. " span.soft { "This cannot be taken back." }
+                    "Usage is reset to zero, and " b { (plural(budget.waiting, "waiting execution")) }
+                    " may start. " span.soft { "This cannot be undone." }
                 }
                 @if !budget.usage.is_empty() {
                     dl.facts {

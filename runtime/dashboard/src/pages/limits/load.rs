@@ -23,7 +23,7 @@ impl Load {
         args.limit = Some(KEYS_MAX);
         let sum = async {
             let page = cx.engine.list_quota_keys(args).await?;
-            let gap = page.next.map(|_| format!("Only {} keys were read.", grouped(KEYS_MAX.into())));
+            let gap = page.next.map(|_| format!("Only {} quota keys were counted.", grouped(KEYS_MAX.into())));
             let mut load = Self { gap, ..Self::default() };
             for key in page.items.iter().filter(|key| key.active + key.in_window + key.waiting > 0) {
                 load = Self { keys: load.keys + 1, ..load }.plus(key.active, key.in_window, key.waiting);
@@ -32,7 +32,7 @@ impl Load {
         };
         let unknown = |cause| Self { gap: Some(cause), ..Self::default() };
         let of_keys = if cx.is_confined() {
-            unknown("Its keys name other customers, so their work is not counted here.".to_owned())
+            unknown("Work with a quota key is not counted here, because it may belong to other customers.".to_owned())
         } else {
             let kept = cx.cached::<Self>(&quota.quota_policy_id.to_string(), SHARED_MS, sum).await;
             kept.map_or_else(|error| unknown(sentence(&error)), |load| (*load).clone())

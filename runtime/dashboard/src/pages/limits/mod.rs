@@ -42,7 +42,7 @@ fn may_change(cx: &Cx) -> bool {
 fn action<'a>(cx: &'a Cx, known: &[&str]) -> EngineResult<&'a str> {
     match cx.path.get("action").unwrap_or_default() {
         _ if cx.is_confined() => {
-            Err(Denial::NamespaceRefused.error("a caller who is confined to a namespace changes no limit"))
+            Err(Denial::NamespaceRefused.error("changing a limit requires access to all namespaces"))
         }
         action if known.contains(&action) => Ok(action),
         other => Err(leasehold_input::unknown("action", other, known).into()),
@@ -70,7 +70,7 @@ fn changed(cx: &Cx, name: &str) -> EngineResult<Option<u64>> {
     let is_grouped = groups.next().is_some() && groups.all(|group| group.len() == 3);
     let digits: String = text.chars().filter(|sign| !matches!(sign, ',' | '_' | ' ' | '\u{a0}' | '\u{202f}')).collect();
     let number = digits.parse().ok().filter(|_| is_grouped);
-    let number = number.ok_or_else(|| refused(name, &"give a whole number such as 50000, or 0 for no limit"))?;
+    let number = number.ok_or_else(|| refused(name, &"enter a whole number such as 50000, or 0 for no limit"))?;
     Ok(Some(number).filter(|number: &u64| cx.form.get(&format!("was {name}")) != Some(&number.to_string())))
 }
 
@@ -91,8 +91,8 @@ fn ask_switch(name: &str, action: &str, waiting: u64, back: Link) -> Confirm {
     if action == "stop" {
         let body = html! {
             p {
-                "No execution that is attached to it starts until a resume. "
-                span.soft { (grouped(waiting)) " wait for it already." }
+                "Executions that use this limit will not start until you resume it. "
+                span.soft { (grouped(waiting)) " already waiting." }
             }
         };
         Confirm::new(format!("Stop {name}?"), "Stop", back, body).destroys()
@@ -117,13 +117,13 @@ async fn list(cx: &Cx) -> Answer {
     );
     let none = |thing: &str, word: &str, has_next: bool, what: &str| {
         if has_next || cx.query.get(word).is_some() {
-            empty(&format!("No {thing} on this page."), html! {})
+            empty(&format!("No {thing}s on this page."), html! {})
         } else if cx.is_confined() {
-            empty(&format!("No {thing} is attached to your key."), html! {})
+            empty(&format!("No {thing} is attached to your API key."), html! {})
         } else {
             empty(
-                &format!("No {thing} yet."),
-                html! { code { "leasehold " (word.trim_end_matches('s')) " create" } " makes one. " (what) },
+                &format!("No {thing}s yet."),
+                html! { code { "leasehold " (word.trim_end_matches('s')) " create" } " creates one. " (what) },
             )
         }
     };
@@ -150,13 +150,13 @@ async fn list(cx: &Cx) -> Answer {
         },
     };
     let lead = html! {
-        "Work that meets a limit waits for it. "
-        @if cx.namespace.is_some() && !cx.is_confined() { "Limits belong to no namespace, so all are listed." }
+        "Work that reaches a limit waits until there is capacity. "
+        @if cx.namespace.is_some() && !cx.is_confined() { "Limits are shared across namespaces, so all are listed." }
     };
     let body = html! {
         (title("Limits", html! {}, lead))
         (card("Budgets", html! { small { "how much work may spend" } }, budgets))
-        (card("Quotas", html! { small { "how much runs at once, and how often; each key counts apart" } }, quotas))
+        (card("Quotas", html! { small { "concurrency and rate limits, counted per quota key" } }, quotas))
     };
     Page::new(Section::Limits, "Limits", body).every(5000).reply()
 }

@@ -47,7 +47,7 @@ fn total_card(total: &QuotaTotal) -> Markup {
             dt { "Waiting keys" } dd { (count(total.waiting_keys)) }
         }
     };
-    card("Total", html! { small { "over all keys, which take turns" } }, facts)
+    card("Total", html! { small { "across all quota keys, which take turns" } }, facts)
 }
 
 fn link(cx: &Cx, id: QuotaPolicyId, action: &str) -> Link {
@@ -129,7 +129,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             if has_rate { load.show(load.in_window) } else { dash() },
             html! { (bound(quota.max_requests_per_window)) @if has_rate { " in " (window(quota.window_seconds)) } },
         ),
-        ("Waiting", waiting(cx, &quota, &load), html! { "for a slot or for the window" }),
+        ("Waiting", waiting(cx, &quota, &load), html! { "for the concurrency or rate limit" }),
     ];
     let name = format!("Quota {}", name(&quota));
     let body = html! {
@@ -143,7 +143,8 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                     } @else {
                         (ask("Stop", &link(cx, id, "stop")))
                     }
-                    (ask("Set a key", &link(cx, id, "set-key"))) (ask("Change limits", &link(cx, id, "update")))
+                    (ask("Set limits for a key", &link(cx, id, "set-key")))
+                    (ask("Change limits", &link(cx, id, "update")))
                 }
             }
             p { code { (id) } " " (copy("Copy the id", &id.to_string())) }
@@ -152,7 +153,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         @if let Some(total) = &quota.total { (total_card(total)) }
         @if let Some(listed) = &listed {
             (card("Keys", html! {
-                small { "each has these limits for itself" }
+                small { "the limits apply to each key separately" }
             }, listed.as_deref().map_or_else(failed, |page| keys(cx, page))))
         }
     };
@@ -167,7 +168,7 @@ fn keys(cx: &Cx, page: &QuotaKeyPage) -> Markup {
             tr id={ "key-" (key.key) } {
                 th.wrap scope="row" {
                     span.name title=(key.key) { (key.key) }
-                    @if !key.own.is_empty() { " " (pill(Tone::Idle, "Own limits")) }
+                    @if !key.own.is_empty() { " " (pill(Tone::Idle, "Custom limits")) }
                 }
                 td { (share(key.active, key.max_concurrent, false)) }
                 td.extra { (rate(share(key.in_window, starts, false), starts, key.window_seconds)) }
@@ -183,10 +184,10 @@ fn keys(cx: &Cx, page: &QuotaKeyPage) -> Markup {
         @if !page.items.is_empty() {
             (table("Keys", &["Key", "Running", "~Started", "~>Waiting", "_Actions"], rows))
         } @else if page.next.is_some() || cx.query.get("cursor").is_some() {
-            (empty("No key on this page.", html! {}))
+            (empty("No quota keys on this page.", html! {}))
         } @else {
-            (empty("No key is in use.", html! {
-                "An execution names one with " code { "quota_key" } ", such as its customer."
+            (empty("No quota keys are in use.", html! {
+                "Submit executions with a " code { "quota_key" } ", such as a customer id."
             }))
         }
         (by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display)))
@@ -195,10 +196,10 @@ fn keys(cx: &Cx, page: &QuotaKeyPage) -> Markup {
 
 fn terms(at_once: u64, starts: u64, seconds: u64) -> Markup {
     html! {
-        (amount("Most at once", "max_concurrent", at_once, "0 is no limit."))
+        (amount("Concurrency limit", "max_concurrent", at_once, "0 means no limit."))
         div.fields {
-            (amount("Most starts", "max_requests_per_window", starts, "0 is no limit."))
-            (amount("Within seconds", "window_seconds", seconds, ""))
+            (amount("Starts per window", "max_requests_per_window", starts, "0 means no limit."))
+            (amount("Window in seconds", "window_seconds", seconds, ""))
         }
     }
 }
@@ -208,16 +209,16 @@ fn total_terms(quota: &QuotaStatus) -> Markup {
         (total.max_concurrent, total.max_requests_per_window, total.window_seconds)
     });
     html! {
-        (amount("Total at once", "total_max_concurrent", at_once, "Over all keys. 0 is no limit."))
+        (amount("Total concurrency limit", "total_max_concurrent", at_once, "Across all keys. 0 means no limit."))
         div.fields {
-            (amount("Total starts", "total_max_requests_per_window", starts, "0 is no limit."))
-            (amount("Total within seconds", "total_window_seconds", seconds, ""))
+            (amount("Total starts per window", "total_max_requests_per_window", starts, "0 means no limit."))
+            (amount("Total window in seconds", "total_window_seconds", seconds, ""))
         }
     }
 }
 
 fn key(cx: &Cx) -> EngineResult<&str> {
-    cx.query.raw("key").or(cx.form.get("key")).ok_or_else(|| refused("key", &"give a value"))
+    cx.query.raw("key").or(cx.form.get("key")).ok_or_else(|| refused("key", &"a value is required"))
 }
 
 pub(super) async fn question(cx: &Cx) -> Answer {
@@ -229,15 +230,17 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let question = match (action, cx.query.raw("key")) {
         ("update", _) => {
             let body = html! {
-                p.soft { "Running work goes on. Keys without limits of their own follow." } (own) (total_terms(&quota))
+                p.soft { "Running work continues. The new limits apply to all keys without custom limits." }
+                (own) (total_terms(&quota))
             };
             Confirm::new(format!("Change the limits of {name}"), "Save", back, body)
         }
         ("set-key", None) => {
             let body = html! {
-                p.soft { "A limit that you leave as it is follows the quota." } (field("Key", "key", "", "")) (own)
+                p.soft { "For fields that you leave unchanged, the key uses the quota's limit." }
+                (field("Key", "key", "", "")) (own)
             };
-            Confirm::new(format!("Set a key of {name}"), "Save", back, body)
+            Confirm::new(format!("Set limits for a key of {name}"), "Save", back, body)
         }
         ("set-key", Some(key)) => {
             let now = cx.engine.read_quota_key(ReadQuotaKey::new(id, key)).await?;
@@ -245,9 +248,10 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             Confirm::new(format!("Change the limits of the key {key}"), "Save", back, body)
         }
         ("unset-key", _) => {
-            let (key, body) = (key(cx)?, html! { p { "It loses its own limits, and gets those of " (name) "." } });
+            let (key, body) = (key(cx)?, html! { p { "The key will use the limits of " (name) "." } });
             let line = command(&["quota", "key", "unset", &id.to_string(), key]);
-            Confirm::new(format!("Let the key {key} follow the quota?"), "Follow the quota", back, body).command(line)
+            Confirm::new(format!("Remove the custom limits of the key {key}?"), "Remove custom limits", back, body)
+                .command(line)
         }
         _ => ask_switch(&name, action, Load::read(cx, &quota).await.waiting, back).command(command(&[
             "quota",
@@ -281,7 +285,7 @@ pub(super) async fn change(cx: &Cx) -> Answer {
             ("Changed the limits of the key.", cx.engine.set_quota_key(args).await?.warnings)
         }
         "unset-key" => (
-            "The key follows the quota again.",
+            "The key uses the quota's limits again.",
             cx.engine.unset_quota_key(UnsetQuotaKey::new(id, key(cx)?)).await?.warnings,
         ),
         "stop" => ("Stopped the quota.", cx.engine.stop_quota_policy(StopQuotaPolicy::new(id)).await?.warnings),

@@ -40,7 +40,7 @@ pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
     let list = |state| cx.links.executions().with("state", state);
     let oldest = match (total.oldest_runnable_ms, in_states(total, &[RateLimited, WaitingChildren])) {
         (Some(ms), _) => format!("oldest for {}", rough(ms)),
-        (None, 0) if total.held == 0 => "none for a worker".to_owned(),
+        (None, 0) if total.held == 0 => "none ready to run".to_owned(),
         (None, _) => "none of them can start yet".to_owned(),
     };
     let slots = match &facts.workers {
@@ -54,11 +54,11 @@ pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
         _ => "right now".to_owned(),
     };
     let delaying = facts.lanes.iter().filter(|lane| in_states(&lane.stats, &[Delayed]) > 0).count() as u64;
-    let delayed = if delaying == 0 { "none for later".to_owned() } else { format!("in {}", plural(delaying, "lane")) };
+    let delayed = if delaying == 0 { "none due later".to_owned() } else { format!("in {}", plural(delaying, "lane")) };
     let people = match facts.approvals.as_ref().map(|page| u64::from(page.total)) {
-        Ok(0) => "none for people".to_owned(),
-        Ok(1) => "1 waits for people".to_owned(),
-        Ok(number) => format!("{} wait for people", grouped(number)),
+        Ok(0) => "none need approval".to_owned(),
+        Ok(1) => "1 needs approval".to_owned(),
+        Ok(number) => format!("{} need approval", grouped(number)),
         Err(_) => "for a signal or a person".to_owned(),
     };
     let (hour, doubt) = (total.last_hour, doubt(cx, facts));
@@ -76,7 +76,7 @@ pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
         (
             Failed,
             hour.failed,
-            format!("{} of {window}", percent(hour.failed, hour.ended)),
+            format!("{} in {window}", percent(hour.failed, hour.ended)),
             list("failed,expired").with("since", &since),
         ),
     ];
@@ -109,10 +109,7 @@ pub(super) fn lanes(cx: &Cx, facts: &Facts) -> Markup {
     };
     let headings = ["Lane", ">Oldest", ">Waiting", "~Busy slots", "~Last hour", "~>Completed", "~>Failed"];
     let body = if shown.is_empty() {
-        empty(
-            "No lane has had work lately.",
-            html! { a.link href=(cx.links.executions()) { "Look at the executions" } },
-        )
+        empty("No lane has had work lately.", html! { a.link href=(cx.links.executions()) { "Show the executions" } })
     } else {
         table("Lanes", &headings, html! { @for lane in shown { (lane_row(cx, facts, lane)) } })
     };
@@ -226,10 +223,10 @@ pub(super) fn errors(cx: &Cx, facts: &Facts) -> Markup {
 pub(super) fn approvals(cx: &Cx, facts: &Facts) -> Markup {
     let body = match &facts.approvals {
         Err(error) => failed(error),
-        Ok(page) if page.items.is_empty() => empty("Nobody is waiting for you.", html! {}),
+        Ok(page) if page.items.is_empty() => empty("No pending approvals.", html! {}),
         Ok(page) => html! { ul.list { @for item in page.items.iter().take(ROWS_MAX) { (approval(cx, item)) } } },
     };
-    card("Approvals", html! { small { "by deadline" } (more("Open inbox", &cx.links.approvals())) }, body)
+    card("Approvals", html! { small { "by deadline" } (more("All approvals", &cx.links.approvals())) }, body)
 }
 
 fn approval(cx: &Cx, item: &PendingApproval) -> Markup {
@@ -245,7 +242,8 @@ fn approval(cx: &Cx, item: &PendingApproval) -> Markup {
             a href=(cx.links.execution(item.execution_id)) { (item.kind) }
             (pill(tone, &left))
             small {
-                "Waits for " @if item.waiting_for.is_empty() { "an operator" } @else { (item.waiting_for.join(joint)) }
+                "Waiting for "
+                @if item.waiting_for.is_empty() { "an operator" } @else { (item.waiting_for.join(joint)) }
             }
             small { @if item.missing > 0 { (given) " of " (given + u64::from(item.missing)) } }
         }

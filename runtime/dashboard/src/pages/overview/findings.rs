@@ -43,7 +43,7 @@ fn total(facts: &Facts) -> usize {
 fn row(cx: &Cx, facts: &Facts, found: &Finding) -> Markup {
     let (name, tone, label) = match found.severity {
         Severity::Failure => ("failed", Tone::Bad, "Failure"),
-        Severity::Notice => ("suspended", Tone::Ask, "Question"),
+        Severity::Notice => ("suspended", Tone::Ask, "Needs a decision"),
         _ => ("warning", Tone::Late, "Warning"),
     };
     let group = found.subject.as_ref().filter(|_| matches!(found.code.as_str(), "kind_failing" | "undo_error"));
@@ -86,7 +86,7 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
         {
             ("Open system", links.system())
         }
-        "key_expiring" if !cx.is_confined() && cx.has(Scope::Admin) => ("Show the keys", links.access()),
+        "key_expiring" if !cx.is_confined() && cx.has(Scope::Admin) => ("Show the API keys", links.access()),
         "no_worker" | "lane_behind" | "work_stalled" if is_own_lane => {
             ("Explain the oldest", links.to("/oldest").with("lane", lane?))
         }
@@ -99,7 +99,7 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
         "work_stranded" => ("Open the execution", links.execution(found.execution_id?)),
         "run_overdue" => ("Open the oldest", links.execution(found.execution_id?)),
         "undo_error" => ("Open the undo", links.execution(found.execution_id?)),
-        "period_lost" | "step_refused" | "create_refused" => ("Open the last", links.execution(found.execution_id?)),
+        "period_lost" | "step_refused" | "create_refused" => ("Open the latest", links.execution(found.execution_id?)),
         "kind_failing" => ("Show the error", links.errors().with("group", subject?)),
         code if code.starts_with("schedule_") => {
             ("Open the schedule", links.schedule(found.namespace.as_ref()?, subject?))
@@ -156,15 +156,15 @@ pub(super) fn verdict(cx: &Cx, facts: &Facts) -> (String, String) {
         faults.iter().map(|found| Trouble::of(found).and(found.lane_id.as_ref())).collect();
     let heading = match (faults.len(), lanes.filter(|_| total(facts) == facts.found().len())) {
         (0, _) if !facts.stats.exact => "Still counting".to_owned(),
-        (0, _) if !facts.is_whole() => "Not all could be checked".to_owned(),
+        (0, _) if !facts.is_whole() => "Some checks could not run".to_owned(),
         (0, _) if notices.is_empty() => "All is well".to_owned(),
-        (0, _) => "Work waits for a decision".to_owned(),
+        (0, _) => "Work is waiting for a decision".to_owned(),
         (_, Some(lanes)) => counted(lanes.len(), "lane", "needs attention", "need attention"),
         (_, None) => counted(total(facts), "thing", "needs attention", "need attention"),
     };
     let mut sentences = match &facts.findings {
         Ok(page) => page.unchecked.clone(),
-        Err(error) => vec![format!("The findings are unknown. {}", sentence(error))],
+        Err(error) => vec![format!("Could not check for problems. {}", sentence(error))],
     };
     // A fault that names no lane, such as a spent budget or a lost store, may hold up any.
     if facts.is_whole() && faults.iter().all(|found| found.lane_id.is_some()) {
@@ -174,7 +174,7 @@ pub(super) fn verdict(cx: &Cx, facts: &Facts) -> (String, String) {
                 && in_states(&lane.stats, &[PublicState::RateLimited]) == 0
         };
         if let well @ 1.. = facts.lanes.iter().filter(keeps_up).count() {
-            sentences.push(counted(well, "lane", "keeps up.", "keep up."));
+            sentences.push(counted(well, "lane", "is keeping up.", "are keeping up."));
         }
         if facts.found().is_empty() && cx.namespace.is_none() {
             sentences.push("Nothing is stuck.".to_owned());
@@ -184,11 +184,11 @@ pub(super) fn verdict(cx: &Cx, facts: &Facts) -> (String, String) {
         sentences.push(counted(stopped, "lane", "is paused.", "are paused."));
     }
     if let Err(error) = &facts.workers {
-        sentences.push(format!("The workers are unknown. {}", sentence(error)));
+        sentences.push(format!("Could not load the workers. {}", sentence(error)));
     }
     if let Some(name) = &cx.namespace {
         sentences.push(format!(
-            "Counts cover the private lanes of {name}, such as {name}:mail. Findings cover all its work."
+            "Counts cover the private lanes of {name}, such as {name}:mail. Warnings cover all work in the namespace."
         ));
     }
     (heading, sentences.join(" "))

@@ -52,7 +52,7 @@ pub(super) fn show(cx: &Cx, facts: &Facts) -> Markup {
     let exports = format!(
         "export LEASEHOLD_URL={}{}",
         quoted(&cx.server),
-        if needs_key { "\nexport LEASEHOLD_TOKEN=...  # a key with the role worker" } else { "" }
+        if needs_key { "\nexport LEASEHOLD_TOKEN=...  # an API key with the role worker" } else { "" }
     );
     let bearer = if needs_key { " -H \"Authorization: Bearer $LEASEHOLD_TOKEN\"" } else { "" };
     let workers = facts.workers.as_ref().map_or(0, |page| page.items.len() as u64);
@@ -70,13 +70,14 @@ pub(super) fn show(cx: &Cx, facts: &Facts) -> Markup {
         p.foot.soft {
             (mark("waiting", Tone::Idle, ""))
             "Waiting for the first execution. "
-            @if workers == 0 { "No worker is listed yet." } @else { "Listed so far: " (plural(workers, "worker")) "." }
+            @if workers == 0 { "No worker has registered yet." }
+            @else { "Registered so far: " (plural(workers, "worker")) "." }
         }
     };
     html! {
         div.first-steps {
             (title("No work yet", buttons, html! {
-                "Submit a first execution and run a worker. This page changes when one arrives."
+                "Submit your first execution and run a worker. This page updates when the execution arrives."
             }))
             (card("First steps", html! { div.end { (tabs("Language", &choices)) } }, steps))
         }

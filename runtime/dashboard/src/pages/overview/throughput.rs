@@ -15,7 +15,7 @@ pub(crate) fn show(cx: &Cx, series: &EngineResult<ThroughputSeries>) -> Markup {
         Err(error) => return card("Throughput", html! {}, failed(error)),
     };
     let beside = html! {
-        small { "each minute" }
+        small { "per minute" }
         small.end { span.key.line { "Created" } " " span.key { "Completed" } " " span.key.bad { "Failed" } }
     };
     card("Throughput", beside, chart(cx, series))
@@ -48,7 +48,8 @@ fn chart(cx: &Cx, series: &ThroughputSeries) -> Markup {
     };
     html! {
         div.plot {
-            svg.minutes role="img" aria-label={ "Executions each minute. In all: " (words(created, completed, failed)) "." } {
+            svg.minutes role="img"
+                aria-label={ "Executions per minute. In total: " (words(created, completed, failed)) "." } {
                 @for rule in 0..=3_u64 {
                     @let y = HEIGHT - height(rule * step);
                     line.rule x2="100%" y1=(y + 0.5) y2=(y + 0.5) {}

@@ -14,7 +14,7 @@ use leasehold_core::time::{Rfc3339, TimestampMs};
 
 /// Returns the namespace and the name in the query.
 fn named(cx: &Cx) -> EngineResult<(Option<Namespace>, &str)> {
-    Ok((Some(cx.query.need("in")?), cx.query.raw("name").ok_or_else(|| refused("name", &"give a value"))?))
+    Ok((Some(cx.query.need("in")?), cx.query.raw("name").ok_or_else(|| refused("name", &"a value is required"))?))
 }
 
 fn gone() -> EngineError {
@@ -62,9 +62,9 @@ pub(super) async fn ask_pause(cx: &Cx) -> Answer {
     let (schedule, _) = read(cx).await?;
     let body = html! {
         p {
-            "Its times are dropped until a resume"
-            @if let Some(at) = schedule.next_at { ", the first " b { (cx.ago(at.0)) } } ". "
-            span.soft { "Open runs go on. A backfill can make up for dropped times." }
+            "Runs are skipped until you resume the schedule"
+            @if let Some(at) = schedule.next_at { ", starting with the one due " b { (cx.ago(at.0)) } } ". "
+            span.soft { "Unfinished runs continue. You can backfill skipped runs later." }
         }
     };
     let question = Confirm::new(format!("Pause the schedule {}?", schedule.name), "Pause", page(cx, &schedule), body);
@@ -90,7 +90,9 @@ pub(super) async fn resume(cx: &Cx) -> Answer {
 pub(super) async fn ask_delete(cx: &Cx) -> Answer {
     let (schedule, _) = read(cx).await?;
     let heading = format!("Delete the schedule {}?", schedule.name);
-    let body = html! { p { "It creates no further run. " span.soft { "Its runs stay, and open ones go on." } } };
+    let body = html! {
+        p { "No more runs will be created. " span.soft { "Existing runs are kept, and unfinished ones continue." } }
+    };
     let question = Confirm::new(heading, "Delete", page(cx, &schedule), body);
     question.destroys().command(line(&schedule, "delete", &[])).reply(cx, Section::Schedules)
 }
@@ -109,7 +111,10 @@ pub(super) async fn ask_trigger(cx: &Cx) -> Answer {
         p {
             "This creates " b { "one run" }
             ". "
-            span.soft { "It starts even while the schedule is paused or another run is open. The next time stays." }
+            span.soft {
+                "It starts even if the schedule is paused or another run is unfinished. The next scheduled run is \
+                 not affected."
+            }
         }
         input type="hidden" name="key" value=(SignalId::new());
     };
@@ -132,14 +137,15 @@ pub(super) async fn ask_backfill(cx: &Cx) -> Answer {
     let (schedule, _) = read(cx).await?;
     let body = html! {
         p.soft {
-            "Each past time of the range that has no run gets one. You see their number before anything is created."
+            "A backfill creates the runs that are missing in a past time range. You see a count before anything is \
+             created."
         }
         div.fields {
             (field("From", "from", "24h", &cx.format(cx.now, "Such as 24h, 13:20 or 2027-01-05, in %Z.")))
             (field("Until", "until", "", "Not included. Empty means now."))
         }
     };
-    Confirm::new(format!("Backfill {}", schedule.name), "Count the times", page(cx, &schedule), body)
+    Confirm::new(format!("Backfill {}", schedule.name), "Preview", page(cx, &schedule), body)
         .reply(cx, Section::Schedules)
 }
 
@@ -149,21 +155,24 @@ pub(super) async fn backfill(cx: &Cx) -> Answer {
     let from = instant(cx, "from", &cx.form.need::<String>("from")?)?;
     let until = cx.form.get("until").map_or(Ok(cx.now), |text| instant(cx, "until", text))?.min(cx.now);
     if from >= until {
-        return Err(refused("from", &"give a time in the past, before the end of the range"));
+        return Err(refused("from", &"enter a time in the past, before the end of the range"));
     }
     let range = ["--from", &Rfc3339(from).to_string(), "--until", &Rfc3339(until).to_string()].map(str::to_owned);
     let line = line(&schedule, "backfill", &range.each_ref().map(String::as_str));
     let times = count_times(&schedule, from, until)?;
     if times > BACKFILL_TIMES_MAX.into() {
-        return Err(refused("from", &format!("the range has more than 1,000 times; shorten it, or run `{line}`")));
+        return Err(refused(
+            "from",
+            &format!("the range has more than 1,000 scheduled times; shorten it, or run `{line}`"),
+        ));
     }
     if cx.form.get("counted").is_none() {
         let body = html! {
             p.soft {
                 @if times == 0 {
-                    "The schedule has no time in this range."
+                    "No runs were scheduled in this range."
                 } @else {
-                    "All start at once. A time that has a run is left alone."
+                    "All runs start immediately. Scheduled times that already have a run are skipped."
                 }
             }
             dl.facts { dt { "From" } dd { (cx.exact(from)) } dt { "Until" } dd { (cx.exact(until)) } }
@@ -171,7 +180,7 @@ pub(super) async fn backfill(cx: &Cx) -> Answer {
             input type="hidden" name="until" value=(range[3]);
             input type="hidden" name="counted" value=(times);
         };
-        let heading = format!("Backfill {} of {}?", plural(times, "time"), schedule.name);
+        let heading = format!("Backfill {} of {}?", plural(times, "scheduled time"), schedule.name);
         let question =
             Confirm::new(heading, format!("Create up to {}", plural(times, "run")), page(cx, &schedule), body);
         let question = if times == 0 {
@@ -185,11 +194,11 @@ pub(super) async fn backfill(cx: &Cx) -> Answer {
     args.namespace = Some(schedule.namespace.clone());
     let done = cx.engine.backfill_schedule(args).await?;
     found(done.outcome)?;
-    let rest = done.next.map_or(String::new(), |at| format!(" The times from {at} on are left; backfill again."));
+    let rest = done.next.map_or(String::new(), |at| format!(" Backfill again for the remaining runs from {at}."));
     let said = format!(
-        "Created {}. {} had one already.{rest}",
+        "Created {}. {} already had a run.{rest}",
         plural(done.created.into(), "run"),
-        plural(done.existing.into(), "time")
+        plural(done.existing.into(), "scheduled time")
     );
     Reply::done(page(cx, &schedule), said)
 }

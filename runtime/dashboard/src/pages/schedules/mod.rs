@@ -73,7 +73,7 @@ fn shown(cx: &Cx, run: &ScheduleRun, outcome: Outcome) -> Markup {
 /// Says when a schedule runs, without its zone.
 fn timing(schedule: &ScheduleView) -> String {
     match (&schedule.cron, schedule.every_ms) {
-        (Some(text), _) => words::cron(text).unwrap_or_else(|| format!("By the cron text {text}")),
+        (Some(text), _) => words::cron(text).unwrap_or_else(|| format!("Cron expression {text}")),
         (None, ms) => words::every(ms.unwrap_or_default()),
     }
 }
@@ -87,7 +87,7 @@ const fn label(schedule: &ScheduleView) -> Option<(&'static str, Tone, &'static 
         ScheduleState::Paused => Some(("suspended", Tone::Idle, "Paused")),
         ScheduleState::Retired => Some(("cancelled", Tone::Idle, "Retired")),
         ScheduleState::Ended => Some(("completed", Tone::Idle, "Ended")),
-        _ if schedule.refusal.is_some() => Some(("failed", Tone::Bad, "Refused")),
+        _ if schedule.refusal.is_some() => Some(("failed", Tone::Bad, "Rejected")),
         _ if !schedule.warnings.is_empty() => Some(("delayed", Tone::Late, "Warning")),
         _ => None,
     }
@@ -123,7 +123,7 @@ async fn list(cx: &Cx) -> Answer {
     let rows = html! { @for (schedule, outcome) in &page.rows { (row(cx, schedule, *outcome)) } };
     let foot = by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display));
     let body = html! {
-        (title("Schedules", html! {}, html! { "Each creates an execution or a flow at set times." }))
+        (title("Schedules", html! {}, html! { "A schedule creates an execution or a flow at set times." }))
         (sieve::field(cx, &cx.links.schedules(), "name, state or namespace"))
         section.card {
             @if !page.rows.is_empty() {
@@ -137,9 +137,9 @@ async fn list(cx: &Cx) -> Answer {
             } @else if sieve.is_set() {
                 (sieve::nothing(&cx.links.schedules(), cursor.is_some() || page.next.is_some()))
             } @else if cursor.is_some() || page.next.is_some() {
-                (empty("No schedule on this page.", html! {}))
+                (empty("No schedules on this page.", html! {}))
             } @else {
-                (empty("No schedule yet.", html! { "Declare one beside your handlers, or run this command." }))
+                (empty("No schedules yet.", html! { "Declare one in your worker's code, or run this command." }))
                 (shell("leasehold schedule set nightly report --cron '30 2 * * *' --time-zone Europe/Berlin"))
             }
             (numbers)

@@ -20,10 +20,10 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let (schedule, answer, outcomes) = &*kept;
     let counts = schedule.counts;
     let cells = [
-        ("Started", count(counts.started), html! { "times got a run" }),
-        ("Skipped", count(counts.skipped), html! { "an open run, or a pause" }),
-        ("Missed", count(counts.missed), html! { "too late, or a new timing" }),
-        ("Refused", count(counts.refused), html! { "the run could not be created" }),
+        ("Started", count(counts.started), html! { "runs were created" }),
+        ("Skipped", count(counts.skipped), html! { "due to an overlap or a pause" }),
+        ("Missed", count(counts.missed), html! { "too late, or the timing changed" }),
+        ("Rejected", count(counts.refused), html! { "the run could not be created" }),
     ];
     let body = html! {
         div.title {
@@ -38,18 +38,18 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                     }
                 }
             }
-            p { (timing(schedule)) @if let Some(zone) = zone(schedule) { ", by the clock of " (zone) } "." }
+            p { (timing(schedule)) @if let Some(zone) = zone(schedule) { ", in the time zone " (zone) } "." }
         }
         @if let Some(cause) = &schedule.refusal {
-            (notice(Tone::Bad, html! { b { "Its last run was refused." } " " (cause) }))
+            (notice(Tone::Bad, html! { b { "The last run could not be created." } " " (cause) }))
         }
         @for warning in &schedule.warnings { (notice(Tone::Late, html! { (warning) })) }
         @if schedule.is_queued {
-            (notice(Tone::Late, html! { "A time is due, and waits for the end of the last run." }))
+            (notice(Tone::Late, html! { "A run is due, and is waiting for the previous run to finish." }))
         }
         @if let Some(at) = schedule.ahead_at {
             (notice(Tone::Late, html! {
-                "The clock has stepped back. The schedule rests until " (cx.minute(at.0)) "."
+                "The clock moved backwards. The schedule will not run until " (cx.minute(at.0)) "."
             }))
         }
         (figures(&cells))
@@ -72,11 +72,11 @@ fn upcoming(cx: &Cx, schedule: &ScheduleView, times: &[Rfc3339]) -> Markup {
     let place = own.as_ref().map_or_else(|| cx.format(cx.now, "%Z"), |(name, _)| (*name).to_owned());
     let body = html! {
         @if times.is_empty() {
-            (empty("It has no next time.", html! {
+            (empty("No upcoming runs.", html! {
                 @match label(schedule).map(|it| it.2) {
-                    Some("Paused") => "It counts on from its resume.",
-                    Some("Retired") => "Its owner does not declare it any more.",
-                    _ => "Its last time has passed.",
+                    Some("Paused") => "Runs continue when you resume the schedule.",
+                    Some("Retired") => "The schedule's owner no longer declares it.",
+                    _ => "The last scheduled time has passed.",
                 }
             }))
         } @else {
@@ -98,12 +98,12 @@ fn upcoming(cx: &Cx, schedule: &ScheduleView, times: &[Rfc3339]) -> Markup {
             }
         }
     };
-    card("Next times", beside, body)
+    card("Next runs", beside, body)
 }
 
 fn runs(cx: &Cx, schedule: &ScheduleView, outcomes: &[Outcome]) -> Markup {
     if schedule.runs.is_empty() {
-        return card("Last runs", html! {}, empty("It has not run yet.", html! {}));
+        return card("Last runs", html! {}, empty("The schedule has not run yet.", html! {}));
     }
     let rows = html! {
         @for (run, outcome) in schedule.runs.iter().zip(outcomes) {
@@ -112,8 +112,8 @@ fn runs(cx: &Cx, schedule: &ScheduleView, outcomes: &[Outcome]) -> Markup {
                 td { (cx.exact(run.scheduled_at.0)) }
                 td.soft.extra {
                     @match run.cause {
-                        RunCause::Trigger => "By hand",
-                        RunCause::Backfill => "A backfill",
+                        RunCause::Trigger => "Manual",
+                        RunCause::Backfill => "Backfill",
                         _ => "On schedule",
                     }
                 }
@@ -127,7 +127,7 @@ fn runs(cx: &Cx, schedule: &ScheduleView, outcomes: &[Outcome]) -> Markup {
         .with("in", &schedule.namespace)
         .with("tag", format!("{SCHEDULE_NAME_TAG}={}", schedule.name));
     let beside = html! { small { "newest first" } (more("Search all runs", &all)) };
-    card("Last runs", beside, table("Last runs", &["Outcome", "For the time", "~Cause", "~>Created"], rows))
+    card("Last runs", beside, table("Last runs", &["Outcome", "Scheduled for", "~Cause", "~>Created"], rows))
 }
 
 fn details(cx: &Cx, schedule: &ScheduleView) -> Markup {
@@ -137,19 +137,20 @@ fn details(cx: &Cx, schedule: &ScheduleView) -> Markup {
             @if let Some(owner) = &schedule.owner {
                 dt { "Owner" } dd { (owner) span.faint { " · change it in the code that declares it" } }
             }
-            @if let Some(text) = &schedule.cron { dt { "Cron text" } dd { code { (text) } } }
+            @if let Some(text) = &schedule.cron { dt { "Cron expression" } dd { code { (text) } } }
             dt { "Overlap" }
             dd { @match schedule.overlap {
-                Overlap::Allow => "Runs beside an open run",
-                Overlap::Queue => "Waits for an open run",
-                Overlap::Replace => "Cancels an open run",
-                _ => "Skips a time while a run is open",
+                Overlap::Allow => "Runs may overlap",
+                Overlap::Queue => "Waits for the previous run to finish",
+                Overlap::Replace => "Cancels the previous run if it is unfinished",
+                _ => "Skips a run if the previous one is unfinished",
             } }
-            @if schedule.replace_unclaimed { dt { "Unclaimed run" } dd { "Gives way to the next time" } }
+            @if schedule.replace_unclaimed { dt { "Unclaimed run" } dd { "Is replaced by the next run" } }
             dt { "Catch-up" }
             dd {
-                @if schedule.catch_up == CatchUp::All { "Runs every due time" } @else { "Runs the latest due time" }
-                @if let Some(ms) = schedule.catch_up_window_ms { " of the last " (duration(ms)) }
+                @if schedule.catch_up == CatchUp::All { "Starts every missed run" }
+                @else { "Starts only the latest missed run" }
+                @if let Some(ms) = schedule.catch_up_window_ms { " from the last " (duration(ms)) }
             }
             @if let Some(at) = schedule.starts_at { dt { "Starts" } dd { (cx.minute(at.0)) } }
             @if let Some(at) = schedule.ends_at { dt { "Ends" } dd { (cx.minute(at.0)) } }
@@ -162,19 +163,19 @@ fn details(cx: &Cx, schedule: &ScheduleView) -> Markup {
 
 fn target(cx: &Cx, answer: &ScheduleAnswer) -> Markup {
     let body = match (&answer.execution, &answer.flow) {
-        _ if !cx.has(Scope::Payloads) => needs("Targets", Scope::Payloads),
+        _ if !cx.has(Scope::Payloads) => needs("what a schedule submits", Scope::Payloads),
         (Some(work), _) => html! {
             dl.facts {
                 dt { "Kind" } dd { (work.execution_kind) }
                 dt { "Lane" } dd { (work.lane_id.as_ref().map_or("default", LaneId::as_str)) }
-                @if work.input_payload.is_some() { dt { "Payload" } dd { "Bytes that are no JSON" } }
+                @if work.input_payload.is_some() { dt { "Payload" } dd { "Not JSON" } }
             }
             @if let Some(payload) = &work.payload { (json::value(payload.get().as_bytes(), None)) }
         },
         (_, Some(flow)) => html! {
             ul.list { @for member in &flow.members { li { span { (member.name) } small { (member.execution_kind) } } } }
         },
-        _ => empty("The server has not named it.", html! {}),
+        _ => empty("The server did not report what this schedule submits.", html! {}),
     };
     card("Each run", html! { @if answer.flow.is_some() { small { "a flow" } } }, body)
 }

@@ -25,7 +25,7 @@ const HEADINGS: [&str; 10] = [
     "~>Completed",
     ">Failed",
     "~>Retried",
-    "~>Mean run",
+    "~>Mean run time",
     "~>Longest",
     "_Actions",
 ];
@@ -68,29 +68,31 @@ async fn list(cx: &Cx) -> Answer {
     let (shown, foot) = by_number(cx, rows.len(), ROWS)?;
     let buttons = html! { @if cx.may(Scope::Submit) { (button("Submit any kind", &cx.links.submit())) } };
     let body = html! {
-        (title("Tasks", buttons, html! { "The kinds of work that workers declare, and all other recent ones." }))
+        (title("Tasks", buttons, html! { "Tasks that workers declare, and any other tasks with recent executions." }))
         @for error in [tasks.as_ref().err(), kinds.as_ref().err()].into_iter().flatten() { (failed(error)) }
         @if counted.is_some_and(|page| page.is_partial) {
-            (notice(Tone::Late, html! { "The counts are too low: a node is silent, or has seen too many kinds." }))
+            (notice(Tone::Late, html! {
+                "The counts are too low: a node is not responding, or has too many task kinds to track."
+            }))
         }
         @if tasks.as_ref().is_ok_and(|page| page.next.is_some()) {
-            (notice(Tone::Late, html! { "Only the first " (plural(declared.len() as u64, "task")) " were read." }))
+            (notice(Tone::Late, html! { "Only the first " (plural(declared.len() as u64, "task")) " were loaded." }))
         }
         (sieve::field(cx, &cx.links.tasks(), "kind, lane or description"))
         section.card {
             @if !rows.is_empty() {
                 header {
                     h2 { (plural(rows.len() as u64, "task")) }
-                    @if let Some(page) = counted { small { "with the work of the last " (rough(page.window_ms)) } }
+                    @if let Some(page) = counted { small { "counts cover the last " (rough(page.window_ms)) } }
                 }
                 (table("Tasks", &HEADINGS, html! { @for it in &rows[shown] { (row(cx, it, counted)) } }))
                 (foot)
             } @else if tasks.is_err() || kinds.is_err() {
-                (empty("The tasks are unknown.", html! {}))
+                (empty("Could not load the tasks.", html! {}))
             } @else if sieve.is_set() {
                 (sieve::nothing(&cx.links.tasks(), false))
             } @else {
-                (empty("No task yet.", html! { "A worker declares its tasks when it starts." }))
+                (empty("No tasks yet.", html! { "A worker declares its tasks when it starts." }))
             }
         }
     };

@@ -22,7 +22,7 @@ async fn each_reason_has_its_remedy_beside_it() {
     let id = site.submit(site.client.submit("mail.send", "{}").lane("mail").delay(Duration::from_hours(2))).await;
     let root = site.root().await;
     let page = root.get(&path(id)).await;
-    assert_eq!([page.text("#why h2"), page.text("#why .button")], ["Waits for its start time", "Run now…"]);
+    assert_eq!([page.text("#why h2"), page.text("#why .button")], ["Waiting for its start time", "Run now…"]);
     page.says(&format!("leasehold promote {} --now", id.plain())).says("in 2 h");
 
     let page = press(&root, id, "Run now", &[]).await;
@@ -54,7 +54,7 @@ async fn a_group_is_cancelled_from_a_member_in_the_namespace_of_that() {
     assert_eq!([site.state(second).await, site.state(foreign).await], [PublicState::Cancelled, PublicState::Waiting]);
 
     let lone = site.submit(site.client.submit("sync", "{}")).await;
-    root.post(&format!("{}/cancel-all", path(lone)), &[]).await.says("in no group");
+    root.post(&format!("{}/cancel-all", path(lone)), &[]).await.says("not in a group");
 }
 
 #[tokio::test]
@@ -66,7 +66,7 @@ async fn bad_input_names_its_field_and_changes_nothing() {
         ("priority", [("priority", "9001"), ("", "")], "Priority:"),
         ("priority", [("priority", "high"), ("", "")], "Priority:"),
         ("reschedule", [("start", "soon"), ("", "")], "Start:"),
-        ("send", [("topic", "user"), ("value", "hello")], "Value: that is not JSON"),
+        ("send", [("topic", "user"), ("value", "hello")], "Value: invalid JSON"),
     ] {
         let answer = root.post(&format!("{}/{action}", path(id)), &form).await;
         assert_eq!(answer.says(field).status, StatusCode::BAD_REQUEST);
@@ -84,7 +84,7 @@ async fn a_message_that_is_sent_twice_arrives_once() {
     let root = site.root().await;
     let page = root.get(&path(run.id)).await;
     assert_eq!(page.text(".title .pill"), "Waiting for a message");
-    assert_eq!(page.says("Its handler listens on").text("#why .tag"), "the user's");
+    assert_eq!(page.says("The handler is listening on").text("#why .tag"), "the user's");
     page.says(r"'the user'\''s' --value JSON");
     let question = root.get(&page.link("Send a message")).await;
     assert_eq!(question.attrs("[name=topic]", "value"), ["the user's"]);
@@ -128,7 +128,7 @@ async fn a_copy_keeps_an_unedited_payload_and_a_refused_form_keeps_its_text() {
     };
 
     let refused = send(&[("payload", "{\"n\": oops}")]).await;
-    assert_eq!(refused.says("Payload: that is not JSON").status, StatusCode::BAD_REQUEST);
+    assert_eq!(refused.says("Payload: invalid JSON").status, StatusCode::BAD_REQUEST);
     assert_eq!(refused.text("[name=payload]"), "{\"n\": oops}");
     send(&[("policy", r#"{"max_retires": 1}"#)]).await.says("max_retries");
 
@@ -145,7 +145,7 @@ async fn the_empty_form_tries_a_handler() {
     let site = Site::new().await;
     let root = site.root().await;
     let id = root.get("/submit").await.attrs("form.submit [name=id]", "value").remove(0);
-    root.post("/submit", &[("id", &id), ("payload", "{}")]).await.says("Kind: give a value");
+    root.post("/submit", &[("id", &id), ("payload", "{}")]).await.says("Kind: a value is required");
     let page = root.post("/submit", &[("id", &id), ("kind", "greet"), ("payload", "\u{feff}{\"a\":\r\n1}\r\n")]).await;
     assert_eq!(page.says("Lane default").text("h1"), "greet");
     assert_eq!(site.engine.read_execution_context(id.parse().unwrap()).await.unwrap().input_payload, "{\"a\":\n1}");
@@ -158,10 +158,10 @@ async fn an_unknown_id_names_the_retention_and_a_foreign_one_looks_the_same() {
     let unknown = ExecutionId::from_parts(id.partition(), "0193aaaa-0000-7000-8000-000000000000".parse().unwrap());
     let root = site.root().await;
     assert_eq!(
-        root.get(&path(unknown)).await.says("Not found. Ended executions are kept for").status,
+        root.get(&path(unknown)).await.says("Not found. Finished executions are kept for").status,
         StatusCode::NOT_FOUND
     );
-    assert_eq!(root.get("/executions/nonsense").await.says("not the id of an execution").status, StatusCode::NOT_FOUND);
+    assert_eq!(root.get("/executions/nonsense").await.says("not an execution id").status, StatusCode::NOT_FOUND);
     root.get(&format!("/executions/{}", id.plain().to_uppercase())).await.says("secret.kind");
 
     let without = |page: &Seen, id: ExecutionId| page.page().replace(&id.uuid().to_string(), "");
@@ -180,12 +180,12 @@ async fn a_vote_from_the_page_shows_there_and_an_operator_may_resume() {
     let world = crate::world::fill(&site, "shop", "x").await;
     let (root, id) = (site.root().await, world.suspended);
     let page = root.get(&path(id)).await;
-    assert_eq!(page.text("#why h2"), "Waits for 2 approvals");
+    assert_eq!(page.text("#why h2"), "Waiting for 2 approvals");
     assert!(page.text("#why .asked").contains(crate::world::SECRET));
     assert!(!site.role("viewer").await.get(&path(id)).await.body.contains(crate::world::SECRET));
     let ann = site.person("ann", &["ann x"], "approver");
     let page = ann.post(&ann.get(&path(id)).await.attrs("#why form", "action")[0], &[]).await;
-    assert_eq!(page.says("Approval 1 of 2").text("#why h2"), "Waits for one more approval");
+    assert_eq!(page.says("Approval 1 of 2").text("#why h2"), "Waiting for one more approval");
     assert_eq!(press(&root, id, "Resume", &[]).await.said(), "Resumed the execution.");
     site.until(id, PublicState::Completed).await;
     assert!(root.get(&(path(id) + "?row=w")).await.text("#chosen").contains("resumed"));

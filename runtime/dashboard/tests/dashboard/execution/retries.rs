@@ -19,7 +19,7 @@ async fn failed_tries_are_counted_folded_and_shown_first() {
     assert_eq!(page.says("Retries 5 in steps").text("#last-error"), "Try 5 of pay failed: down");
     let shown = rows(&page);
     assert!(shown.len() == 5 && shown[3].starts_with("pay tries 2 to 5"), "{shown:?}");
-    assert_eq!(rows(&root.get(&page.attrs("a[aria-label='Open pay']", "href")[0]).await).len(), 11);
+    assert_eq!(rows(&root.get(&page.attrs("a[aria-label='Expand pay']", "href")[0]).await).len(), 11);
     let kinds = (&site.engine as &dyn Engine).list_kinds(ListKinds::default()).await.unwrap();
     assert_eq!(kinds.items[0].retried, 5);
 

@@ -44,7 +44,7 @@ async fn tries_stand_below_their_attempt_and_a_long_sleep_is_folded() {
         "cool-off sleep · 1 d left 3 d",
     ];
     assert_eq!(rows(&page), expected);
-    page.says("long waits are folded").says("1 of 3 used");
+    page.says("long waits are shortened").says("1 of 3 used");
     assert_eq!([page.text(".title .pill"), page.text("#why h2")], ["Sleeping until 18 Nov 22:13"; 2]);
     let load: f64 = page.attrs(".trace .fill", "width")[0].trim_end_matches('%').parse().unwrap();
     assert!(load > 5.0, "84 ms take {load} % beside three days");
@@ -78,12 +78,12 @@ async fn a_failed_step_in_a_child_is_found_from_its_parent() {
 
     let root = site.root().await;
     let page = root.get(&path(id)).await;
-    assert_eq!(page.text(".title .pill"), "Waits for 3 children");
+    assert_eq!(page.text(".title .pill"), "Waiting for 3 children");
     let closed = ["void 7 children · 1 failed · 3 open 0 ms", "6 label.void 0 ms", "permanent: a step failed"];
     assert_eq!(rows(&page)[1..], closed);
 
     let open =
-        |page: &crate::site::Seen, name: &str| page.attrs(&format!("[aria-label='Open {name}']"), "href").remove(0);
+        |page: &crate::site::Seen, name: &str| page.attrs(&format!("[aria-label='Expand {name}']"), "href").remove(0);
     let group = root.get(&open(&page, "void")).await;
     assert_eq!(group.all(".in2 .label a"), ["6", "1", "2", "3", "4", "5", "7"]);
     let child = root.get(&open(&group, "void/6")).await;
@@ -151,13 +151,13 @@ async fn ten_thousand_steps_open_with_at_most_two_hundred_rows() {
     let last = root.get(&first.link("Next failure")).await;
     assert!(rows(&last).len() <= 200);
     last.says("steps · 1 failed").says("Bad: torn");
-    let opened = root.get(&last.attrs("[aria-label='Open page']", "href")[0]).await;
+    let opened = root.get(&last.attrs("[aria-label='Expand page']", "href")[0]).await;
     assert_eq!(rows(&opened).len(), 200);
     assert_eq!(opened.all(".in2 .label a")[0], (steps - 9).to_string());
     if steps > 30_000 {
         root.get(&first.link("Earlier entries"))
             .await
-            .says("This covers the entries 1 to 30,000 of 40,000")
+            .says("Showing journal entries 1 to 30,000 of 40,000")
             .says("step-0");
     }
 

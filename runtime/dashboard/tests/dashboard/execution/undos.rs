@@ -98,7 +98,7 @@ async fn a_successor_names_the_lease_and_then_the_undo_that_it_waits_for() {
     eventually("the undo is named", async || explain(&site, last).await.blockers[0].detail.contains("of \"hold\""))
         .await;
     let root = site.root().await;
-    let undo = root.get(&path(last)).await.says("Waits for the execution before it").link("Show that execution");
+    let undo = root.get(&path(last)).await.says("Waiting for the previous execution").link("Show that execution");
     site.advance(Duration::from_secs(299));
     assert!(!root.get("").await.page().contains("is still open"));
     site.advance(Duration::from_secs(1));
@@ -130,7 +130,7 @@ async fn any_end_shows_its_untaken_messages() {
         }
         let page = unwound(&site, id).await;
         let rows = rows(page.says("It ended with 2 untaken messages on \"item\", \"itme\"")).join("\n");
-        assert!(rows.contains("slow given up") && rows.contains("rest closed a topic"), "{rows}");
+        assert!(rows.contains("slow abandoned") && rows.contains("rest closed a topic"), "{rows}");
     }
 }
 
@@ -216,7 +216,7 @@ async fn chosen_rows_leave_out_the_replay_of_a_child_and_the_cancel_of_an_undo()
     eventually("its undo has started", async || spawned().await.len() == 2).await;
     for (action, row) in ["replay", "cancel"].into_iter().zip(spawned().await) {
         let question = site.root().await.get(&format!("/rows/{action}?row={}", row.plain())).await;
-        question.says(&format!("Nothing to {action}")).says("This leaves out 1 chosen row");
+        question.says(&format!("Nothing to {action}")).says("This leaves out 1 selected row");
     }
 }
 

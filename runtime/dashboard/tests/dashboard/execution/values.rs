@@ -29,10 +29,10 @@ async fn a_viewer_sees_the_steps_but_no_value_and_no_button() {
         // The root's visit fills the caches first.
         assert!(root.get(&(path(id) + view)).await.body.contains(SECRET));
         let page = viewer.get(&(path(id) + view)).await;
-        assert!(!page.says("Payloads need the scope payloads").body.contains(SECRET), "{view}");
+        assert!(!page.says("To see payloads, you need the scope payloads").body.contains(SECRET), "{view}");
         assert_eq!(page.all("#page .button, #page form, #page [data-dialog], #page [download]"), [""; 0], "{view}");
     }
-    viewer.get(&(path(id) + "?row=1")).await.says("charge").says("Values need the scope");
+    viewer.get(&(path(id) + "?row=1")).await.says("charge").says("To see values, you need the scope");
     for file in ["payload", "result", "step?seq=1", "output?attempt=0"] {
         let address = format!("{}/download/{file}", path(id));
         let own = root.get(&address).await;
@@ -125,7 +125,7 @@ async fn a_long_output_is_cut_on_the_page_and_whole_in_its_download() {
         site.engine.append_frame(AppendFrame::new(run.id, run.fence, some.iter().map(Frame::new))).await.unwrap();
     }
     let page = root.get(&(path(run.id) + "?tab=output")).await;
-    assert!(page.text(".output").ends_with("999 The download has the rest."));
+    assert!(page.text(".output").ends_with("999 Download the output to see the rest."));
     assert_eq!(root.get(&page.link("Download the output")).await.body, texts.concat());
     root.get(&(path(run.id) + "?tab=events")).await.says("lease acquired").says("worker instance pay-1-a");
 }

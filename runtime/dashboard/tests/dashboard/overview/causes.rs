@@ -198,7 +198,9 @@ async fn the_waiters_of_a_spent_budget_are_a_finding_and_a_metric_until_its_rese
     }
     let root = site.root().await;
     let page = root.get("").await;
-    assert!(!page.says("One thing needs attention").says("is spent. 200 executions wait").page().contains("keeps up"));
+    assert!(
+        !page.says("One thing needs attention").says("is spent. 200 executions wait").page().contains("keeping up")
+    );
     gauge(&site, r#"{code="budget_spent",level="warning"} 200"#).await;
     (&site.engine as &dyn Engine).reset_budget(args(json!({"budget_id": BUDGET}))).await.unwrap();
     site.advance(Duration::from_secs(5));

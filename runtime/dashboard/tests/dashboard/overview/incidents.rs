@@ -53,7 +53,7 @@ async fn one_failed_run_of_a_schedule_is_a_finding_until_a_later_run_succeeds() 
     let expected = ["The last run of the schedule nightly failed. disk full"];
     assert_eq!(found(&site, "schedule_failed").await, expected);
     gauge(&site, r#"{code="schedule_failed",level="failure",lane="default",kind="report"} 1"#).await;
-    assert!(!site.root().await.get("").await.says("Open the schedule").page().contains("keeps up"));
+    assert!(!site.root().await.get("").await.says("Open the schedule").page().contains("keeping up"));
     assert!(!site.confined("viewer", "bank").await.get("").await.page().contains("nightly"));
 
     engine(&site).pause_schedule(args(json!({"name": "nightly"}))).await.unwrap();
@@ -94,7 +94,7 @@ async fn a_hung_run_is_a_finding_for_as_long_as_it_hangs() {
     site.advance(Duration::from_mins(2));
     let page = site.root().await.get("").await;
     page.says("2 runs of resize may be hung.").says("for 6 min, and this kind usually finishes within 3 s.");
-    assert!(page.link("Open the oldest").ends_with(&oldest.plain()) && !page.page().contains("keeps up"));
+    assert!(page.link("Open the oldest").ends_with(&oldest.plain()) && !page.page().contains("keeping up"));
     assert!(!site.confined("viewer", "bank").await.get("").await.page().contains("resize"));
     gauge(&site, r#"{code="run_overdue",level="warning",lane="default",kind="resize"} 2"#).await;
 

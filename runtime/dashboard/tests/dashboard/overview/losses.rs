@@ -22,5 +22,5 @@ async fn a_refused_child_is_a_finding_that_opens_its_parent() {
     .await;
     let page = root.get("").await;
     page.says("One thing needs attention").says("1 child or step of sync refused. The last was");
-    assert!(page.link("Open the last").ends_with(&id.plain()));
+    assert!(page.link("Open the latest").ends_with(&id.plain()));
 }

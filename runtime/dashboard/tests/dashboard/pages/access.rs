@@ -17,7 +17,7 @@ async fn opens(site: &Site, secret: &str) -> bool {
 async fn a_key_is_created_rotated_and_revoked_and_each_secret_is_shown_once() {
     let site = Site::new().await;
     let root = site.root().await;
-    let question = click(&root, &root.get("/access").await, "Create a key").await;
+    let question = click(&root, &root.get("/access").await, "Create an API key").await;
     let form = [("name", "checkout"), ("role", "producer"), ("confined", "shop"), ("lanes", "mail, media")];
     for (wrong, cause) in
         [(("name", MARKUP), "ASCII letters"), (("expires", "soon"), "not a duration"), (("role", "boss"), "boss")]
@@ -44,7 +44,7 @@ async fn a_key_is_created_rotated_and_revoked_and_each_secret_is_shown_once() {
 
     let question = click(&root, &list, "Revoke").await;
     assert_eq!(question.text("#question button.danger"), "Revoke checkout");
-    assert_eq!(root.confirm(&question, &[]).await.says("No key yet.").said(), "Revoked the key checkout.");
+    assert_eq!(root.confirm(&question, &[]).await.says("No API keys yet.").said(), "Revoked the key checkout.");
     assert!(!opens(&site, &third).await);
 
     let audit = root.get("/access/audit?caller=root&operation=rotate_api_key").await;
@@ -83,7 +83,7 @@ async fn keys_and_the_audit_are_paged_and_only_for_an_admin_of_the_whole_server(
 #[tokio::test]
 async fn a_server_without_a_token_says_that_keys_do_not_count() {
     let site = Site::with(|access| access.token = None).await;
-    site.stranger().get("/access").await.says("This server asks for no key.");
+    site.stranger().get("/access").await.says("This server does not require authentication.");
 }
 
 #[tokio::test]
@@ -94,6 +94,6 @@ async fn a_change_of_a_key_keeps_the_other_fields_and_the_audit_shows_it() {
     root.confirm(&root.get("/access/create").await, &[&form[..], &[("role", "approver")]].concat()).await;
     let question = click(&root, &root.get("/access").await, "Change").await;
     let list = root.confirm(&question, &[("holder", "person"), ("groups", "risk"), ("priority", "")]).await;
-    list.says("Personal").says("shop and lanes mail · kept up to 36h · votes for risk");
+    list.says("Personal").says("shop and lanes mail · retention up to 36h · votes for risk");
     root.get("/access/audit").await.says("personal=true");
 }

@@ -49,20 +49,29 @@ async fn an_actor_shows_its_state_messages_and_reminders_and_is_paused_and_resum
         assert_eq!(root.get(&format!("/actors?q={typed}")).await.all("tbody tr").len(), rows, "{typed}");
     }
     let page = click(&root, root.get("/actors").await.says("just now gift in 2 h"), "cart/a/").await;
-    page.says("At rest").says("green tea").says("gift cart.add Once in 2 h");
-    assert!(!site.role("viewer").await.get(&page.address).await.says("States need").body.contains("green tea"));
+    page.says("Idle").says("green tea").says("gift cart.add Once in 2 h");
+    assert!(
+        !site
+            .role("viewer")
+            .await
+            .get(&page.address)
+            .await
+            .says("To see the state, you need")
+            .body
+            .contains("green tea")
+    );
 
     answer(&root, &page, "Pause", &[("reason", "stocktaking")]).await.says("stocktaking");
     let waiting = tell(&site, &key, "milk").await;
     assert_eq!(root.get("/actors?stuck=true").await.all("tbody th a"), [format!("cart/{key}")]);
     let page = root.get(&page.address).await;
-    let message = click(&root, page.says("In line"), "cart.add").await;
+    let message = click(&root, page.says("Queued"), "cart.add").await;
     assert_eq!(message.link("cart/"), page.address);
     assert!(click(&root, &page, "Delete").await.says("still has 1 message").all("#question button.main").is_empty());
 
     answer(&root, &page, "Resume", &[]).await;
     site.until(waiting, PublicState::Completed).await;
-    click(&root, root.get(&page.address).await.says("milk"), "All its messages").await.says("2 executions");
+    click(&root, root.get(&page.address).await.says("milk"), "All messages").await.says("2 executions");
     assert!(!root.get(&message.address).await.page().contains("Replay"));
 }
 
@@ -87,7 +96,7 @@ async fn a_state_is_edited_and_deleted_only_in_the_version_that_was_shown() {
         assert_eq!(root.confirm(old, &[("state", r#"{"a":1}"#)]).await.status, StatusCode::BAD_REQUEST);
     }
     assert_eq!(stored().await, before);
-    assert_eq!(answer(&root, &page, "Delete", &[]).await.says("No actor yet.").said(), "Deleted cart/ann.");
+    assert_eq!(answer(&root, &page, "Delete", &[]).await.says("No actors yet.").said(), "Deleted cart/ann.");
 }
 
 #[tokio::test]
@@ -177,9 +186,9 @@ async fn a_new_state_needs_its_schema_where_the_workers_write_one_above_1() {
     engine.declare_tasks(serde_json::from_str(&declare.to_string()).unwrap()).await.unwrap();
     let root = site.root().await;
     let edit = root.get("/actor/edit?name=twin&key=b").await;
-    assert_eq!(edit.says("Its workers write schema 2").select("[name=schema][required]:not([value])").len(), 1);
+    assert_eq!(edit.says("The workers write schema 2").select("[name=schema][required]:not([value])").len(), 1);
     let refused = root.confirm(&edit, &[("state", r#"{"watts":21000}"#), ("schema", "")]).await;
-    assert_eq!(refused.says("give 2 for a state").status, StatusCode::BAD_REQUEST);
+    assert_eq!(refused.says("enter 2 if the state").status, StatusCode::BAD_REQUEST);
     root.confirm(&edit, &[("state", r#"{"watts":21000}"#), ("schema", "2")]).await.says("schema 2");
     for (name, kept) in [("twin", "2"), ("cart", "1")] {
         assert_eq!(root.get(&format!("/actor/edit?name={name}&key=b")).await.attrs("[name=schema]", "value"), [kept]);

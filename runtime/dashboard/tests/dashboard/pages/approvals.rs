@@ -51,18 +51,18 @@ async fn an_approval_takes_two_clicks_from_the_overview_and_a_rejection_three() 
     let site = Site::new().await;
     let (_worker, id) = waiting(&site, "single").await;
     let approver = site.role("approver").await;
-    let inbox = click(&approver, &approver.get("").await, "Open inbox").await;
-    inbox.says("Waits for release").says("A-20417").says(&format!("shop.note={MARKUP}")).says("No deadline");
+    let inbox = click(&approver, &approver.get("").await, "All approvals").await;
+    inbox.says("Waiting for release").says("A-20417").says(&format!("shop.note={MARKUP}")).says("No deadline");
     let after = press(&approver, &inbox, "Approve").await;
-    assert_eq!(after.says("Nobody is waiting for you.").said(), "You approved single. It goes on.");
+    assert_eq!(after.says("No pending approvals.").said(), "You approved single. The execution continues.");
     assert_eq!(result(&site, id).await, "true");
 
     let id = site.submit(site.client.submit("single", "")).await;
     site.until(id, PublicState::Suspended).await;
     site.advance(Duration::from_secs(10));
     let question = click(&approver, &approver.get("/approvals").await, "Reject").await;
-    question.says("cannot be taken back");
-    assert_eq!(approver.confirm(&question, &[]).await.said(), "You rejected single. It goes on.");
+    question.says("cannot be undone");
+    assert_eq!(approver.confirm(&question, &[]).await.said(), "You rejected single. The execution continues.");
     assert_eq!(result(&site, id).await, "false");
 }
 
@@ -74,20 +74,24 @@ async fn a_person_votes_once_and_only_for_their_own_groups() {
     let (ben, eve) = (site.person("ben", &["risk"], "approver"), site.person("eve", &["sales"], "approver"));
 
     let viewed = site.role("viewer").await.get("/approvals").await;
-    viewed.says("Payloads need the scope").says("A vote needs the scope").says("4 h left").says("goes to an operator");
+    viewed
+        .says("To see payloads, you need the scope")
+        .says("To vote, you need the scope")
+        .says("4 h left")
+        .says("is escalated to an operator");
     assert!(!viewed.body.contains("A-20417") && viewed.all("#page form, #page [data-dialog]").is_empty());
-    assert!(eve.get("/approvals").await.says("not among its approvers").all("#page form").is_empty());
+    assert!(eve.get("/approvals").await.says("not an approver").all("#page form").is_empty());
     let inbox = ann.get("/approvals").await;
     assert_eq!(eve.post(&action(&inbox, "Approve as finance"), &[]).await.status, StatusCode::FORBIDDEN);
     assert!(pending(&site).await[0].votes.is_empty());
 
     let after = press(&ann, &inbox, "Approve as finance").await;
     assert_eq!(after.said(), "You approved quorum. It still needs 1 vote.");
-    after.says(&format!("finance approved by {MARKUP} at 22:13")).says("Your vote has counted.");
+    after.says(&format!("finance approved by {MARKUP} at 22:13")).says("Your vote was counted.");
     assert_eq!(press(&ann, &inbox, &format!("Approve as {MARKUP}")).await.status, StatusCode::FORBIDDEN);
 
     let question = click(&ben, &ben.get("/approvals").await, "Reject").await;
-    question.says("does not end this wait");
+    question.says("the execution keeps waiting");
     let after = ben.confirm(&question, &[]).await;
     assert_eq!(after.says("risk rejected by ben").said(), "You rejected quorum. It still needs 1 vote.");
     press(&ben, &after, "Approve as risk").await;
@@ -104,7 +108,7 @@ async fn an_old_page_does_not_answer_a_later_wait_of_the_same_approver() {
     press(&root, &old, "Approve").await;
     eventually("the second wait has begun", async || pending(&site).await.len() == 1).await;
     let refused = press(&root, &old, "Approve").await;
-    assert_eq!(refused.says("this click has changed nothing").status, StatusCode::BAD_REQUEST);
+    assert_eq!(refused.says("already closed, so nothing has changed").status, StatusCode::BAD_REQUEST);
     assert!(pending(&site).await[0].votes.is_empty());
 }
 
@@ -118,7 +122,7 @@ async fn the_inbox_is_paged_and_has_a_tab_for_each_approver() {
     }
     let root = site.root().await;
     let inbox = root.get("/approvals").await;
-    assert_eq!(inbox.says("1 to 10 of 11").says("The payload has 4.9 KiB").all("article h2")[0], "quorum");
+    assert_eq!(inbox.says("1 to 10 of 11").says("The payload is 4.9 KiB").all("article h2")[0], "quorum");
     assert_eq!(click(&root, &inbox, "Next page").await.all("article h2"), ["single"]);
     let own = click(&root, &inbox, "risk").await;
     assert_eq!(own.all("article h2"), ["quorum"]);
@@ -143,13 +147,13 @@ async fn a_repeated_vote_hears_that_it_has_counted_and_the_execution_names_its_v
         let voter = site.person(name, &[group], "approver");
         last = action(&voter.get("/approvals").await, &format!("Approve as {group}"));
         assert!(voter.post(&last, &[]).await.said().starts_with("You approved"));
-        assert_eq!(voter.post(&last, &[]).await.said(), "You had already approved it, and that vote has counted.");
+        assert_eq!(voter.post(&last, &[]).await.said(), "You had already approved it, and that vote was counted.");
         let reversed = voter.post(&last.replace("/approve?", "/reject?"), &[]).await;
         assert_eq!(reversed.status, StatusCode::BAD_REQUEST);
     }
     assert_eq!(result(&site, id).await, "true");
     let late = site.person("cy", &["risk"], "approver");
-    late.post(&last, &[]).await.says("this click has changed nothing");
+    late.post(&last, &[]).await.says("already closed, so nothing has changed");
     late.get(&format!("/executions/{}", id.plain())).await.says("Approval approved by ann and ben");
 }
 
@@ -161,7 +165,7 @@ async fn the_command_of_a_vote_is_shown_only_to_who_may_cast_it() {
     let page = ann.get(&path).await;
     assert_eq!(page.text("#why .shell"), format!("leasehold approve {} finance --by ann", id.plain()));
     for page in [site.role("approver").await.get(&path).await, press(&ann, &page, "Approve as risk").await] {
-        assert!(!page.says("Waits for").body.contains("leasehold approve"));
+        assert!(!page.says("Waiting for").body.contains("leasehold approve"));
     }
 }
 
@@ -174,7 +178,7 @@ async fn a_subject_is_shown_to_those_who_may_read_payloads() {
         let (approver, viewer) = (site.role("approver").await, site.role("viewer").await);
         for path in ["/approvals".to_owned(), format!("/executions/{}", id.plain())] {
             assert_eq!(approver.get(&path).await.text(".decided"), subject);
-            assert!(viewer.get(&path).await.says("Waits for").all(".decided").is_empty());
+            assert!(viewer.get(&path).await.says("Waiting for").all(".decided").is_empty());
         }
     }
 }

@@ -45,7 +45,7 @@ async fn the_failures_of_last_night_are_replayed_in_four_clicks_from_the_overvie
     assert_eq!(question.text("h1"), "Replay 3 executions?");
     let job = ended(&operator, &operator.confirm(&question, &[]).await).await;
 
-    job.says("Replayed 3").says("Nothing was refused.").says("Show all mail.send");
+    job.says("Replayed 3").says("No changes were rejected.").says("Show all mail.send");
     for id in mails {
         assert_eq!(site.state(id).await, PublicState::Waiting);
     }
@@ -69,7 +69,7 @@ async fn groups_are_paged_and_a_chosen_one_fills_the_panel() {
     let kind = second.text(".groups tbody th small").split(' ').next().unwrap().to_owned();
     assert_eq!(click(&root, &second, "broken").await.text("#group h2"), kind);
     assert_eq!(root.get("/errors?page=99").await.all(".groups tbody tr").len(), 1);
-    root.get("/errors?group=0").await.says("The chosen group has no failure in the last hour.");
+    root.get("/errors?group=0").await.says("The selected group has no failures in the last hour.");
     root.get("/errors?lane=other").await.says("No failures");
     assert_eq!(root.get("/errors?window=2d").await.says("24h").status, StatusCode::BAD_REQUEST);
 }
@@ -91,7 +91,7 @@ async fn a_replay_of_children_is_refused_with_the_way_to_their_parents() {
     let root = site.root().await;
     let question = root.get("/matches/replay?kind=pack").await;
     let job = ended(&root, &root.confirm(&question, &[]).await).await;
-    job.says("Done, with refusals").says("Replay the parents").says("invalid_input 1");
+    job.says("Done, with rejections").says("Replay the parents").says("invalid_input 1");
     assert_eq!(job.text(".figures .late.toned"), "1");
     assert!(job.link("Open its parent").ends_with(&order.plain()));
 }
@@ -105,8 +105,8 @@ async fn a_stopped_job_leaves_the_other_matches_alone() {
     let filter = SearchExecutions { kind: Some("drop".to_owned()), ..SearchExecutions::default() };
     let id = site.engine.start_bulk(StartBulk::new(BulkAction::Cancel, filter)).await.unwrap().bulk_id;
     let question = click(&root, &root.get(&format!("/bulk/{id}")).await, "Stop").await;
-    let job = root.confirm(question.says("Stop the job that began to cancel at 22:13?"), &[]).await;
-    assert_eq!(job.said(), "The job stops. What it has changed stays.");
+    let job = root.confirm(question.says("Stop the cancel job that started at 22:13?"), &[]).await;
+    assert_eq!(job.said(), "The job is stopping. Changes that it has already made are kept.");
     eventually("it has stopped", async || root.get(&job.address).await.text(".title .pill") == "Stopped").await;
     assert!(site.engine.describe_bulk(DescribeBulk::new(id)).await.unwrap().changed < 1000);
     assert!(root.get(&job.address).await.all("#page [data-dialog]").is_empty());

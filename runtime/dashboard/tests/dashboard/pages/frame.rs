@@ -21,7 +21,7 @@ async fn a_count_that_cannot_be_read_is_a_dash_and_no_zero() {
     }
     let page = site.person("ann", &[], "viewer").get("/tasks").await;
     assert!(page.text("#sections").contains("Approvals –"), "{}", page.text("#sections"));
-    page.says("The tasks are unknown.");
+    page.says("Could not load the tasks.");
 }
 
 #[tokio::test]

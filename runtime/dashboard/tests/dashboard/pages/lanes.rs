@@ -20,14 +20,14 @@ async fn a_pause_first_says_how_much_it_strands() {
     site.claim(MARKUP).await;
     let root = site.root().await;
     let question = click(&root, &root.get("/lanes").await, "Pause").await;
-    question.says(&format!("Pause the lane {MARKUP}?")).says("This strands 3 waiting executions").says("Running 1");
+    question.says(&format!("Pause the lane {MARKUP}?")).says("This holds back 3 waiting executions").says("Running 1");
     assert_eq!(state(&site, MARKUP).await, LaneState::Active);
     let list = root.confirm(&question, &[("reason", "the relay is down")]).await;
     assert!(list.says("Paused").said().starts_with(&format!("Paused the lane {MARKUP}.")));
     assert_eq!(state(&site, MARKUP).await, LaneState::Paused);
 
     let mut page = click(&root, &list, MARKUP).await;
-    page.says("Reason the relay is down").says("Waiting 3").says("No listed worker serves this lane.");
+    page.says("Reason the relay is down").says("Waiting 3").says("No registered worker serves this lane.");
     for (button, to) in
         [("Drain", LaneState::Draining), ("Disable", LaneState::Disabled), ("Resume", LaneState::Active)]
     {
@@ -69,13 +69,16 @@ async fn a_worker_shows_its_slots_and_the_work_in_its_hands() {
     site.submit(site.client.submit("encode", "").lane("media")).await;
     let viewer = site.role("viewer").await;
     let list = viewer.get("/workers").await;
-    list.says("Lanes served 1 none serves media").says("Versions 1 2.1");
+    list.says("Lanes served 1 no worker for media").says("Versions 1 2.1");
     list.says("Busy slots 1 of 8").says(&format!("{MARKUP} default · version 2.1 1 of 8 default {MARKUP}"));
     let page = click(&viewer, &list, MARKUP).await;
     assert!(page.link(MARKUP).ends_with(&id.plain()));
     viewer.get("/lane?name=default").await.says("version 2.1");
-    viewer.get("/workers?lane=other").await.says("No worker is listed.");
-    assert_eq!(viewer.get("/worker?in=default&instance=gone").await.says("not listed").status, StatusCode::NOT_FOUND);
+    viewer.get("/workers?lane=other").await.says("No workers are registered.");
+    assert_eq!(
+        viewer.get("/worker?in=default&instance=gone").await.says("no longer registered").status,
+        StatusCode::NOT_FOUND
+    );
 }
 
 #[tokio::test]
@@ -88,6 +91,6 @@ async fn a_fair_lane_says_so_and_shows_its_weights() {
     let viewer = site.role("viewer").await;
     let list = viewer.get("/lanes").await;
     assert_eq!(list.all("tbody th"), ["mail Fair", "media"]);
-    click(&viewer, &list, "mail").await.says("keys take fair turns").says(&format!("Weights {MARKUP} ×5"));
+    click(&viewer, &list, "mail").await.says("fair keys take turns").says(&format!("Weights {MARKUP} ×5"));
     click(&viewer, &list, "media").await.says("By priority, then by age");
 }

@@ -27,10 +27,10 @@ async fn a_spent_budget_is_raised_reset_stopped_and_resumed() {
     let list = root.get("/limits").await;
     let page = click(&root, list.says("Spent").says("1,000 of 1,000 tokens"), MARKUP).await;
 
-    let question = click(&root, page.says("It has no room in tokens."), "Change limits").await;
+    let question = click(&root, page.says("This budget is out of tokens."), "Change limits").await;
     for typed in ["1,5", "-1", "1e6", "99999999999999999999"] {
         let refused = root.confirm(&question, &[("hard tokens", typed)]).await;
-        assert_eq!(refused.says("give a whole number").status, StatusCode::BAD_REQUEST);
+        assert_eq!(refused.says("enter a whole number").status, StatusCode::BAD_REQUEST);
     }
     assert_eq!(root.confirm(&question, &[]).await.said(), "No limit was changed.");
     // Somebody changes another limit while the question is open.
@@ -66,13 +66,15 @@ async fn a_quota_and_its_keys_get_other_limits() {
     let of_key = async || site.engine.read_quota_key(ReadQuotaKey::new(quota_policy_id, MARKUP)).await.unwrap();
     let root = site.root().await;
     let page = click(&root, &root.get("/limits").await, "000000ab").await;
-    let question = click(&root, page.says("No key is in use."), "Change limits").await;
+    let question = click(&root, page.says("No quota keys are in use."), "Change limits").await;
     let page = root.confirm(&question, &[("max_concurrent", "20"), ("max_requests_per_window", "600")]).await;
     page.says("of at most 20").says("of at most 600 in 1 min");
 
-    let page = root.confirm(&click(&root, &page, "Set a key").await, &[("key", MARKUP), ("max_concurrent", "5")]).await;
+    let page = root
+        .confirm(&click(&root, &page, "Set limits for a key").await, &[("key", MARKUP), ("max_concurrent", "5")])
+        .await;
     assert_eq!(of_key().await.own, ["max_concurrent"]);
-    let question = click(&root, page.says(&format!("{MARKUP} Own limits 0 of 5")), "Change…").await;
+    let question = click(&root, page.says(&format!("{MARKUP} Custom limits 0 of 5")), "Change…").await;
     root.confirm(&question, &[("max_concurrent", "7")]).await;
     assert_eq!(of_key().await.max_concurrent, 7);
     root.confirm(&click(&root, &page, "Unset").await, &[]).await;

@@ -44,18 +44,18 @@ async fn each_page_of_a_new_store_says_what_it_will_hold() {
     for (path, text) in [
         ("/errors", "No failures in the last hour."),
         ("/errors?window=24H", "No failures since 22:13."),
-        ("/approvals", "Nobody is waiting for you."),
-        ("/schedules", "No schedule yet."),
-        ("/tasks", "No task yet."),
-        ("/actors", "No actor yet."),
+        ("/approvals", "No pending approvals."),
+        ("/schedules", "No schedules yet."),
+        ("/tasks", "No tasks yet."),
+        ("/actors", "No actors yet."),
         ("/actors?stuck=true", "No mailbox is stuck."),
-        ("/lanes", "No lane yet."),
-        ("/workers", "No worker is listed."),
-        ("/limits", "No budget yet."),
-        ("/limits", "No quota yet."),
-        ("/bulk", "No bulk job yet."),
+        ("/lanes", "No lanes yet."),
+        ("/workers", "No workers are registered."),
+        ("/limits", "No budgets yet."),
+        ("/limits", "No quotas yet."),
+        ("/bulk", "No bulk jobs yet."),
         ("/system", "Nothing is stuck."),
-        ("/access", "No key yet."),
+        ("/access", "No API keys yet."),
         ("/access/audit?caller=nobody", "Nothing matches."),
     ] {
         assert!(root.get(path).await.text(".empty").contains(text), "{path}");
@@ -70,8 +70,8 @@ async fn the_system_page_names_the_node_and_the_retention_but_not_to_a_confined_
         SetRetention { lane_id: Some(MARKUP.parse().unwrap()), max_count: Some(5000), ..SetRetention::default() };
     site.engine.set_retention(rule).await.unwrap();
     let page = site.role("viewer").await.get("/system").await;
-    page.says("Nodes 1 it runs alone").says("This node Serving").says("Store Memory");
-    page.says("Beneath the node").says("retention 1 0 0");
+    page.says("Nodes 1 single node").says("This node Serving").says("Store Memory");
+    page.says("Component").says("retention 1 0 0");
     page.says(&format!("In the lane {MARKUP} The newest 5,000"));
     assert_eq!(site.confined("admin", "shop").await.get("/system").await.status, StatusCode::FORBIDDEN);
 }

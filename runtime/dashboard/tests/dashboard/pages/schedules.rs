@@ -30,9 +30,9 @@ async fn a_cron_text_is_said_in_words_only_where_they_are_exact() {
         ("0 6 * * FRI#2", "At 06:00 on the second Friday of the month"),
         ("0 6 * * FRIL", "At 06:00 on the last Friday of the month"),
         // It runs at :56 and again at :00.
-        ("*/7 * * * *", "By the cron text */7 * * * *"),
-        ("0 0 */2 * *", "By the cron text 0 0 */2 * *"),
-        ("30 5 4 * * *", "By the cron text 30 5 4 * * *"),
+        ("*/7 * * * *", "Cron expression */7 * * * *"),
+        ("0 0 */2 * *", "Cron expression 0 0 */2 * *"),
+        ("30 5 4 * * *", "Cron expression 30 5 4 * * *"),
     ];
     let site = Site::new().await;
     for (place, (text, _)) in cases.iter().enumerate() {
@@ -55,11 +55,18 @@ async fn a_schedule_shows_its_times_in_its_zone_and_its_runs_with_their_outcomes
     .await;
     let list = root.get("/schedules").await;
     let page = click(&root, list.says(&format!("declared by {MARKUP}")).says("None yet"), MARKUP).await;
-    page.says("At 02:30 every day, by the clock of Europe/Berlin.").says(&format!("Owner {MARKUP}")).says("A-20417");
+    page.says("At 02:30 every day, in the time zone Europe/Berlin.").says(&format!("Owner {MARKUP}")).says("A-20417");
     assert!(!page.page().contains("Delete"));
     assert_eq!((page.all(".times li").len(), &*page.all(".times li")[0]), (5, "Wed 15 Nov 02:30 in 3 h"));
     assert!(
-        !site.role("viewer").await.get(&page.address).await.says("Targets need the scope").body.contains("A-20417")
+        !site
+            .role("viewer")
+            .await
+            .get(&page.address)
+            .await
+            .says("schedule submits, you need the scope")
+            .body
+            .contains("A-20417")
     );
 
     site.advance(Duration::from_hours(4));
@@ -79,7 +86,7 @@ async fn a_schedule_is_paused_resumed_triggered_once_and_backfilled_after_a_coun
     let producer = site.role("producer").await;
     let page = click(&producer, &producer.get("/schedules").await, MARKUP).await;
     let paused = producer.confirm(&click(&producer, &page, "Pause").await, &[]).await;
-    paused.says("It has no next time.");
+    paused.says("No upcoming runs.");
     assert_eq!(stored(&site, MARKUP).await.state, ScheduleState::Paused);
     press(&producer, &paused, "Resume").await.says("Every hour.");
     assert_eq!(stored(&site, MARKUP).await.state, ScheduleState::Active);
@@ -90,7 +97,8 @@ async fn a_schedule_is_paused_resumed_triggered_once_and_backfilled_after_a_coun
     assert_eq!(stored(&site, MARKUP).await.runs.len(), 1);
 
     let range = click(&producer, &page, "Backfill").await;
-    for (from, cause) in [("2000h", "more than 1,000 times"), ("2031-01-01", "in the past"), ("soon", "From")] {
+    for (from, cause) in [("2000h", "more than 1,000 scheduled times"), ("2031-01-01", "in the past"), ("soon", "From")]
+    {
         assert_eq!(producer.confirm(&range, &[("from", from)]).await.says(cause).status, StatusCode::BAD_REQUEST);
     }
     producer.confirm(&range, &[("from", "5m")]).await.says("Nothing to backfill");
@@ -98,10 +106,10 @@ async fn a_schedule_is_paused_resumed_triggered_once_and_backfilled_after_a_coun
     let counted = producer.confirm(&range, &[("from", "19:00"), ("until", "22:00")]).await;
     assert_eq!(
         (counted.text("h1"), stored(&site, MARKUP).await.runs.len()),
-        (format!("Backfill 3 times of {MARKUP}?"), 1)
+        (format!("Backfill 3 scheduled times of {MARKUP}?"), 1)
     );
-    assert_eq!(producer.confirm(&counted, &[]).await.said(), "Created 3 runs. 0 times had one already.");
-    assert_eq!(producer.confirm(&counted, &[]).await.said(), "Created 0 runs. 3 times had one already.");
+    assert_eq!(producer.confirm(&counted, &[]).await.said(), "Created 3 runs. 0 scheduled times already had a run.");
+    assert_eq!(producer.confirm(&counted, &[]).await.said(), "Created 0 runs. 3 scheduled times already had a run.");
     producer.post("/schedule/resume?in=default&name=other", &[]).await.says("There is no such schedule");
 }
 
