@@ -192,7 +192,7 @@ impl Access {
         // A caller who has the scope of a row learns what else is in the way.
         let has_scope = |row: &&&Operation| caller.has(row.scope) || row.or_scope.is_some_and(|or| caller.has(or));
         let Some(row) = rows.iter().find(has_scope).or(rows.first()) else {
-            return Err(Denial::ScopeMissing.error("no scope opens this route"));
+            return Err(Denial::ScopeMissing.error("no scope grants access to this route"));
         };
         let scope = row.or_scope.filter(|or| caller.has(*or)).unwrap_or(row.scope);
         caller.check(row, scope).inspect_err(|error| self.note(error, caller, row.name))
@@ -267,7 +267,7 @@ impl Access {
         let checked_at = self.0.clock.monotonic();
         match end.since(self.now()) {
             0 if caller.kind() == CallerKind::ReadToken => {
-                Err(Denial::TokenExpired.error("the read token has expired; fetch another"))
+                Err(Denial::TokenExpired.error("the read token has expired; request a new one"))
             }
             0 => Err(unauthorized()),
             left_ms => {
@@ -341,7 +341,7 @@ impl Access {
         tokio::select! {
             biased;
             secret = self.0.stored_secret.get_or_try_init(|| keys.store.signing_secret()) => secret.cloned(),
-            () = self.0.clock.sleep(READ_MAX) => Err(undecided("the store did not answer in time")),
+            () = self.0.clock.sleep(READ_MAX) => Err(undecided("the store did not respond in time")),
         }
     }
 

@@ -96,7 +96,7 @@ pub struct Caller {
 pub(crate) fn role(name: &str) -> EngineResult<Role> {
     Role::ALL.iter().copied().find(|role| role.name().eq_ignore_ascii_case(name.trim())).ok_or_else(|| {
         let known: Vec<_> = Role::ALL.iter().map(|role| role.name()).collect();
-        EngineError::invalid_input(format!("role: {name:?} is none of {}", known.join(", ")))
+        EngineError::invalid_input(format!("role: {name:?} is not a known role; use one of {}", known.join(", ")))
     })
 }
 
@@ -105,7 +105,7 @@ pub(crate) fn confinable(name: &str) -> EngineResult<Namespace> {
     if LaneId::try_new(format!("{name}:")).is_ok_and(|lane| lane_owner(&lane) == Some(name)) {
         return Ok(name.parse()?);
     }
-    Err(EngineError::invalid_input(format!("namespace: {name:?} must have 1 to 32 of a-z, 0-9, _ and -")))
+    Err(EngineError::invalid_input(format!("namespace: {name:?} must have 1 to 32 characters from a-z, 0-9, _ and -")))
 }
 
 impl Caller {
@@ -153,7 +153,8 @@ impl Caller {
     ) -> EngineResult<Self> {
         let is_reserved = [ROOT, ANYBODY].iter().any(|taken| taken.eq_ignore_ascii_case(name));
         if is_reserved || !(1..=256).contains(&name.len()) || name.contains(char::is_control) {
-            let detail = "a person's name has 1 to 256 bytes on one line, and is neither root nor anonymous";
+            let detail =
+                "a person's name must have 1 to 256 bytes without control characters, and cannot be root or anonymous";
             return Err(EngineError::invalid_input(detail));
         }
         Ok(Self::new(CallerKind::Person, name, scopes, namespace).with(|person| person.groups = groups))

@@ -82,7 +82,7 @@ impl Denial {
 
 /// Returns the one refusal of all bad credentials.
 pub(crate) fn unauthorized() -> EngineError {
-    Denial::Unauthorized.error("the key is missing, wrong, expired or revoked")
+    Denial::Unauthorized.error("the API key is missing, wrong, expired or revoked")
 }
 
 #[derive(Clone, Copy, Default)]

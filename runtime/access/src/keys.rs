@@ -35,9 +35,9 @@ pub(crate) const READ_MAX: Duration = Duration::from_secs(10);
 /// The most reads in a second for ids that are not known as keys.
 const UNKNOWN_READS_MAX: usize = 20;
 
-const CROWDED: &str = "too many unknown keys are being tried; try again in a second";
+const CROWDED: &str = "the server is receiving too many unknown API keys; try again in a second";
 
-const STORE_AWAY: &str = "the key cannot be checked while the store does not answer; try again";
+const STORE_AWAY: &str = "cannot verify the API key because the store is not responding; try again";
 
 /// Returns the error for credentials that cannot be checked now. It is no denial, because workers exit on those.
 pub(crate) fn undecided(cause: &str) -> EngineError {
@@ -184,7 +184,7 @@ impl Keys {
         let read = tokio::select! {
             biased;
             read = self.store.load_api_key(id) => read,
-            () = self.clock.sleep_until(began + READ_MAX) => Err(undecided("the store did not answer in time")),
+            () = self.clock.sleep_until(began + READ_MAX) => Err(undecided("the store did not respond in time")),
         };
         let mut table = self.table();
         let Some(entry) = table.entries.get_mut(&id) else { return };
@@ -192,7 +192,7 @@ impl Keys {
         load.has_ended = true;
         match read {
             Ok(key) => (entry.key, entry.read_at) = (key, Some(began)),
-            Err(error) => tracing::debug!(%error, key_id = %id, "an API key cannot be read"),
+            Err(error) => tracing::debug!(%error, key_id = %id, "failed to read an API key from the store"),
         }
     }
 
@@ -203,7 +203,7 @@ impl Keys {
             let store = self.store.clone();
             tokio::spawn(async move {
                 if let Err(error) = store.note_api_key_use(id).await {
-                    tracing::warn!(%error, key_id = %id, "the last use of an API key was not stored");
+                    tracing::warn!(%error, key_id = %id, "failed to record when an API key was last used");
                 }
             });
         }

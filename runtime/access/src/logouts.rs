@@ -44,7 +44,7 @@ impl Logouts {
             Some(store) => tokio::select! {
                 biased;
                 read = store.load_ended_logins(issuer) => read,
-                () = self.clock.sleep(patience) => Err(undecided("the store did not answer in time")),
+                () = self.clock.sleep(patience) => Err(undecided("the store did not respond in time")),
             },
             None => Err(EngineError::Unavailable { op: "load_ended_logins" }),
         };

@@ -47,7 +47,9 @@ impl Grant {
     pub fn new(group: &str, role: &str, namespace: Option<&str>) -> EngineResult<Self> {
         let group = group.trim().to_owned();
         if group.is_empty() || group.contains(',') {
-            return Err(EngineError::invalid_input("group: give one name; a further group needs a further grant"));
+            return Err(EngineError::invalid_input(
+                "group: expected exactly one group name; add a separate grant for each group",
+            ));
         }
         Ok(Self {
             group,
@@ -87,13 +89,15 @@ fn terms_in(namespace: Option<&Namespace>, grants: &[&Grant]) -> Terms {
 
 fn range(text: &str) -> EngineResult<IpNet> {
     let range = text.trim().parse().or_else(|_| text.trim().parse::<IpAddr>().map(|one| one.to_canonical().into()));
-    range.map_err(|_| EngineError::invalid_input(format!("from: {text:?} is no address or range such as 10.0.0.0/8")))
+    range.map_err(|_| {
+        EngineError::invalid_input(format!("from: {text:?} is not an IP address or a CIDR range such as 10.0.0.0/8"))
+    })
 }
 
 fn header(field: &str, name: &str) -> EngineResult<String> {
     let name = name.trim().to_ascii_lowercase();
     if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
-        return Err(EngineError::invalid_input(format!("{field}: {name:?} is no name of a header")));
+        return Err(EngineError::invalid_input(format!("{field}: {name:?} is not a valid HTTP header name")));
     }
     Ok(name)
 }
@@ -151,7 +155,8 @@ impl Proxy {
         let groups: Vec<_> = groups.split(',').map(str::trim).filter(|one| !one.is_empty()).map(String::from).collect();
         let own: Vec<_> = grants.iter().filter(|grant| groups.contains(&grant.group)).collect();
         if own.is_empty() {
-            return Err(Denial::NoGrant.error("none of your groups has a grant; an administrator can add one"));
+            return Err(Denial::NoGrant
+                .error("none of your groups has been granted access; ask an administrator to add a grant"));
         }
         let granted = own.iter().map(|grant| terms_in(grant.namespace.as_ref(), &own)).collect();
         let person = Caller::named(name, groups, Scopes::default(), None).map(|person| person.granted(granted));

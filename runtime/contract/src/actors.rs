@@ -75,7 +75,7 @@ addressed! {
         /// The state: a JSON object of at most 1,000,000 bytes.
         #[schema(value_type = Value)]
         pub state: JsonText,
-        /// The number of its layout. By default it stays, or is 1.
+        /// The schema version of the state. By default it is unchanged, or 1 for a new actor.
         pub schema: Option<u32>,
         /// The version to replace. Without one, the actor must have no state.
         pub if_version: Option<Uuid>,
@@ -101,8 +101,8 @@ addressed! {
     /// Arguments of `resume_mailbox`.
     #[derive(Default)]
     ResumeMailbox {
-        /// The choice about the failed message that has paused it. It is required if there is one.
-        /// Without a pause, `skip` cancels a front that has failed a try, lacks its method or is stuck.
+        /// What to do with the failed message that paused the mailbox, required if there is one. If the mailbox is not
+        /// paused, `skip` cancels a first message that has failed a try, has no method or is stuck.
         pub poison: Option<PoisonChoice>,
     }
 }
@@ -142,7 +142,7 @@ pub struct ActorStored {
     pub schema: Option<u32>,
     /// Its new version.
     pub version: Option<Uuid>,
-    /// A sentence if a first state has got schema 1 by default, although workers declare a higher one.
+    /// Warns if a new actor's state defaulted to schema version 1 although workers declare a higher version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

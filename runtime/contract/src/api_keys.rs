@@ -19,7 +19,7 @@ pub const KEY_GRACE_MS_MAX: u64 = 30 * KEY_GRACE_MS;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ApiKeyView {
-    /// Its id, which also stands in its secret after `lh_`.
+    /// The id of the API key. It also appears in the secret, after `lh_`.
     pub key_id: ApiKeyId,
     /// Its name.
     pub name: String,
@@ -27,13 +27,13 @@ pub struct ApiKeyView {
     pub role: Option<Role>,
     /// Its scopes.
     pub scopes: Scopes,
-    /// The namespace to which it is confined; null for all.
+    /// The namespace to which the API key is restricted, or null for all namespaces.
     pub namespace: Option<Namespace>,
-    /// The shared lanes to which a confined key may submit.
+    /// The shared lanes to which a namespace-scoped API key may submit.
     pub lanes: Vec<LaneId>,
-    /// The budgets that all work of a confined key draws on.
+    /// The budgets that apply to all work submitted with a namespace-scoped API key.
     pub budget_ids: Vec<BudgetId>,
-    /// The quota policy that admits all work of a confined key.
+    /// The quota policy that admits all work of a namespace-scoped API key.
     pub quota_policy_id: Option<QuotaPolicyId>,
     /// The time of its creation.
     pub created_at: Rfc3339,
@@ -43,7 +43,7 @@ pub struct ApiKeyView {
     pub is_expired: bool,
     /// The time of its last rotation.
     pub rotated_at: Option<Rfc3339>,
-    /// The end of the secret before that rotation, while it still works.
+    /// When the previous secret expires, if it still works after a rotation.
     pub old_secret_expires_at: Option<Rfc3339>,
     /// The start of the last hour in which it was used.
     pub last_used_at: Option<Rfc3339>,
@@ -51,7 +51,7 @@ pub struct ApiKeyView {
     pub max_priority: Option<i32>,
     /// The longest `retention_ms` that it may give its work.
     pub max_retention_ms: Option<u64>,
-    /// True if it stands for one person, and votes only under its name.
+    /// True if the API key belongs to one person. It can then vote only under its own name.
     #[serde(default)]
     pub personal: bool,
     /// The groups for which that person may vote.
@@ -92,7 +92,7 @@ impl ApiKeyView {
     }
 }
 
-/// A key with its new secret. No later answer has that secret.
+/// An API key with its new secret. The secret is never shown again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ApiKeyIssued {
@@ -151,7 +151,7 @@ pub struct RotateApiKey {
     pub key: String,
     /// The time for which the replaced secret still works: a day by default, 30 days at most. Give 0 after a leak.
     pub grace_ms: Option<u64>,
-    /// A new life from now. Without one the expiry stays, and an expired key is refused.
+    /// A new lifetime, counted from now. By default the expiry is unchanged. It is required if the API key has expired.
     pub expires_in_ms: Option<u64>,
 }
 
@@ -166,7 +166,7 @@ impl RotateApiKey {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ListApiKeys {
-    /// Lists only the keys that are confined to this namespace.
+    /// Lists only the API keys that are restricted to this namespace.
     pub namespace: Option<Namespace>,
     /// The `next` of the previous page.
     pub cursor: Option<String>,

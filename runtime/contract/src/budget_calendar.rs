@@ -18,13 +18,14 @@ macro_rules! with_calendar {
         #[non_exhaustive]
         pub struct $name {
             $($(#[$doc])* pub $field: $($type)*,)*
-            /// A cron text for the resets, in place of an interval, such as `@monthly`.
+            /// A cron expression for the resets, in place of an interval, such as `@monthly`.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub reset_cron: Option<String>,
             /// The zone of that text, such as `Europe/Berlin`. It is UTC until one is named.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub reset_time_zone: Option<String>,
-            /// True lets executions that have started go on while the budget is spent, so that it holds only new work.
+            /// True lets executions that have already started continue while the budget is used up. Only new work then
+            /// waits.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub finish_started: Option<bool>,
             $(#[$meaning] #[serde(skip_serializing_if = "Option::is_none")] pub $label: Option<String>,)?
@@ -80,7 +81,7 @@ with_calendar! {
         /// The time between resets, at least one second. 0 is never.
         #[serde(default)]
         reset_interval_ms: [u64],
-        /// The fate of a running execution whose report breaches a hard limit.
+        /// What happens to a running execution whose reported usage exceeds a hard limit.
         #[serde(default)]
         stop_work: [StopWork],
         /// A label for the kind of owner, such as `tenant`.
@@ -121,7 +122,7 @@ with_calendar! {
         /// The soft limits to change. 0 removes one.
         #[serde(default)]
         soft_limits: [BTreeMap<String, u64>],
-        /// A new time between resets, counted from now. 0 is never. It replaces a cron text.
+        /// A new time between resets, counted from now. 0 is never. It replaces a cron expression.
         reset_interval_ms: [Option<u64>],
         /// A new fate for executions that breach a hard limit.
         stop_work: [Option<StopWork>],

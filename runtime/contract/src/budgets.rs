@@ -23,7 +23,7 @@ pub struct CreateBudget {
     /// The time between resets, at least one second. 0 is never.
     #[serde(default)]
     pub reset_interval_ms: u64,
-    /// The fate of a running execution whose report breaches a hard limit.
+    /// What happens to a running execution whose reported usage exceeds a hard limit.
     #[serde(default)]
     pub stop_work: StopWork,
     /// A label for the kind of owner, such as `tenant`.
@@ -102,7 +102,7 @@ pub struct BudgetStatus {
     pub name: Option<String>,
     /// The usage since the last reset.
     pub usage: BTreeMap<String, u64>,
-    /// The amounts that were spent since the last reset and did not fit. They are no part of `usage`.
+    /// The amounts spent since the last reset that exceeded the limit. They are not included in `usage`.
     #[serde(default)]
     pub refused: BTreeMap<String, u64>,
     /// The sum of the open reservations.
@@ -113,15 +113,15 @@ pub struct BudgetStatus {
     pub soft_limits: BTreeMap<String, u64>,
     /// The time between resets, at least one second. 0 is never.
     pub reset_interval_ms: u64,
-    /// The cron text of its resets, if it has one in place of an interval.
+    /// The cron expression of its resets, if it has one in place of an interval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reset_cron: Option<String>,
     /// The zone of that text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reset_time_zone: Option<String>,
-    /// The fate of a running execution whose report breaches a hard limit.
+    /// What happens to a running execution whose reported usage exceeds a hard limit.
     pub stop_work: StopWork,
-    /// True if executions that have started go on while it is spent.
+    /// True if executions that have already started may continue while the budget is used up.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub finish_started: bool,
     /// The dimension that keeps attached executions from starting.
@@ -155,7 +155,7 @@ pub struct BudgetStatus {
     pub on_hard_limit: String,
     /// A label that the engine stores and does not interpret.
     pub on_soft_limit: String,
-    /// For people, and only in the answer to an update: each limit that it has removed with a 0.
+    /// Warnings, only in the response to an update: each limit that it has removed with a 0.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -204,7 +204,7 @@ impl BudgetStatus {
 pub struct BudgetUsage {
     /// The usage since the last reset.
     pub usage: BTreeMap<String, u64>,
-    /// The amounts that were spent since the last reset and did not fit. They are no part of `usage`.
+    /// The amounts spent since the last reset that exceeded the limit. They are not included in `usage`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub refused: BTreeMap<String, u64>,
     /// The most that each dimension may use. 0 is no limit.
@@ -364,7 +364,7 @@ impl SettleBudget {
 pub struct CountersReconciled {
     /// The number that were recounted.
     pub processed: u32,
-    /// The number of those with a wrong counter. They are mended unless `dry_run` is set.
+    /// The number that had a wrong counter. They are repaired unless `dry_run` is set.
     pub wrong: u32,
     /// The number that changed during the count and were left alone.
     pub skipped: u32,

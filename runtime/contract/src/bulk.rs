@@ -27,7 +27,7 @@ pub struct StartBulk {
     /// Only counts the matches among the next 10,000 executions.
     #[serde(default)]
     pub dry_run: bool,
-    /// The id of the job. With it, a repeat of this call returns the first job.
+    /// The id of the job. A retry with the same id returns the existing job.
     pub bulk_id: Option<BulkId>,
 }
 
@@ -88,7 +88,7 @@ pub struct BulkReports {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct BulkReport {
-    /// The job. After a preview it is a free id for the real call.
+    /// The id of the job. A preview returns an unused id that you can pass to the real call.
     pub bulk_id: BulkId,
     /// The change.
     pub action: BulkAction,
@@ -108,7 +108,7 @@ pub struct BulkReport {
     pub refused: u64,
     /// The time of its start.
     pub created_at: Rfc3339,
-    /// The time of its end.
+    /// When the job finished.
     pub ended_at: Option<Rfc3339>,
     /// The cause of the state `failed`.
     pub error: Option<String>,

@@ -52,7 +52,7 @@ impl TryFrom<WatchLane> for DescribeLane {
     }
 }
 
-/// The state and the work of a lane. Partitions are read in turn, so this is no snapshot.
+/// The state and the work of a lane. Partitions are read in turn, so this is not a consistent snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct LaneDescription {
@@ -116,7 +116,7 @@ pub struct LaneChange {
     pub open: Option<u64>,
     /// The consequences, for people.
     pub effect: String,
-    /// For people: a note that the lane is new, so that its name may be misspelt.
+    /// Warnings: a note that the lane is new, so that its name may be misspelt.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -127,7 +127,7 @@ pub struct LaneChange {
 pub struct SetLaneShares {
     /// The lane. It need not exist yet.
     pub lane_id: LaneId,
-    /// True to end the turns. A `fair_key` then no longer starts them.
+    /// True turns fair scheduling off. A `fair_key` then no longer turns it on.
     #[serde(default)]
     pub off: bool,
     /// The claims that a key gets in each round, from the default of 1 to 100. Other keys keep their weights.
@@ -166,7 +166,7 @@ pub struct LaneSharesSet {
     pub weights: BTreeMap<String, u32>,
     /// True while the work that was ready before is still getting its turns.
     pub is_changing: bool,
-    /// For people: a note that the lane is new, so that its name may be misspelt.
+    /// Warnings: a note that the lane is new, so that its name may be misspelt.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

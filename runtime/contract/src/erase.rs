@@ -86,7 +86,7 @@ impl ErasedExecution {
     }
 }
 
-/// Answer of `erase_executions`.
+/// The response of `erase_executions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ExecutionsErased {

@@ -30,13 +30,13 @@ pub struct ListErrors {
     pub limit: Option<u32>,
 }
 
-/// Recent failures, with equal ones in a group. The nodes count them in memory.
+/// Recent failures, grouped by error. The nodes count them in memory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ErrorPage {
     /// The start of the first step of each trend.
     pub start_at: Rfc3339,
-    /// The start of counting, or the last end of another node. Earlier failures may be missing.
+    /// When counting started, or when another node last stopped. Earlier failures may be missing.
     pub known_since_at: Rfc3339,
     /// The nodes of a cluster that have not answered, each as `label at address`. Their counts are missing.
     pub missing_nodes: Vec<String>,
@@ -74,7 +74,7 @@ pub struct ErrorGroup {
     pub pattern: String,
     /// True if the executions are undos.
     pub is_undo: bool,
-    /// The number of executions that failed for good or expired.
+    /// The number of executions that failed permanently or expired.
     pub failed: u64,
     /// The number of other failed attempts, plus `step_tries`.
     pub retried: u64,

@@ -85,7 +85,7 @@ pub enum EventItem {
     Event(Box<EventView>),
     /// A place to resume at. It comes first, after each 100 events, and within a second after the log has grown.
     Checkpoint {
-        /// The place behind all earlier items.
+        /// The cursor from which to resume after all earlier items.
         cursor: EventCursor,
         /// True once every event from before the subscription was delivered.
         caught_up: bool,

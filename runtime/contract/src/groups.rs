@@ -13,7 +13,7 @@ pub const GROUP_WAIT_MS_MAX: u64 = 5000;
 pub struct CancelGroup {
     /// The name that submits gave as `group`.
     pub group: String,
-    /// The namespace; without it that of a confined key, or `default`.
+    /// The namespace. It defaults to the API key's namespace if the key has one, and otherwise to `default`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<Namespace>,
     /// The reason that the members get; at most 256 bytes.
@@ -41,7 +41,7 @@ impl CancelGroup {
     }
 }
 
-/// Answer of `cancel_group`.
+/// The response of `cancel_group`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct GroupCancelled {

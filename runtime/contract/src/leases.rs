@@ -70,7 +70,7 @@ pub struct ClaimGrant {
     pub partition_key: PartitionKey,
     /// The grant.
     pub grant_key: GrantKey,
-    /// When it is void.
+    /// When the grant expires.
     pub expires_at_ms: TimestampMs,
 }
 
@@ -84,7 +84,7 @@ pub struct ResumeGrant {
     pub partition_key: PartitionKey,
     /// The grant.
     pub grant_key: GrantKey,
-    /// When it is void.
+    /// When the grant expires.
     pub expires_at_ms: TimestampMs,
     /// The lane.
     pub lane_id: LaneId,
@@ -113,13 +113,13 @@ pub struct ReclaimGrant {
     /// The grant.
     #[schema(value_type = String)]
     pub grant_key: GrantKey,
-    /// When it is void.
+    /// When the grant expires.
     pub expires_at_ms: TimestampMs,
     /// The lane.
     pub lane_id: LaneId,
 }
 
-/// Answer of `issue_reclaim_grant`.
+/// The response of `issue_reclaim_grant`.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 #[serde(tag = "status", rename_all = "snake_case")]
 pub enum ReclaimGrantOutcome {

@@ -108,7 +108,7 @@ pub struct FindExecutions {
     /// Only those that hold a slot of this quota policy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slot_of: Option<QuotaPolicyId>,
-    /// Only open executions that an operator holds.
+    /// Only unfinished executions that an operator has put on hold.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub held: bool,
     /// Only those whose `waits_for` is this cause, such as `sleeping` or `waits_for_message`.
@@ -176,7 +176,7 @@ pub struct FoundExecution {
     pub flow_id: Option<FlowId>,
     /// The time of its creation.
     pub created_at: Rfc3339,
-    /// The time of its end.
+    /// When the execution finished.
     pub ended_at: Option<Rfc3339>,
     /// The reason for which it failed, was cancelled or is retried, cut to 256 bytes.
     pub error: Option<String>,
@@ -188,10 +188,10 @@ pub struct FoundExecution {
     /// The time at which its delay, sleep or backoff ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub due_at: Option<Rfc3339>,
-    /// The cause of its wait, as a code of `explain`. `queued` and `limit_queue` stand for all causes outside it.
+    /// Why it is waiting, as an `explain` code. Causes outside the execution appear as `queued` or `limit_queue`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<String>,
-    /// Words to show in place of its state, such as `waiting for a message`.
+    /// A label to show instead of the state, such as `waiting for a message`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<String>,
     /// Only from `find_execution`: up to 16 earlier holders of the key that are still open, oldest first.

@@ -25,7 +25,7 @@ impl ReadExecutionPolicy {
     }
 }
 
-/// The terms under which an execution runs, and how much of them it has used.
+/// The policy and limits of an execution, and how much of them it has used.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ExecutionTerms {

@@ -39,7 +39,7 @@ pub struct ClusterDescription {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct NodeDescription {
-    /// Its identity in its present life; empty for a node that runs alone.
+    /// The id of this run of the node. It is empty for a standalone node.
     pub node_id: String,
     /// Its name, which outlives restarts; empty for a node that runs alone.
     pub label: String,

@@ -23,10 +23,10 @@ pub struct ProgressView {
     pub updated_at: TimestampMs,
 }
 
-/// Answer of `read_execution_status`.
+/// The response of `read_execution_status`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct ExecutionStatus {
-    /// The answer of `read_execution_info`.
+    /// The response of `read_execution_info`.
     #[serde(flatten)]
     pub info: ExecutionInfo,
     /// The id without braces.

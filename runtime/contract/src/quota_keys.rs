@@ -105,7 +105,7 @@ pub struct QuotaKeyStatus {
     pub max_requests_per_window: u64,
     /// The most executions that run at once, up to 65,536. 0 sets no lower limit.
     pub max_concurrent: u64,
-    /// The names of those of these three fields that the key has for itself. The others follow the policy.
+    /// The names of the limits that are set for this key. The other limits come from the policy.
     pub own: Vec<String>,
     /// True if an operator has stopped the policy.
     pub stopped: bool,
@@ -115,7 +115,7 @@ pub struct QuotaKeyStatus {
     pub in_window: u64,
     /// The number of executions that wait for it.
     pub waiting: u64,
-    /// For people, and only in the answer to a change: each limit that it has removed with a 0.
+    /// Warnings, only in the response to a change: each limit that it has removed with a 0.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

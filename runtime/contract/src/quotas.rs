@@ -95,7 +95,7 @@ pub struct QuotaStatus {
     pub total: Option<QuotaTotal>,
     /// The time of its creation.
     pub created_at: Rfc3339,
-    /// For people, and only in the answer to an update: each limit that it has removed with a 0.
+    /// Warnings, only in the response to an update: each limit that it has removed with a 0.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

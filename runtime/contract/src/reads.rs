@@ -30,7 +30,7 @@ pub struct CurrentLease {
     pub lease_epoch: LeaseEpoch,
     /// The worker process that holds the lease.
     pub worker_instance_id: WorkerInstanceId,
-    /// When it lapses, as its owner promises.
+    /// When the lease expires, according to the node that owns the partition.
     pub expires_at: TimestampMs,
     /// Its id.
     pub lease_id: LeaseId,
@@ -40,7 +40,7 @@ pub struct CurrentLease {
     pub last_heartbeat_at: Option<TimestampMs>,
 }
 
-/// Answer of `describe_execution`.
+/// The response of `describe_execution`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct ExecutionSnapshot {
     /// The execution.
@@ -73,7 +73,7 @@ pub struct ExecutionSnapshot {
     pub tags: BTreeMap<String, String>,
 }
 
-/// Answer of `read_execution_info`.
+/// The response of `read_execution_info`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct ExecutionInfo {
     /// The execution.
@@ -153,7 +153,7 @@ pub struct AttemptView {
     pub ended_at: Option<TimestampMs>,
     /// When it went on after an interruption.
     pub resumed_at: Option<TimestampMs>,
-    /// When it gave its lease back to go on later.
+    /// When the attempt released its lease in order to continue later.
     pub suspended_at: Option<TimestampMs>,
     /// The last lease it ran under.
     pub lease_id: LeaseId,
@@ -174,7 +174,7 @@ pub struct AttemptView {
 pub struct AttemptPage {
     /// The attempts.
     pub attempts: Vec<AttemptView>,
-    /// The last index seen, to go on after; none at the end.
+    /// The last index on this page, as the cursor for the next page. The last page has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<AttemptIndex>,
 }

@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 /// Arguments of `replay_steps_with_warnings`.
 pub type ReplayStepsWithWarnings = ReplaySteps;
 
-/// Answer of a replay.
+/// The response of a replay.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = Replayed)]
 #[non_exhaustive]

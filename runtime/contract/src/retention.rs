@@ -25,7 +25,7 @@ pub struct SetRetention {
     /// Set the rule of the event log.
     #[serde(default)]
     pub events: bool,
-    /// The time to keep each one after its end, at least a second.
+    /// How long to keep each one after it finishes, at least one second.
     pub max_age_ms: Option<u64>,
     /// The number of the newest to keep, at least 1.
     pub max_count: Option<u64>,
@@ -49,7 +49,7 @@ pub struct SetRetentionRule {
     /// Set the rule of the event log.
     #[serde(default)]
     pub events: bool,
-    /// The time to keep each one after its end, at least a second.
+    /// How long to keep each one after it finishes, at least one second.
     pub max_age_ms: Option<u64>,
     /// The number of the newest to keep, at least 1.
     pub max_count: Option<u64>,
@@ -97,11 +97,11 @@ impl TryFrom<SetRetentionRule> for SetRetention {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct RetentionPreview {
-    /// The number of executions that the rule gives up. A member among them goes only with its whole flow.
+    /// The number of executions that the rule would remove. A flow member is only removed with its whole flow.
     pub executions: u64,
     /// The number of entries of the log.
     pub events: u64,
-    /// True if the count stopped after reading 100,000. More may go.
+    /// True if counting stopped after reading 100,000 executions, so more may be removed.
     pub is_partial: bool,
 }
 
@@ -146,7 +146,7 @@ pub struct LaneRetention {
     pub lane_id: LaneId,
     /// True if it keeps everything.
     pub forever: bool,
-    /// The time for which an execution stays after its end.
+    /// How long an execution is kept after it finishes.
     pub max_age_ms: Option<u64>,
     /// The number of the newest ended executions that stay.
     pub max_count: Option<u64>,
@@ -157,7 +157,7 @@ pub struct LaneRetention {
 pub struct SetFlowRetention {
     /// The flow.
     pub flow_id: FlowId,
-    /// The time to keep it after its end, at least a second.
+    /// How long to keep the flow after it finishes, at least one second.
     pub max_age_ms: Option<u64>,
     /// Delete the flow's time, so that the rules of its members apply.
     #[serde(default)]
@@ -175,7 +175,7 @@ impl SetFlowRetention {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct FlowRetentionSet {
-    /// The time for which it stays after its end; none if the rules of its members apply.
+    /// How long the flow is kept after it finishes. If unset, the retention rules of its members apply.
     pub max_age_ms: Option<u64>,
     /// The end of that time, if the flow has ended.
     pub due_at: Option<Rfc3339>,
@@ -198,7 +198,7 @@ pub struct RetentionTrimmed {
     pub flows: u64,
     /// The number of entries trimmed from the log.
     pub events: u64,
-    /// True if the call stopped early. Call again to go on.
+    /// True if the call stopped early. Call again to continue.
     pub has_more: bool,
 }
 
@@ -215,6 +215,6 @@ pub struct ReadRemovalHorizon {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct RemovalHorizon {
-    /// The latest end of anything removed; none if nothing was. Whatever ended later is still there.
+    /// The latest finish time of anything that retention has removed, if any. Everything that finished later is kept.
     pub removed_up_to: Option<Rfc3339>,
 }

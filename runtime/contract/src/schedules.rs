@@ -28,29 +28,30 @@ pub struct PutSchedule {
     pub name: String,
     /// The namespace of the schedule and of its runs.
     pub namespace: Option<Namespace>,
-    /// A cron text of five fields, or of six with seconds first.
+    /// A cron expression of five fields, or of six with seconds first.
     pub cron: Option<String>,
-    /// The zone of the cron text, such as `Europe/Berlin`; by default UTC.
+    /// The zone of the cron expression, such as `Europe/Berlin`; by default UTC.
     pub time_zone: Option<String>,
     /// An interval of at least 1,000 ms. It counts from `starts_at`, or else from 1970.
     pub every_ms: Option<u64>,
-    /// The rule for a time at which the last run is open; by default `skip`.
+    /// What to do if the previous run has not finished; by default `skip`.
     #[serde(default)]
     pub overlap: Overlap,
-    /// Cancels a last run that no worker has started, in favour of the next time. Not with `allow` or `all`.
+    /// Cancels the previous run if no worker has started it when the next is due. It cannot be combined with overlap
+    /// `allow` or catch-up `all`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replace_unclaimed: bool,
-    /// The rule for several due times; by default `latest`. `all` needs the overlap `allow` or `queue`.
+    /// What to do if several runs are due at once; by default `latest`. `all` needs the overlap `allow` or `queue`.
     #[serde(default)]
     pub catch_up: CatchUp,
-    /// Drops a time that has been due for longer; at least 1,000.
+    /// Skips a run that is overdue by more than this time, which must be at least 1,000 ms.
     pub catch_up_window_ms: Option<u64>,
-    /// Delays each run by less than this, and never as far as the next time.
+    /// Delays each run by less than this time, and never until the next run is due.
     #[serde(default)]
     pub jitter_ms: u64,
-    /// No time lies before it.
+    /// No runs are scheduled before this time.
     pub starts_at: Option<Rfc3339>,
-    /// No time lies after it.
+    /// No runs are scheduled after this time.
     pub ends_at: Option<Rfc3339>,
     /// The execution that each run creates.
     pub execution: Option<ScheduledExecution>,
@@ -98,9 +99,9 @@ by_name! {
     ResumeSchedule {}
     /// Arguments of `trigger_schedule`.
     TriggerSchedule {
-        /// Makes a repeat safe for as long as the run is stored.
+        /// Makes the call safe to retry for as long as the run is stored.
         idempotency_key: Option<String>,
-        /// The span of the caller, which the run gets as that of its submit.
+        /// The caller's span, which is recorded as the span that submitted the run.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         trace_context: Option<TraceContext>,
     }
@@ -118,7 +119,7 @@ pub struct BackfillSchedule {
     pub from_at: Rfc3339,
     /// The end of the range, which is not part of it. Times that the schedule has not reached are left out.
     pub until_at: Rfc3339,
-    /// Also creates the runs of times up to the removal horizon, which may have had one.
+    /// Also creates runs for times so old that retention may have removed an earlier run.
     #[serde(default)]
     pub again: bool,
 }
@@ -241,15 +242,15 @@ pub struct ScheduleView {
     pub owner: Option<String>,
     /// Its state.
     pub state: ScheduleState,
-    /// Its cron text, in the plain spelling.
+    /// Its cron expression, in the plain spelling.
     pub cron: Option<String>,
-    /// The zone of the cron text.
+    /// The zone of the cron expression.
     pub time_zone: Option<String>,
     /// Its interval.
     pub every_ms: Option<u64>,
-    /// The rule for a time at which the last run is open.
+    /// What to do if the previous run has not finished.
     pub overlap: Overlap,
-    /// True if a last run that no worker has started gives way to the next time.
+    /// True if a run that no worker has started is cancelled when the next run is due.
     #[serde(default)]
     pub replace_unclaimed: bool,
     /// The rule for several due times.
@@ -258,21 +259,22 @@ pub struct ScheduleView {
     pub catch_up_window_ms: Option<u64>,
     /// The bound of the delay of each run.
     pub jitter_ms: u64,
-    /// No time lies before it.
+    /// No runs are scheduled before this time.
     pub starts_at: Option<Rfc3339>,
-    /// No time lies after it.
+    /// No runs are scheduled after this time.
     pub ends_at: Option<Rfc3339>,
     /// The time at which it next acts, with jitter.
     pub next_at: Option<Rfc3339>,
-    /// True while a due time waits for the end of the last run.
+    /// True while a due run is waiting for the previous run to finish.
     pub is_queued: bool,
-    /// Its last time, if the clock has stepped back before that. It rests until then, unless it is resumed.
+    /// The last scheduled time, if the clock has since moved back before it. The schedule does not run until then,
+    /// unless you resume it.
     pub ahead_at: Option<Rfc3339>,
     /// The results of its times.
     pub counts: ScheduleCounts,
-    /// The cause of the last refusal, until a time gets a run.
+    /// Why the last run was rejected. It is cleared when a scheduled run starts.
     pub refusal: Option<String>,
-    /// Sentences for people: it drops time after time, is behind, or has a definition that is probably a mistake.
+    /// Warnings that the schedule keeps skipping runs, is behind, or is probably defined incorrectly.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// Its last ten runs, newest first.
@@ -321,13 +323,13 @@ impl ScheduleView {
     }
 }
 
-/// Answer of the operations that store, show, pause, resume or delete a schedule.
+/// The response of the operations that store, show, pause, resume or delete a schedule.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ScheduleAnswer {
     /// `created`, `updated`, `unchanged`, `found`, `paused`, `resumed`, `deleted` or `not_found`.
     pub outcome: ScheduleOutcome,
-    /// The next five nominal times; none while it is paused or retired.
+    /// The next five scheduled times, without jitter. Empty while the schedule is paused or retired.
     pub upcoming: Vec<Rfc3339>,
     /// The schedule after the call.
     pub schedule: Option<ScheduleView>,
@@ -356,7 +358,7 @@ pub struct SchedulePage {
     pub next: Option<String>,
 }
 
-/// Answer of `trigger_schedule`.
+/// The response of `trigger_schedule`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ScheduleTriggered {
@@ -377,7 +379,7 @@ impl ScheduleTriggered {
     }
 }
 
-/// Answer of `backfill_schedule`.
+/// The response of `backfill_schedule`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ScheduleBackfilled {
@@ -398,7 +400,7 @@ impl ScheduleBackfilled {
     }
 }
 
-/// Answer of `declare_schedules`. The changes are durable, and reach their schedules a moment later.
+/// The response of `declare_schedules`. The changes are durable, and reach their schedules a moment later.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct SchedulesDeclared {
@@ -408,7 +410,8 @@ pub struct SchedulesDeclared {
     pub changed: Vec<String>,
     /// The full names of the schedules that this declaration retires.
     pub retired: Vec<String>,
-    /// From this time a repeat of a superseded declaration wins, unless the present set is declared before.
+    /// From this time, sending the superseded declaration again takes effect, unless the current set is redeclared
+    /// first.
     pub wins_at: Option<Rfc3339>,
     /// Sentences for people about definitions that are probably a mistake.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -26,7 +26,7 @@ pub struct ReadStats {
     pub wait_ms: Option<u64>,
 }
 
-/// The counts of an engine. Partitions are read in turn, so this is no snapshot.
+/// The counts of an engine. Partitions are read in turn, so this is not a consistent snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct EngineStats {
@@ -39,7 +39,7 @@ pub struct EngineStats {
     /// The nodes of a cluster that have not answered, each as `label at address`. Their counts are missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_nodes: Vec<String>,
-    /// The time that `last_hour` covers. It is shorter than an hour after a start, or the end of another node.
+    /// The period that `last_hour` covers. It is less than an hour if a node recently started or stopped.
     pub window_ms: u64,
     /// The number of executions of any lane that the watchdog reports, by reason. Empty on a healthy node.
     pub stuck: BTreeMap<String, u64>,
@@ -88,7 +88,7 @@ pub struct Throughput {
     pub ended: u64,
     /// The number that ended with success.
     pub completed: u64,
-    /// The number that failed for good or expired.
+    /// The number that failed permanently or expired.
     pub failed: u64,
 }
 
@@ -116,7 +116,7 @@ impl ReadLaneDemand {
     }
 }
 
-/// The figures by which an autoscaler sizes the workers of a lane.
+/// The metrics that an autoscaler needs to scale the workers of a lane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct LaneDemand {

@@ -90,7 +90,7 @@ pub struct StreamFrames {
     pub frames: Vec<StreamFrame>,
     /// True if the range has frames after this page.
     pub has_more: bool,
-    /// The time since which the stream takes no frames.
+    /// When the stream stopped accepting frames.
     pub closed_at: Option<Rfc3339>,
     /// The reason for closing.
     pub closed_reason: Option<StreamCloseReason>,

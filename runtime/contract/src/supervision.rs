@@ -13,7 +13,7 @@ pub struct DescribeSupervision {}
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct SupervisionTree {
-    /// The kinds, each behind its supervisor.
+    /// The kinds, each listed after its supervisor.
     pub items: Vec<Supervised>,
     /// The nodes that have not answered, or are older than 0.4.0. Their counts are missing.
     pub missing_nodes: Vec<String>,

@@ -29,7 +29,7 @@ pub struct ReadThroughput {
 pub struct ThroughputSeries {
     /// The start of the first minute.
     pub start_at: Rfc3339,
-    /// The start of counting, or the last end of another node. The zeros of earlier minutes mean "unknown".
+    /// When counting started, or when another node last stopped. Zeros in earlier minutes mean "unknown".
     pub known_since_at: Rfc3339,
     /// The nodes of a cluster that have not answered, each as `label at address`. Their counts are missing.
     pub missing_nodes: Vec<String>,

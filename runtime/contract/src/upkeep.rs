@@ -11,7 +11,7 @@ pub struct ReconcileIndex {
     pub cursor: Option<String>,
     /// The approximate number of entries to check, from 1 to 10,000; by default 2,000.
     pub limit: Option<u32>,
-    /// Report flaws without mending them.
+    /// Report inconsistencies without repairing them.
     #[serde(default)]
     pub dry_run: bool,
 }
@@ -44,7 +44,7 @@ pub struct CheckJournals {
 pub struct IndexReconciled {
     /// The number of rows and entries checked. It depends on the store's layout.
     pub processed: u32,
-    /// The flaws among them. One execution may have several.
+    /// The inconsistencies found. One execution may have several.
     pub flaws: Vec<IndexFlaw>,
     /// The cursor of the next call; absent after the last.
     pub next: Option<String>,
@@ -60,7 +60,7 @@ pub struct IndexFlaw {
     pub place: String,
     /// The execution concerned, if any.
     pub execution_id: Option<ExecutionId>,
-    /// True if this call has mended it.
+    /// True if this call repaired the inconsistency.
     pub mended: bool,
 }
 
@@ -71,7 +71,7 @@ impl IndexFlaw {
     }
 }
 
-/// The kinds of flaws.
+/// The kinds of inconsistency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]

@@ -128,14 +128,14 @@ impl From<CreateQuotaPolicyWithWarnings> for CreateQuotaPolicy {
     }
 }
 
-/// The answer to creating a budget or a quota policy.
+/// The response to creating a budget or a quota policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct LimitAnswer {
     /// The outcome.
     #[serde(flatten)]
     pub outcome: LimitOutcome,
-    /// For people: each limit of 0, and each field in which an existing definition differs.
+    /// Warnings: each limit of 0, and each field in which an existing definition differs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -146,17 +146,17 @@ impl From<LimitOutcome> for LimitAnswer {
     }
 }
 
-/// The answer to counting or reserving amounts.
+/// The response to counting or reserving amounts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct UsageAnswer {
     /// The outcome.
     #[serde(flatten)]
     pub outcome: UsageOutcome,
-    /// The time for another try, if a reservation lacks only reserved room and the caller keeps its lease.
+    /// When to try again, if the reservation failed only because of other reservations and the caller keeps its lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_at: Option<Rfc3339>,
-    /// For people: a budget that does not exist or is stopped, and each dimension without a limit.
+    /// Warnings: a budget that does not exist or is stopped, and each dimension without a limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

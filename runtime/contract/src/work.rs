@@ -75,7 +75,7 @@ pub struct Assignment {
     pub terms: Option<TaskTerms>,
     /// Its mailbox and the actor's state, if it is a message.
     pub actor: Option<Box<ActorTask>>,
-    /// True if its lane takes fair turns. A long prefetch would undo them.
+    /// True if the lane uses fair scheduling. Prefetching many tasks would make it less fair.
     pub fair: bool,
     /// The time by which its claim may precede its arrival. A remote worker measures it, and it is never sent.
     #[doc(hidden)]
@@ -210,25 +210,34 @@ impl PollTasks {
     /// Checks the limits of the arguments.
     pub fn validate(&self) -> EngineResult<()> {
         if self.lanes.is_empty() || self.lanes.len() > LANES_MAX {
-            return Err(EngineError::invalid_input(format!("lanes: {}, 1 to {LANES_MAX}", self.lanes.len())));
+            return Err(EngineError::invalid_input(format!(
+                "lanes: a poll must name 1 to {LANES_MAX} lanes, got {}",
+                self.lanes.len()
+            )));
         }
         if self.credits == 0 || self.credits > CREDITS_MAX {
-            return Err(EngineError::invalid_input(format!("credits: {}, 1 to {CREDITS_MAX}", self.credits)));
+            return Err(EngineError::invalid_input(format!(
+                "credits: must be from 1 to {CREDITS_MAX}, but is {}",
+                self.credits
+            )));
         }
         if self.lease_ttl_ms < LEASE_TTL_MS_MIN {
             return Err(EngineError::invalid_input(format!(
-                "lease_ttl_ms: {}, at least {LEASE_TTL_MS_MIN}",
+                "lease_ttl_ms: must be at least {LEASE_TTL_MS_MIN}, but is {}",
                 self.lease_ttl_ms
             )));
         }
         if self.lease_ttl_ms > LEASE_TTL_MS_MAX {
-            let detail = format!("lease_ttl_ms: {}, from {LEASE_TTL_MS_MIN} to {LEASE_TTL_MS_MAX}", self.lease_ttl_ms);
+            let detail = format!(
+                "lease_ttl_ms: must be from {LEASE_TTL_MS_MIN} to {LEASE_TTL_MS_MAX}, but is {}",
+                self.lease_ttl_ms
+            );
             return Err(EngineError::invalid_input(detail));
         }
         CapabilitySet::parse_offered(self.capabilities.iter())?;
         if self.max_wait > POLL_WAIT_MAX {
             return Err(EngineError::invalid_input(format!(
-                "max_wait: {} ms, at most {}",
+                "max_wait: {} ms exceeds the limit of {} ms",
                 self.max_wait.as_millis(),
                 POLL_WAIT_MAX.as_millis()
             )));

@@ -26,7 +26,7 @@ pub struct PendingApproval {
     pub lane_id: LaneId,
     /// Its namespace.
     pub namespace: Namespace,
-    /// The matter to decide, in its handler's words. Reading it needs the scope `payloads`.
+    /// The handler's description of what to approve. Reading it needs the scope `payloads`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
     /// The start of the wait.

@@ -40,24 +40,29 @@ impl Order {
         text::optional(text::reason, "reason", self.reason.as_deref())?;
         match (action, self.priority) {
             (BulkAction::Priority, Some(0..=PRIORITY_MAX)) | (BulkAction::Cancel | BulkAction::Replay, None) => {}
-            (BulkAction::Priority, _) => return refuse(&format!("priority: give 0 to {PRIORITY_MAX}")),
-            _ => return refuse(&format!("priority: {action} takes none")),
+            (BulkAction::Priority, _) => return refuse(&format!("priority: must be from 0 to {PRIORITY_MAX}")),
+            _ => return refuse(&format!("priority: a bulk {action} does not accept a priority; leave it out")),
         }
         if self.limit == Some(0) {
-            return refuse("limit: give at least 1, or none");
+            return refuse("limit: must be at least 1; leave it out for no limit");
         }
         if self.filter.states.is_empty() {
             if action == BulkAction::Replay {
                 return refuse("state: name the states to replay, such as failed; `ended` includes completed ones");
             }
             if self.filter == Filter::default() {
-                return refuse("filter: it is empty; the state `open` selects all that have not ended");
+                return refuse(
+                    "filter: a bulk job needs at least one condition; \
+                     use the state `open` to select all unfinished executions",
+                );
             }
             self.filter.states = PublicState::ALL.to_vec();
         }
         self.filter.states.retain(applies);
         if self.filter.states.is_empty() {
-            return refuse(&format!("state: {action} applies to none of these states"));
+            return refuse(&format!(
+                "state: a bulk {action} does not apply to executions in any of these states; select other states"
+            ));
         }
         Ok(self)
     }
@@ -65,5 +70,7 @@ impl Order {
 
 /// Returns the refusal of an unknown job.
 pub fn unknown(bulk_id: BulkId) -> EngineError {
-    EngineError::invalid_input(format!("bulk_id: there is no job {bulk_id}; the last {KEPT_MAX} are kept"))
+    EngineError::invalid_input(format!(
+        "bulk_id: there is no job {bulk_id}; only the last {KEPT_MAX} bulk jobs are kept"
+    ))
 }

@@ -106,7 +106,7 @@ pub enum Fact {
     CreateRefused {
         /// The error's code.
         code: String,
-        /// The error in words.
+        /// The error message.
         message: String,
     },
     /// A signal was accepted and looked at by the open suspension. One that is

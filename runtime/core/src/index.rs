@@ -39,7 +39,7 @@ pub enum Queue {
     Suspended,
     /// Ended.
     Terminal {
-        /// The time of its end.
+        /// When the execution finished.
         completed_at: TimestampMs,
     },
 }

@@ -326,10 +326,10 @@ impl fmt::Display for PartitionKey {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum PartitionKeyError {
     /// It is not enclosed in braces.
-    #[error("a partition key is enclosed in braces")]
+    #[error("a partition key must be enclosed in braces")]
     MissingBraces,
     /// There is no colon inside the braces.
-    #[error("a partition key has the form {{prefix:index}}")]
+    #[error("a partition key must have the form {{prefix:index}}")]
     MalformedBody,
     /// The letters before the colon name no family.
     #[error("no partition family has the prefix {0:?}")]

@@ -61,7 +61,11 @@ impl FromStr for SearchCursor {
     fn from_str(text: &str) -> Result<Self, EngineError> {
         let read = |(id, ms): (&str, &str)| Some(Self(TimestampMs(ms.parse().ok()?), id.parse().ok()?));
         let place = text.trim().split_once('.').and_then(read);
-        place.ok_or_else(|| EngineError::invalid_input("cursor: give `next` of the page before, unchanged"))
+        place.ok_or_else(|| {
+            EngineError::invalid_input(
+                "cursor: not a valid cursor; pass the `next` value of the previous page unchanged",
+            )
+        })
     }
 }
 
@@ -111,7 +115,9 @@ impl Filter {
                 word => states.extend([PublicState::parse(word).ok_or_else(|| {
                     let known = PublicState::ALL.iter().map(|state| state.as_str()).collect::<Vec<_>>().join(", ");
                     let word = text::fitted(word, 64);
-                    EngineError::invalid_input(format!("state: {word:?} is none of {known}, open, ended"))
+                    EngineError::invalid_input(format!(
+                        "state: {word:?} is not a known state; use one of {known}, open, ended"
+                    ))
                 })?]),
             }
         }
@@ -128,11 +134,14 @@ impl Filter {
         let keyed = self.tag_parts().filter(|parts| !matches!(parts, (ANY_KEY, Some(_))));
         keyed.map(|(key, _)| validate_tag_key(key)).transpose()?;
         if self.group().is_some_and(|id| id.len() != 16 || !id.bytes().all(|byte| byte.is_ascii_hexdigit())) {
-            let detail = format!("error: after {IN_GROUP}, give the 16 digits of a group's id from `leasehold errors`");
+            let detail = format!(
+                "error: {IN_GROUP} must be followed by the 16 hexadecimal digits of an error group's id; \
+                 `leasehold errors` lists the ids"
+            );
             return Err(EngineError::invalid_input(detail));
         }
         if self.since.zip(self.until).is_some_and(|(since, until)| since >= until) {
-            return Err(EngineError::invalid_input("since: it must lie before `until`"));
+            return Err(EngineError::invalid_input("since: must be earlier than `until`"));
         }
         Ok(())
     }

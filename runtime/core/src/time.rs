@@ -94,7 +94,10 @@ impl serde::de::Visitor<'_> for EitherForm {
         // Before 1973 and after 9999, the number is a year, or has another unit.
         match ms {
             0 | 100_000_000_000..253_402_300_800_000 => Ok(at),
-            _ => Err(E::custom(format_args!("{ms} is {at} as milliseconds; give {}", Self::FORMS))),
+            _ => Err(E::custom(format_args!(
+                "{ms} read as milliseconds is {at}, which is probably a mistake; give {}",
+                Self::FORMS
+            ))),
         }
     }
 

@@ -39,7 +39,9 @@ pub(crate) async fn issue(
 /// Returns a value that may stand in the query or in the body.
 fn agreed(name: &str, query: Option<String>, body: Option<String>) -> Result<Option<String>, Refusal> {
     if query.is_some() && body.is_some() && query != body {
-        return Err(Refusal::invalid_input(format!("{name}: the body differs from the query; leave it out")));
+        return Err(Refusal::invalid_input(format!(
+            "{name}: the body and the query string have different values; give it in only one of them"
+        )));
     }
     Ok(query.or(body))
 }

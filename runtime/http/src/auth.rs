@@ -40,8 +40,10 @@ mod tests {
             let answer = api.send(method.clone(), path, None).await;
             assert_eq!(answer.status, StatusCode::UNAUTHORIZED, "{method} {path}");
             let error = "missing or invalid Authorization header";
-            let message =
-                format!("{error}; send `Bearer` and a key that has not expired, and was not revoked or rotated");
+            let message = format!(
+                "{error}; send `Authorization: Bearer KEY` with an API key that has not expired \
+                 and was not revoked or rotated"
+            );
             assert_eq!(answer.body, json!({"error": error, "code": "unauthorized", "message": message}));
             assert_eq!(answer.header("www-authenticate"), Some("Bearer"));
         }

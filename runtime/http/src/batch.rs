@@ -65,7 +65,7 @@ pub(crate) struct BatchAnswer {
     items: Vec<BatchOutcome>,
 }
 
-/// The answer of one call.
+/// The response of one call.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(tag = "outcome", content = "answer", rename_all = "snake_case")]
 pub(crate) enum BatchOutcome {
@@ -81,7 +81,7 @@ pub(crate) enum BatchOutcome {
     Refused(Box<ItemError>),
     /// The steps are stored.
     Written(StepsWritten),
-    /// The finish is decided. Its own outcome says whether it is stored.
+    /// `finish_messages` was processed. Its own outcome says whether the changes were stored.
     Finished(MessagesFinished),
 }
 

@@ -79,7 +79,7 @@ impl Bound {
 
     fn refuse(&self, rank: Rank) -> Refusal {
         self.refused[rank as usize].fetch_add(1, Relaxed);
-        let message = "other request bodies fill the memory that http.limits.in_flight_bytes allows";
+        let message = "the server has reached http.limits.in_flight_bytes, its memory limit for request bodies";
         if let Some(repeats) = self.warnings.admit("full") {
             tracing::warn!(repeats, max = self.max, "a request was refused: {message}");
         }

@@ -69,7 +69,7 @@ impl Cors {
             (true, false) => Err(CorsError::OnlyInvalid(invalid)),
             (false, _) => {
                 for entry in invalid {
-                    tracing::warn!(entry, "left out a CORS origin that is not of the form scheme://host[:port]");
+                    tracing::warn!(entry, "ignoring a CORS origin that is not of the form scheme://host[:port]");
                 }
                 Ok(Self::Origins(origins.into()))
             }

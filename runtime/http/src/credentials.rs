@@ -31,7 +31,7 @@ pub(crate) fn take_from_query(request: &mut Request) -> Result<Option<String>, R
     let token = match tokens[..] {
         [] => return Ok(None),
         [pair] => form_urlencoded::parse(pair.as_bytes()).next().map(|(_, token)| token.into_owned()),
-        _ => return Err(Refusal::invalid_input("query: `token` stands twice; send it once")),
+        _ => return Err(Refusal::invalid_input("query: `token` appears twice; send it once")),
     };
     let rest = format!("{}?{}", request.uri().path(), others.join("&"));
     *request.uri_mut() = rest.parse().map_err(|error| Refusal::invalid_input(format!("query: {error}")))?;

@@ -101,10 +101,14 @@ impl Refusal {
     /// A create that differs from the execution its key or id stands for.
     pub fn different(execution: Named, differs: Vec<String>) -> Self {
         let detail = if differs == [leasehold_contract::DIFFERS_UNKNOWN] {
-            "the key belongs to an execution that has ended and was removed, so the request cannot be compared"
+            "the idempotency key belongs to a finished execution that was removed, \
+             so this request cannot be compared with the original"
                 .to_owned()
         } else {
-            format!("the key or id belongs to an execution with another {}; use a new one", differs.join(", "))
+            format!(
+                "the idempotency key or id belongs to an execution with a different {}; use a new key or id",
+                differs.join(", ")
+            )
         };
         let mut refusal = Self::coded(StatusCode::CONFLICT, "idempotency_conflict", &detail);
         refusal.0.envelope.details = Some(Details::Different { execution, differs });
@@ -140,7 +144,8 @@ impl Refusal {
 
     /// A body over its limit.
     pub fn too_large(limit_bytes: usize, route: String, remedy: &str) -> Self {
-        let (code, message) = ("payload_too_large", format!("the body may have {limit_bytes} bytes; {remedy}"));
+        let (code, message) =
+            ("payload_too_large", format!("the request body is limited to {limit_bytes} bytes; {remedy}"));
         let mut refusal = Self::worded(StatusCode::PAYLOAD_TOO_LARGE, code, code, message);
         refusal.0.envelope.limit_bytes = Some(limit_bytes);
         refusal.0.envelope.route = Some(route);
@@ -150,8 +155,9 @@ impl Refusal {
     /// A caller without the token.
     pub fn unauthorized() -> Self {
         let error = "missing or invalid Authorization header";
-        Self::worded(StatusCode::UNAUTHORIZED, error, "unauthorized", error)
-            .with_hint("send `Bearer` and a key that has not expired, and was not revoked or rotated")
+        Self::worded(StatusCode::UNAUTHORIZED, error, "unauthorized", error).with_hint(
+            "send `Authorization: Bearer KEY` with an API key that has not expired and was not revoked or rotated",
+        )
     }
 
     /// A denial of access. Every wrong key gets the same answer, so that it tells nothing about other keys.

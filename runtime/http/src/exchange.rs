@@ -106,7 +106,7 @@ fn commands(
     let (named, sent) = (all.iter().filter_map(Completion::size).fold(0, usize::saturating_add), results.len());
     if named != sent {
         return Err(Refusal::invalid_input(format!(
-            "completions: they name {named} bytes of results, and {sent} follow"
+            "completions: the result sizes add up to {named} bytes, but {sent} bytes were sent"
         )));
     }
     let tag = api.tag();

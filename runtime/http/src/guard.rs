@@ -116,7 +116,7 @@ pub(crate) fn check(request: &Request, hosts: &Hosts, cors: &Cors) -> Result<(),
         } else {
             "add it to http.hosts, or set http.token"
         };
-        let message = format!("the Host `{}` is not a name of this server; {remedy}", quoted(host));
+        let message = format!("the Host `{}` is not an allowed host name for this server; {remedy}", quoted(host));
         return Err(Refusal::coded(StatusCode::FORBIDDEN, "host_not_allowed", &message));
     }
     let is_own = |origin: &[u8]| {
@@ -129,7 +129,10 @@ pub(crate) fn check(request: &Request, hosts: &Hosts, cors: &Cors) -> Result<(),
     {
         let remedy =
             if is_mounted { "use HttpApi::new with a token" } else { "add it to http.cors_origins, or set http.token" };
-        let message = format!("the Origin `{}` may not change anything; {remedy}", quoted(origin.as_bytes()));
+        let message = format!(
+            "requests from the Origin `{}` are not allowed to change data; {remedy}",
+            quoted(origin.as_bytes())
+        );
         return Err(Refusal::coded(StatusCode::FORBIDDEN, "origin_not_allowed", &message));
     }
     Ok(())

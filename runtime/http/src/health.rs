@@ -28,7 +28,7 @@ async fn ping(server: &Server) -> Result<(), Refusal> {
     let answered = tokio::time::timeout(PING_MAX, server.unguarded().ping()).await;
     let Err(error) = answered.map_err(|_| Refusal::unhealthy("the store does not answer"))? else { return Ok(()) };
     if let Some(repeats) = server.failures.admit("unhealthy") {
-        tracing::warn!(%error, repeats, "the store does not answer the health check");
+        tracing::warn!(%error, repeats, "health check failed: the store is not responding");
     }
     let cause = server.extras.store_trouble.as_ref().and_then(|trouble| trouble());
     Err(Refusal::unhealthy(cause.as_deref().unwrap_or("the store")))

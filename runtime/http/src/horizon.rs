@@ -21,7 +21,7 @@ pub(crate) async fn explain(server: &Server, path: &str, refusal: Refusal) -> Re
         Ok(Some(at)) => refusal.removed_up_to(at),
         Ok(None) => refusal,
         Err(error) => {
-            tracing::debug!(%error, "a refusal goes without the horizon of retention");
+            tracing::debug!(%error, "failed to read the retention horizon for an error response");
             refusal
         }
     }

@@ -65,7 +65,7 @@ pub(crate) fn within(field: &str, value: u64, least: u64, most: u64) -> Result<u
     if (least..=most).contains(&value) {
         return Ok(value);
     }
-    Err(Refusal::invalid_input(format!("{field}: {value}, from {least} to {most}")))
+    Err(Refusal::invalid_input(format!("{field}: must be from {least} to {most}, but is {value}")))
 }
 
 /// The fields of a request that determine its execution's partition.
@@ -91,7 +91,9 @@ impl Api {
             let id: ExecutionId = parse("execution_id", text)?;
             self.check_partition("execution_id", id.partition())?;
             if placement.partition_id.is_some_and(|partition| partition != id.partition()) {
-                return Err(Refusal::invalid_input(format!("partition_id: not the partition of {id}")));
+                return Err(Refusal::invalid_input(format!(
+                    "partition_id: does not match the partition of {id}; leave partition_id out"
+                )));
             }
             return Ok(id);
         }

@@ -36,12 +36,14 @@ impl Api {
             return Ok(Proof::Fence(fence.map(triple).transpose()?.unwrap_or_default()));
         };
         if fence.is_some() {
-            return Err(Refusal::invalid_input("handle and fence: give one of them"));
+            return Err(Refusal::invalid_input("handle and fence: give only one of them"));
         }
         let held = self.held(handle)?;
         if held.payload.execution_id != target {
             let own = held.payload.execution_id;
-            return Err(Refusal::invalid_input(format!("handle: it is for {own}, the path names {target}")));
+            return Err(Refusal::invalid_input(format!(
+                "handle: this handle is for the execution {own}, but the path names {target}"
+            )));
         }
         Ok(Proof::Handle(Box::new(held)))
     }
@@ -66,7 +68,9 @@ impl Api {
             let agrees = |given: &str| given == text || id(given).is_some_and(|given| Some(given) == id(&text));
             let given = fields.insert(name.clone(), text.as_str().into()).filter(|given| !given.is_null());
             if given.is_some_and(|given| !given.as_str().is_some_and(agrees)) {
-                return Err(Refusal::invalid_input(format!("{name}: the body differs from the path; leave it out")));
+                return Err(Refusal::invalid_input(format!(
+                    "{name}: the body and the path have different values; leave it out of the body"
+                )));
             }
         }
         row.lease_fields.map_or(Ok(()), |form| self.unpack_handle(form, fields))
@@ -82,13 +86,15 @@ impl Api {
             _ => ("lease_epoch", json!(lease.lease_epoch)),
         };
         if fields.insert(name.to_owned(), value).is_some_and(|given| !given.is_null()) {
-            return Err(Refusal::invalid_input(format!("handle and {name}: give one of them")));
+            return Err(Refusal::invalid_input(format!("handle and {name}: give only one of them")));
         }
         let own = lease.execution_id;
         if let Some(given) = fields.insert("execution_id".to_owned(), json!(own)).filter(|given| !given.is_null()) {
             let named: ExecutionId = ids::parse("execution_id", given.as_str().unwrap_or_default())?;
             if named != own {
-                return Err(Refusal::invalid_input(format!("handle: it is for {own}, the request names {named}")));
+                return Err(Refusal::invalid_input(format!(
+                    "handle: this handle is for the execution {own}, but the request names {named}"
+                )));
             }
         }
         Ok(())

@@ -15,7 +15,10 @@ const DENIALS: &str = "leasehold_access_denials_total";
 
 pub(crate) fn mount(routes: &mut Routes, metrics: Arc<dyn Metrics>) {
     routes.mount(&ROW, endpoint(), move |State(api): State<Api>| async move {
-        let head = format!("# HELP {DENIALS} Calls that access refused, by code\n# TYPE {DENIALS} counter\n");
+        let head = format!(
+            "# HELP {DENIALS} Requests denied by authentication or authorization, \
+             by error code\n# TYPE {DENIALS} counter\n"
+        );
         let counts =
             api.access.denials().into_iter().map(|(code, count)| format!("{DENIALS}{{code=\"{code}\"}} {count}\n"));
         let text: String = [metrics.scrape().await, head].into_iter().chain(counts).collect();

@@ -27,7 +27,7 @@ impl Target {
         if named == self.0 {
             return Ok(self.0);
         }
-        Err(Refusal::invalid_input(format!("execution_id: the body names {named}, the path {}", self.0)))
+        Err(Refusal::invalid_input(format!("execution_id: the body names {named}, but the path names {}", self.0)))
     }
 }
 
@@ -51,7 +51,7 @@ impl FlowTarget {
         if named == self.0 {
             return Ok(self.0);
         }
-        Err(Refusal::invalid_input(format!("flow_id: the body names {named}, the path {}", self.0)))
+        Err(Refusal::invalid_input(format!("flow_id: the body names {named}, but the path names {}", self.0)))
     }
 }
 

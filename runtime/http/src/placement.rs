@@ -19,7 +19,8 @@ pub(crate) struct PlacementAnswer {
     partitions: Vec<u16>,
     /// The server's time, from which a client makes ordered ids.
     now_ms: i64,
-    /// True if every rule of retention keeps an ended execution for ten minutes. Its id then makes a repeat safe.
+    /// True if every retention rule keeps finished executions for at least ten minutes. It is then safe to retry a
+    /// submission with the same id.
     keeps_ended: bool,
 }
 

@@ -15,7 +15,7 @@ pub enum SecretError {
     #[error("the token is empty")]
     Empty,
     /// No header can carry it as it is.
-    #[error("the token holds a character that is not printable ASCII, or a space")]
+    #[error("the token must contain only printable ASCII characters, without spaces")]
     NotPrintable,
 }
 

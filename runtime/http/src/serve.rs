@@ -210,7 +210,7 @@ pub async fn serve_on(
     close.send_replace(true);
     // The last connection drops the last receiver.
     if tokio::time::timeout(DRAIN, close.closed()).await.is_err() {
-        tracing::warn!("requests were still under way when the server stopped");
+        tracing::warn!("requests were still in progress when the server stopped");
     }
     Ok(())
 }
@@ -261,7 +261,7 @@ async fn accept(listener: &TcpListener, shared: &Arc<Shared>) {
 impl Shared {
     fn limit_reached(&self) -> String {
         format!(
-            "all {} connections are in use, so further waiting requests are refused; \
+            "all {} connections are in use, so new long-polling requests are rejected; \
              raise the limit of open files (ulimit -n) or http.max_connections",
             self.max_connections
         )

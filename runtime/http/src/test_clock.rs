@@ -28,7 +28,7 @@ pub(crate) fn mount(routes: &mut Routes, clock: TestClock) {
 async fn advance(clock: TestClock, request: AdvanceRequest) -> Result<Json<Value>, Refusal> {
     ids::within("wait_ms", request.wait_ms, 0, WAIT_MAX_MS)?;
     if request.by_ms.is_some() && request.to_ms.is_some() {
-        return Err(Refusal::invalid_input("by_ms and to_ms: both name the goal; send one of them"));
+        return Err(Refusal::invalid_input("by_ms and to_ms: give only one of them"));
     }
     Ok(Json(clock(request).await?))
 }

@@ -12,7 +12,7 @@ macro_rules! operations {
             executions {
                 create_execution: POST "/v1/executions" [
                     needs(Submit, New), unaudited, everyday, grows, repeatable, cli("submit"),
-                    summary("Create an execution, or find the one that its idempotency key or id names.")];
+                    summary("Create an execution, or return the existing one with the same idempotency key or id.")];
                 create_executions: POST "/v1/executions/bulk" [
                     needs(Submit, New), unaudited, everyday, grows, repeatable,
                     summary("Create many executions, with an outcome for each.")];
@@ -24,9 +24,9 @@ macro_rules! operations {
                 replay_execution_with_warnings: POST "/v1/executions/{execution_id}/replay" [
                     needs(Operate, Execution), released_name, extends(replay_execution), everyday, touches_flow,
                     cli("replay"),
-                    summary("Run an ended execution once more.")];
+                    summary("Run a finished execution again.")];
                 replay_execution: POST "/v1/executions/{execution_id}/replay" [needs(Operate, Execution), touches_flow,
-                    summary("Run an ended execution once more, and return no warnings.")];
+                    summary("Run a finished execution again, without returning warnings.")];
                 change_priority: PUT "/v1/executions/{execution_id}/priority" [
                     needs(Operate, Execution), repeatable, cli("priority"),
                     summary("Change the priority of a waiting or delayed execution.")];
@@ -38,7 +38,7 @@ macro_rules! operations {
                     summary("Expire an execution whose attempt timeout or deadline has passed.")];
                 promote_delayed: POST "/v1/executions/{execution_id}/promote" [
                     needs(Operate, Execution), repeatable, cli("promote"),
-                    summary("Make a delayed execution ready, if its time has come or at once.")];
+                    summary("Make a delayed execution ready to run, either when it is due or immediately.")];
                 set_execution_tag: PUT "/v1/executions/{execution_id}/tags/{key}" [
                     needs(Submit, Execution), unaudited, repeatable,
                     summary("Set one tag of an execution.")];
@@ -77,17 +77,17 @@ macro_rules! operations {
                     summary("Complete an execution by its fence, or as an operator.")];
                 fail: POST "/v1/executions/{execution_id}/fail" [
                     needs(Work, Lease), everyday, holder, repeatable, touches_flow,
-                    summary("Fail the running attempt, so that the policy retries or ends the execution.")];
+                    summary("Fail the running attempt, and retry the execution if its policy allows.")];
                 fail_execution: POST "/v1/executions/{execution_id}/fail" [
                     needs(Work, Lease), or(Operate), holder, repeatable, touches_flow,
                     summary("Fail an attempt by its fence, or as an operator.")];
                 delay: POST "/v1/executions/{execution_id}/delay" [needs(Work, Lease), holder,
-                    summary("Return a lease, and continue the same attempt at a later time.")];
+                    summary("Release a lease, and continue the same attempt at a later time.")];
                 wait_children: POST "/v1/executions/{execution_id}/wait-children" [
                     needs(Work, Lease), holder, touches_flow,
-                    summary("Return a lease until the execution's dependencies have ended.")];
+                    summary("Release a lease, and wait until the execution's dependencies have finished.")];
                 revoke_lease: POST "/v1/executions/{execution_id}/revoke-lease" [needs(Operate, Execution),
-                    cli("restart"), summary("Take a lease from its worker.")];
+                    cli("restart"), summary("Revoke a worker's lease, so that the execution can be reclaimed.")];
                 mark_lease_expired_if_due: POST "/v1/executions/{execution_id}/mark-expired" [
                     needs(Operate, Execution), manual, repeatable,
                     summary("Mark a lease as expired if its time has passed.")];
@@ -100,10 +100,10 @@ macro_rules! operations {
                 list_expired_leases: GET "/v1/expired-leases" [needs(Read, Server), manual,
                     summary("List the running executions whose lease has expired.")];
                 block_route: POST "/v1/executions/{execution_id}/block" [needs(Operate, Server), manual,
-                    summary("Set a ready execution aside because no worker fits it.")];
+                    summary("Block a ready execution because no worker can run it.")];
                 block_execution_for_admission: POST "/v1/executions/{execution_id}/block" [
                     needs(Operate, Server), manual,
-                    summary("Set a ready execution aside because a limit refuses it.")];
+                    summary("Block a ready execution because a budget or quota does not admit it.")];
                 unblock_execution: POST "/v1/executions/{execution_id}/unblock" [needs(Operate, Server), manual,
                     summary("Make a blocked execution ready again.")];
             }
@@ -111,7 +111,7 @@ macro_rules! operations {
                 create_waitpoint: POST "/v1/executions/{execution_id}/waitpoints" [needs(Work, Lease), holder, mints,
                     summary("Create a waitpoint before a suspension, to hand out its token first.")];
                 suspend: POST "/v1/executions/{execution_id}/suspend" [needs(Work, Lease), everyday, holder, mints,
-                    summary("Return a lease until signals, approvals or a timeout resume the execution.")];
+                    summary("Suspend an execution until signals, approvals or a timeout resume it.")];
                 suspend_by_triple: POST "/v1/executions/{execution_id}/suspend" [needs(Work, Lease), holder, mints,
                     summary("Suspend an execution by its fence.")];
                 observe_signals: POST "/v1/executions/{execution_id}/observe-signals" [
@@ -128,7 +128,7 @@ macro_rules! operations {
                     summary("Approve or reject for a person whom the caller has authenticated.")];
                 deliver_approval_signal: POST "/v1/executions/{execution_id}/approval-signal" [
                     needs(Approve, Execution), holder,
-                    summary("Approve or reject at the waitpoint that an id names.")];
+                    summary("Approve or reject at the waitpoint with the given id.")];
                 resume_execution: POST "/v1/executions/{execution_id}/resume" [needs(Operate, Execution), cli("resume"),
                     summary("Resume a suspended execution, whatever its condition.")];
                 read_waitpoint_token: GET "/v1/partitions/{partition}/waitpoints/{waitpoint_id}/token" [
@@ -178,7 +178,7 @@ macro_rules! operations {
                     summary("Resolve one dependency with the outcome of its upstream member.")];
                 cascade_completion: POST "/v1/executions/{execution_id}/cascade" [
                     needs(Operate, Execution), manual, repeatable, touches_flow, cli("flow cascade"),
-                    summary("Resolve all dependencies on an ended member.")];
+                    summary("Resolve all dependencies on a finished member.")];
                 evaluate_flow_eligibility: GET "/v1/executions/{execution_id}/flow-eligibility" [
                     needs(Read, Execution), manual, cli("flow eligibility"),
                     summary("Check whether a member's dependencies allow it to run.")];
@@ -256,7 +256,7 @@ macro_rules! operations {
                     summary("Show an execution with its state, reason and progress.")];
                 compare_execution: POST "/v1/executions/{execution_id}/compare" [
                     needs(Payloads, Execution), further_read, reads,
-                    summary("Show how a repeated create differs from the stored execution.")];
+                    summary("Show how a create request differs from the existing execution.")];
                 replay_flow: POST "/v1/flows/{flow_id}/replay" [needs(Operate, Flow), touches_flow, cli("flow replay"),
                     summary("Run a flow again from where it failed.")];
                 list_recent_flows: GET "/v1/flows" [needs(Read, Filter), cli("flow list"),
@@ -277,13 +277,13 @@ macro_rules! operations {
                 prepare: POST "/v1/admin/prepare" [needs(Admin, Server), repeatable,
                     summary("Bring the store's schema up to date.")];
                 ping: GET "/v1/ping" [needs(Any, Nothing),
-                    summary("Check that the store answers.")];
+                    summary("Check that the store is reachable.")];
                 shutdown_prepare: POST "/v1/admin/shutdown-prepare" [needs(Admin, Server),
                     summary("Stop taking new work, and wait for the calls in progress.")];
                 server_time_ms: GET "/v1/time" [needs(Any, Nothing),
                     summary("Show the store's clock.")];
                 capabilities: GET "/v1/capabilities" [needs(Any, Nothing),
-                    summary("Show the engine's version and the operations that it serves.")];
+                    summary("Show the engine's version and the operations that it supports.")];
                 backend_label: GET "/v1/ping" [needs(Any, Nothing),
                     summary("Show the kind of store.")];
             }

@@ -24,11 +24,11 @@ pub struct WhoamiAnswer {
     pub key_id: Option<String>,
     /// The scopes that the caller has.
     pub scopes: Vec<String>,
-    /// The namespace to which the caller is confined; null for all.
+    /// The namespace to which the caller is restricted, or null for all namespaces.
     pub namespace: Option<String>,
-    /// The shared lanes to which a confined caller may submit.
+    /// The shared lanes to which a namespace-scoped caller may submit.
     pub lanes: Vec<String>,
-    /// The ids of the budgets and quota policies that a confined caller's work gets.
+    /// The ids of the budgets and quota policies that a namespace-scoped caller's work gets.
     pub limits: Vec<String>,
     /// The time at which the key stops working.
     pub expires_at: Option<Rfc3339>,
@@ -53,7 +53,7 @@ pub struct WhoamiAnswer {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ReadTokenRequest {
-    /// The life of the token; 900,000 by default, from 1,000 to 86,400,000.
+    /// The lifetime of the token, from 1,000 to 86,400,000 ms. The default is 900,000.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
 }
@@ -65,7 +65,7 @@ impl ReadTokenRequest {
     }
 }
 
-/// A token that opens the output, the state and the result of one execution.
+/// A token that can read the output, state and result of one execution.
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ReadTokenAnswer {

@@ -21,7 +21,7 @@ pub struct AddressQuery {
     pub namespace: Option<String>,
 }
 
-/// The answer of `send_to_actor`.
+/// The response of `send_to_actor`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct SendToActorAnswer {
@@ -78,7 +78,7 @@ pub struct ActorTokenRequest {
     pub namespace: Option<String>,
     /// The top-level members of the state that the token shows, or `*` for all.
     pub fields: Vec<String>,
-    /// The life of the token; 900,000 by default, from 1,000 to 86,400,000.
+    /// The lifetime of the token, from 1,000 to 86,400,000 ms. The default is 900,000.
     pub ttl_ms: Option<u64>,
 }
 

@@ -24,7 +24,7 @@ pub struct AssignmentView {
     /// Its mailbox and the actor's state, if it is a message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub actor: Option<Box<ActorTask>>,
-    /// True if its lane takes fair turns. A long prefetch would undo them.
+    /// True if the lane uses fair scheduling. Prefetching many tasks would make it less fair.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub fair: bool,
 }
@@ -69,7 +69,7 @@ impl TryFrom<AssignmentView> for Assignment {
     }
 }
 
-/// The answer of `poll_tasks`.
+/// The response of `poll_tasks`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = PollTasksAnswer)]
 #[non_exhaustive]

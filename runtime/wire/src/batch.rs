@@ -52,8 +52,8 @@ pub struct PrefetchingPoll {
     pub worker_id: String,
     /// The body of `poll_tasks`.
     pub request: PollTasksRequest,
-    /// The number of its credits for which the worker has no free slot. They get only tasks that may wait for one.
-    /// A server before 0.4.0 refuses the whole batch.
+    /// How many of the credits are for prefetching, beyond the worker's free slots. They only receive tasks that may
+    /// wait for a slot. A server before 0.4.0 rejects the whole batch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefetch: Option<u32>,
 }
@@ -72,7 +72,7 @@ pub struct BatchAnswer {
     pub items: Vec<BatchOutcome>,
 }
 
-/// The answer of one call.
+/// The response of one call.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "outcome", content = "answer", rename_all = "snake_case")]
 pub enum BatchOutcome {

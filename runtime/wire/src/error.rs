@@ -12,7 +12,7 @@ use leasehold_core::wire::intern;
 use serde::{Deserialize, Serialize, Serializer};
 use utoipa::ToSchema;
 
-/// A refusal. Programs read `code`, and show `message`.
+/// An error response. Check `code` in your program, and show `message` to people.
 // `code` and `message` are optional here, because older servers and proxies leave them out.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Envelope {
@@ -63,7 +63,7 @@ pub struct Fault {
     pub field: String,
 }
 
-/// Details with which a caller distinguishes a repeat of its own call from another caller's.
+/// Details that let a caller tell a retry of its own call from another caller's call.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(untagged)]
 pub enum Details {
@@ -71,7 +71,7 @@ pub enum Details {
     NotActive(NotActive),
     /// The dependency that is there.
     Existing(Box<EdgeView>),
-    /// The execution that an idempotency key stands for.
+    /// The execution that already has this idempotency key.
     Different {
         /// The execution.
         #[serde(flatten)]
@@ -81,7 +81,7 @@ pub enum Details {
     },
 }
 
-/// The values of an error that its message has only as prose.
+/// The values in an error's message, as structured fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Facts {
     /// The operation, pool, store, key or flow that the error names.
@@ -90,7 +90,7 @@ pub struct Facts {
     /// The limit, elapsed milliseconds, partition or slot that the error names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
-    /// The store's own words.
+    /// The error message from the store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reported: Option<String>,
     /// The place at which a stream can be resumed.

@@ -45,7 +45,7 @@ pub struct CreateExecutionRequest {
     /// The caller's name.
     #[serde(default)]
     pub creator_identity: String,
-    /// Makes a repeat safe.
+    /// Makes the call safe to retry.
     pub idempotency_key: Option<String>,
     /// Labels with keys of the form `namespace.name`.
     #[serde(default)]
@@ -155,7 +155,7 @@ pub enum CreatedItem {
     },
 }
 
-/// The answer of `create_executions`: a result for each item, in order.
+/// The response of `create_executions`: a result for each item, in order.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct CreateExecutionsAnswer(pub Vec<CreatedItem>);
 
@@ -246,7 +246,8 @@ pub struct ProgressRequest {
     pub percent: Option<i64>,
     /// A text for people.
     pub message: Option<String>,
-    /// With `codec_failing`, the message is a report for `explain`, and the handler's own stays. An empty one ends it.
+    /// With `codec_failing`, the message is shown by `explain` and does not replace the handler's progress message. An
+    /// empty message clears it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
 }

@@ -84,14 +84,14 @@ pub struct ListEdgesQuery {
     pub incoming: Option<String>,
 }
 
-/// The answer of `list_edges`.
+/// The response of `list_edges`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListEdgesAnswer {
     /// The dependencies.
     pub edges: Vec<EdgeView>,
 }
 
-/// The answer of `describe_flow`.
+/// The response of `describe_flow`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct DescribeFlowAnswer {
     /// The flow.
@@ -121,7 +121,7 @@ pub struct DescribeFlowAnswer {
     /// The policy of the cancellation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cancellation_policy: Option<CancellationPolicy>,
-    /// The instants of this answer as RFC 3339.
+    /// The timestamps of this response in RFC 3339 format.
     pub times: Times,
     /// Labels with keys of the form `namespace.name`.
     pub tags: BTreeMap<String, String>,
@@ -285,7 +285,7 @@ impl From<MemberView> for MemberStatus {
     }
 }
 
-/// The answer of `list_flow_members`.
+/// The response of `list_flow_members`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListFlowMembersAnswer {
     /// The members.
@@ -337,7 +337,7 @@ impl From<RecentFlowView> for RecentFlow {
     }
 }
 
-/// The answer of `list_recent_flows`.
+/// The response of `list_recent_flows`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListRecentFlowsAnswer {
     /// The entries of this page.
@@ -373,21 +373,21 @@ pub enum ListFlowsAnswer {
     Recent(ListRecentFlowsAnswer),
 }
 
-/// The answer of `evaluate_flow_eligibility`.
+/// The response of `evaluate_flow_eligibility`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct EvaluateFlowEligibilityAnswer {
     /// `eligible`, or the reason why the execution cannot run.
     pub status: FlowEligibility,
 }
 
-/// The answer of `project_flow_summary`.
+/// The response of `project_flow_summary`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ProjectFlowSummaryAnswer {
     /// True if the flow has anything to summarize.
     pub projected: bool,
 }
 
-/// The answer of `resolve_execution_flow_id`.
+/// The response of `resolve_execution_flow_id`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ResolveExecutionFlowIdAnswer {
     /// The flow.

@@ -21,7 +21,7 @@ pub struct ScanEligibleExecutionsQuery {
     pub limit: Option<usize>,
 }
 
-/// The answer of `scan_eligible_executions`.
+/// The response of `scan_eligible_executions`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ScanEligibleExecutionsAnswer {
     /// The executions, in order.
@@ -132,7 +132,7 @@ pub struct ClaimResumedExecutionRequest {
     pub lease_id: Option<String>,
     /// The duration of the lease.
     pub lease_ttl_ms: u64,
-    /// Refuses the claim if another attempt would go on.
+    /// Rejects the claim if it would resume a different attempt.
     pub current_attempt_index: Option<AttemptIndex>,
     /// The time that the attempt has left.
     pub remaining_attempt_timeout_ms: Option<u64>,
@@ -244,7 +244,7 @@ impl From<ClaimForWorker> for ClaimForWorkerRequest {
     }
 }
 
-/// The answer of `claim_for_worker`.
+/// The response of `claim_for_worker`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ClaimForWorkerAnswer {
     /// The execution.
@@ -360,7 +360,7 @@ impl From<ReclaimExecution> for ReclaimExecutionRequest {
     }
 }
 
-/// The answer of `reclaim_execution`.
+/// The response of `reclaim_execution`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub enum ReclaimExecutionAnswer {
     /// The worker holds the execution under a new attempt.

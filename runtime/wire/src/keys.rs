@@ -62,7 +62,7 @@ impl From<RotateHmacSecret> for RotateWaitpointHmacSecretAllRequest {
     }
 }
 
-/// The answer of `rotate_waitpoint_hmac_secret_all`.
+/// The response of `rotate_waitpoint_hmac_secret_all`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RotateWaitpointHmacSecretAllAnswer {
     /// The number of partitions that now mint with the key.

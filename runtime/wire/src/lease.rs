@@ -10,7 +10,7 @@ use leasehold_core::time::TimestampMs;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// A fence as a request gives it. A part of one is for the engine to refuse.
+/// The fence in a request. The engine rejects an incomplete fence.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Fence {
     /// The lease.
@@ -65,7 +65,7 @@ pub struct LeaseView {
     /// The reason for the attempt. Absent where the operation returns only a handle.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attempt_type: Option<AttemptType>,
-    /// The time at which the lease lapses. Absent where the operation returns only a handle.
+    /// The time at which the lease expires. Absent where the operation returns only a handle.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lease_expires_at: Option<TimestampMs>,
     /// The duration of the lease.
@@ -131,7 +131,8 @@ impl LeaseView {
 /// Rebuilds a handle that a server has issued.
 pub(crate) fn issued(handle: Base64, kind: HandleKind) -> EngineResult<Handle> {
     let opaque = Vec::from(handle.decoded("handle")?);
-    let backend = BackendTag::of_handle(&opaque).ok_or_else(|| unreadable("a handle of an unknown store"))?;
+    let backend = BackendTag::of_handle(&opaque)
+        .ok_or_else(|| unreadable("the handle was issued by an unknown kind of store"))?;
     Ok(Handle { backend, kind, opaque })
 }
 
@@ -153,8 +154,8 @@ impl TryFrom<LeaseView> for ClaimedExecution {
             lease_epoch: lease.lease_epoch,
             attempt_index: lease.attempt_index,
             attempt_id: lease.attempt_id,
-            attempt_type: lease.attempt_type.ok_or_else(|| unreadable("no attempt_type"))?,
-            lease_expires_at: lease.lease_expires_at.ok_or_else(|| unreadable("no lease_expires_at"))?,
+            attempt_type: lease.attempt_type.ok_or_else(|| unreadable("attempt_type is missing"))?,
+            lease_expires_at: lease.lease_expires_at.ok_or_else(|| unreadable("lease_expires_at is missing"))?,
             lease_ttl_ms: lease.lease_ttl_ms,
             lane_id: lease.lane_id,
             worker_instance_id: lease.worker_instance_id,

@@ -29,9 +29,9 @@ pub struct ClaimRequest {
     pub capabilities: Vec<String>,
     /// The duration of the lease.
     pub lease_ttl_ms: u32,
-    /// Without it an answer is given at once.
+    /// How long to wait for work. By default the call returns immediately.
     pub max_wait_ms: Option<u64>,
-    /// A UUID. A repeat with the same one returns the same work.
+    /// A UUID. A retry with the same UUID returns the same work.
     #[serde(alias = "idempotency_key")]
     pub request_id: Option<String>,
 }
@@ -213,7 +213,7 @@ impl From<RevokeLease> for RevokeLeaseRequest {
     }
 }
 
-/// The answer of `revoke_lease`.
+/// The response of `revoke_lease`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub enum RevokeLeaseAnswer {
     /// The lease has ended.
@@ -246,7 +246,7 @@ pub struct MarkLeaseExpiredIfDueRequest {
     pub execution_id: Option<String>,
 }
 
-/// The answer of `mark_lease_expired_if_due`.
+/// The response of `mark_lease_expired_if_due`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub enum MarkLeaseExpiredIfDueAnswer {
     /// The execution can now be reclaimed.
@@ -337,7 +337,7 @@ impl From<ExpiredLeaseView> for ExpiredLeaseEntry {
     }
 }
 
-/// The answer of `list_expired_leases`.
+/// The response of `list_expired_leases`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListExpiredLeasesAnswer {
     /// The entries of this page.

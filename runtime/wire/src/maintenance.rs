@@ -11,14 +11,14 @@ use utoipa::ToSchema;
 /// The answer of `prepare`.
 pub type PrepareAnswer = Prepared;
 
-/// The answer of `ping`.
+/// The response of `ping`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct PingAnswer {
     /// `sqlite`, `postgres`, `valkey` or `memory`.
     pub backend: String,
 }
 
-/// The answer of `server_time_ms`.
+/// The response of `server_time_ms`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ServerTimeMsAnswer {
     /// The time on the store's clock.
@@ -32,7 +32,7 @@ pub struct ShutdownPrepareRequest {
     pub grace_ms: Option<u64>,
 }
 
-/// The answer of `shutdown_prepare`.
+/// The response of `shutdown_prepare`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub enum ShutdownPrepareAnswer {
     /// No work is under way any more.
@@ -48,7 +48,7 @@ pub struct IdentityView {
     pub version: Version,
 }
 
-/// The answer of `capabilities`.
+/// The response of `capabilities`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct CapabilitiesAnswer {
     /// The store and the version.
@@ -75,7 +75,7 @@ impl From<CapabilitiesAnswer> for Capabilities {
     }
 }
 
-/// The answer of a healthy node, with the details that it adds.
+/// The response of a healthy node, with the details that it adds.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct HealthAnswer {
     /// Always `ok`.

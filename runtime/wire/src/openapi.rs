@@ -17,9 +17,9 @@ use utoipa::openapi::{RefOr, Schema};
 /// The media type of server-sent events.
 pub const EVENT_STREAM: &str = "text/event-stream";
 
-const STREAMED: &str = "Server-sent events. The schema describes the data of each unnamed one. \
-    `end` or `refusal` is the last; after any other end, repeat a GET with `Last-Event-ID`. \
-    The id `end` is answered with 204.";
+const STREAMED: &str = "Server-sent events. The schema describes the data of each unnamed event. The last event is \
+                        `end` or `refusal`. If the stream closes without either, send the GET again with \
+                        `Last-Event-ID`. Resuming from the id `end` returns 204.";
 
 const SCHEMAS: &str = "#/components/schemas/";
 
@@ -124,7 +124,7 @@ pub fn document(endpoints: &[Endpoint]) -> Result<Value, String> {
     for endpoint in endpoints {
         paths[endpoint.path][endpoint.method.to_lowercase()] = operation(endpoint, &mut used);
     }
-    let refusal = json!({"description": "A refusal.", "content": content(Shape::of::<Envelope>(), &mut used)});
+    let refusal = json!({"description": "The request failed.", "content": content(Shape::of::<Envelope>(), &mut used)});
     let fault = Shape::of::<Fault>().0(&mut used);
     used.push(fault);
     for (name, schema) in used {
@@ -181,7 +181,7 @@ fn operation(endpoint: &Endpoint, used: &mut Vec<Definition>) -> Value {
         operation["requestBody"] = json!({"required": true, "content": bytes});
     }
     for &(status, answer) in &endpoint.answers {
-        let description = if status == 201 { "Created." } else { "The answer." };
+        let description = if status == 201 { "Created." } else { "The request succeeded." };
         operation["responses"][status.to_string()] = match answer {
             Content::Empty => json!({"description": "Nothing to return."}),
             Content::Json(shape) => json!({"description": description, "content": content(shape, used)}),
@@ -254,7 +254,7 @@ mod tests {
             let operation = operation(&Endpoint::of(row), &mut Vec::new());
             (operation["x-scopes"].clone(), operation["description"].as_str().unwrap().to_owned())
         };
-        assert_eq!(described("ping"), (json!(["any"]), "Any key may call it.".to_owned()));
+        assert_eq!(described("ping"), (json!(["any"]), "Any API key may call it.".to_owned()));
         assert_eq!(described("cancel").0, json!(["submit", "work"]));
         assert_eq!(described("poll_tasks").1, "Needs the scope `work`, and also `payloads`.");
         assert!(described("hold_execution").1.ends_with("is refused. Needs the scope `operate`."));

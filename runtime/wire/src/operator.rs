@@ -30,7 +30,7 @@ impl From<RescheduleExecution> for RescheduleExecutionRequest {
     }
 }
 
-/// The answer of `reschedule_execution`.
+/// The response of `reschedule_execution`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RescheduleExecutionAnswer {
     /// Always `rescheduled`.
@@ -54,7 +54,7 @@ impl From<RescheduleExecutionAnswer> for Rescheduled {
     }
 }
 
-/// The answer of `compare_execution`.
+/// The response of `compare_execution`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct CompareExecutionAnswer {
     /// Some of `kind`, `payload`, `lane` and `policy`.
@@ -96,7 +96,7 @@ impl From<ReplayedMemberView> for ReplayedMember {
     }
 }
 
-/// The answer of `replay_flow`.
+/// The response of `replay_flow`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReplayFlowAnswer {
     /// `replayed` or `nothing_to_replay`.

@@ -56,7 +56,7 @@ impl JsonPayload {
                 encoding: encoding.or_else(|| Some(ENCODING.to_owned())),
             }),
             (Some(json), Some(_)) if json.get() != "null" => {
-                Err(EngineError::invalid_input(format!("{json_name} and {base64_name}: give one of them")))
+                Err(EngineError::invalid_input(format!("{json_name} and {base64_name}: give only one of them")))
             }
             (_, base64) => {
                 let remedy = format!("; JSON and plain text go into `{json_name}`");

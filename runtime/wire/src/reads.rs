@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
-/// The answer of `describe_execution`.
+/// The response of `describe_execution`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct DescribeExecutionAnswer {
     /// The execution with its attempt, lease and tags.
@@ -20,21 +20,21 @@ pub struct DescribeExecutionAnswer {
     pub snapshot: ExecutionSnapshot,
     /// The execution's id without braces.
     pub id: String,
-    /// The instants of this answer as RFC 3339.
+    /// The timestamps of this response in RFC 3339 format.
     pub times: Times,
 }
 
-/// The answer of `read_execution_info`.
+/// The response of `read_execution_info`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReadExecutionInfoAnswer {
     /// The state with its reason and the progress.
     #[serde(flatten)]
     pub status: ExecutionStatus,
-    /// The instants of this answer as RFC 3339.
+    /// The timestamps of this response in RFC 3339 format.
     pub times: Times,
 }
 
-/// The answer of `read_execution_context`.
+/// The response of `read_execution_context`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReadExecutionContextAnswer {
     /// The payload as bytes.
@@ -61,28 +61,28 @@ impl TryFrom<ReadExecutionContextAnswer> for ExecutionContext {
     }
 }
 
-/// The answer of `get_execution_namespace`.
+/// The response of `get_execution_namespace`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct GetExecutionNamespaceAnswer {
     /// The tenant.
     pub namespace: Namespace,
 }
 
-/// The answer of `read_current_attempt_index`.
+/// The response of `read_current_attempt_index`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReadCurrentAttemptIndexAnswer {
     /// The index of the live or last attempt.
     pub current_attempt_index: AttemptIndex,
 }
 
-/// The answer of `read_total_attempt_count`.
+/// The response of `read_total_attempt_count`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReadTotalAttemptCountAnswer {
     /// The number of attempts so far.
     pub total_attempt_count: u32,
 }
 
-/// The answer of `list_executions`.
+/// The response of `list_executions`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListExecutionsAnswer {
     /// The executions, in order.
@@ -109,7 +109,7 @@ pub struct ReadExecCoreFieldsQuery {
     pub partition: Option<u16>,
 }
 
-/// The answer of `read_exec_core_fields`.
+/// The response of `read_exec_core_fields`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReadExecCoreFieldsAnswer(pub BTreeMap<String, Option<String>>);
 

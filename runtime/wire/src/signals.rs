@@ -51,7 +51,7 @@ pub struct DeliverSignalRequest {
     pub payload_encoding: Option<String>,
     /// The sender's own reference.
     pub correlation_id: Option<String>,
-    /// Makes a repeat safe.
+    /// Makes the call safe to retry.
     pub idempotency_key: Option<String>,
     /// The time of creation.
     pub created_at: Option<Instant>,
@@ -160,7 +160,7 @@ pub struct DeliverApprovalRequest {
     pub signal_id: Option<String>,
     /// The name that conditions match, by convention `approved` or `rejected`.
     pub signal_name: String,
-    /// Together with the name, makes a repeat at the same waitpoint a duplicate.
+    /// A second signal with the same name and suffix at the same waitpoint is treated as a duplicate.
     #[serde(alias = "idempotency_key")]
     pub idempotency_suffix: String,
     /// The approver.
@@ -264,13 +264,13 @@ impl TryFrom<SignalView> for KeyedSignal {
 
     fn try_from(signal: SignalView) -> EngineResult<Self> {
         Ok(Self {
-            waitpoint_key: signal.waitpoint_key.clone().ok_or_else(|| unreadable("no waitpoint_key"))?,
+            waitpoint_key: signal.waitpoint_key.clone().ok_or_else(|| unreadable("waitpoint_key is missing"))?,
             signal: signal.try_into()?,
         })
     }
 }
 
-/// The answer of `observe_signals`.
+/// The response of `observe_signals`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ObserveSignalsAnswer {
     /// The signals that resumed the execution, in order.

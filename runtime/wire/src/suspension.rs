@@ -98,7 +98,7 @@ pub struct SuspendRequest {
     pub timeout_at: Option<Instant>,
     /// `fail` (default), `cancel`, `expire`, `escalate` or `auto_resume_with_timeout_signal`.
     pub timeout_behavior: Option<String>,
-    /// The worker's note on where to go on.
+    /// The worker's note on where to resume.
     pub continuation_metadata_pointer: Option<String>,
     /// The matter that approvers decide, at most 4,096 bytes. Reading it needs the scope `payloads`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -142,7 +142,7 @@ impl From<SuspendArgs> for SuspendRequest {
     }
 }
 
-/// The answer of `suspend`.
+/// The response of `suspend`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub enum SuspendAnswer {
     /// The lease has ended and the execution waits.
@@ -206,7 +206,7 @@ pub struct SuspensionAnswer {
     /// The action at the deadline.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_behavior: Option<TimeoutBehavior>,
-    /// The worker's note on where to go on.
+    /// The worker's note on where to resume.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub continuation_metadata_pointer: Option<String>,
     /// The time at which the condition was met.
@@ -286,7 +286,7 @@ pub struct TokenAnswer {
     pub token: WaitpointToken,
 }
 
-/// The answer of `read_waitpoint_token`.
+/// The response of `read_waitpoint_token`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReadWaitpointTokenAnswer {
     /// The execution.
@@ -316,7 +316,7 @@ impl From<ListPendingWaitpoints> for ListPendingWaitpointsQuery {
     }
 }
 
-/// The answer of `list_pending_waitpoints`.
+/// The response of `list_pending_waitpoints`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListPendingWaitpointsAnswer {
     /// The waitpoints of this page.
@@ -358,7 +358,7 @@ impl From<SuspendedView> for SuspendedInfo {
     }
 }
 
-/// The answer of `list_suspended`.
+/// The response of `list_suspended`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListSuspendedAnswer {
     /// The entries of this page.
@@ -414,7 +414,7 @@ impl From<CloseWaitpoint> for CloseWaitpointRequest {
 /// The answer of `close_waitpoint`.
 pub type CloseWaitpointAnswer = CloseWaitpointOutcome;
 
-/// The answer of `expire_suspension`.
+/// The response of `expire_suspension`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ExpireSuspensionAnswer {
     /// The timeout behavior that acted, or the reason why none did.

@@ -25,7 +25,7 @@ impl From<ExecutionId> for Named {
     }
 }
 
-/// The instants of an answer as RFC 3339, where its own `…_at` fields are milliseconds.
+/// The timestamps of a response in RFC 3339 format. The response's own `…_at` fields are in milliseconds.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Times {
     /// The time of creation.
@@ -84,7 +84,7 @@ pub fn millis(duration: Duration) -> u64 {
 
 /// Refuses an answer that breaks the protocol.
 pub fn unreadable(cause: impl std::fmt::Display) -> EngineError {
-    let message = format!("the answer cannot be read: {cause}");
+    let message = format!("the server's response cannot be read: {cause}");
     EngineError::Transport { backend: "http", kind: BackendErrorKind::Protocol, message }
 }
 
@@ -118,5 +118,7 @@ pub(crate) use tagged;
 /// Reads a cursor that consists of a time and an execution.
 pub(crate) fn read_cursor(text: &str, separator: char) -> EngineResult<(TimestampMs, ExecutionId)> {
     let place = text.split_once(separator).and_then(|(at, id)| Some((TimestampMs(at.parse().ok()?), id.parse().ok()?)));
-    place.ok_or_else(|| EngineError::invalid_input("cursor: not one that a page has given"))
+    place.ok_or_else(|| {
+        EngineError::invalid_input("cursor: not a valid cursor; pass the cursor of the previous page unchanged")
+    })
 }

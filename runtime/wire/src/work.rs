@@ -34,7 +34,7 @@ pub struct PollTasksRequest {
     pub lease_ttl_ms: u64,
     /// At most 60,000; the default is 30,000.
     pub max_wait_ms: Option<u64>,
-    /// A UUID. A repeat with the same one returns the same tasks.
+    /// A UUID. A retry with the same UUID returns the same tasks.
     #[serde(alias = "idempotency_key")]
     pub request_id: Option<String>,
     /// False leaves the JSON form of payloads out of the answer.
@@ -164,7 +164,7 @@ impl TryFrom<TaskView> for Task {
     }
 }
 
-/// The answer of `poll_tasks`.
+/// The response of `poll_tasks`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct PollTasksAnswer {
     /// The claimed work; empty if none came in time.
@@ -187,7 +187,7 @@ pub struct ClaimOrPollRequest {
     pub lease_ttl_ms: Option<u64>,
     /// The longest wait for work; 30,000 by default, 60,000 at most.
     pub max_wait_ms: Option<u64>,
-    /// A UUID. A repeat with the same one returns the same work.
+    /// A UUID. A retry with the same UUID returns the same work.
     #[serde(alias = "idempotency_key")]
     pub request_id: Option<String>,
     /// False leaves the JSON form of payloads out of the answer.
@@ -198,13 +198,13 @@ pub struct ClaimOrPollRequest {
     pub grant_ttl_ms: Option<u64>,
 }
 
-/// The answer of the operation that the request selects.
+/// The response of the operation that the request selects.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(untagged)]
 pub enum ClaimOrPollAnswer {
-    /// The answer to a request with `credits`.
+    /// The response to a request with `credits`.
     Tasks(PollTasksAnswer),
-    /// The answer to a request with `grant_ttl_ms`.
+    /// The response to a request with `grant_ttl_ms`.
     Grant(ClaimForWorkerAnswer),
 }
 
@@ -228,13 +228,13 @@ pub const ERASED_HEADER: &str = "leasehold-erased";
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ResultQuery {
-    /// The longest wait for the end, at most 60,000. The answer then names the final state in the header
-    /// `Leasehold-State`. It is 204 if there is no result, and also lacks that header if the execution has not ended.
-    /// The header `Leasehold-Erased: true` marks the 204 of a result that was erased.
+    /// How long to wait for the execution to finish, at most 60,000 ms. The header `Leasehold-State` then has the final
+    /// state, and is absent if the execution has not finished. The status is 204 if there is no result. If the result
+    /// was erased, the 204 also has the header `Leasehold-Erased: true`.
     pub wait_ms: Option<u64>,
 }
 
-/// The answer of `wait_terminal`.
+/// The response of `wait_terminal`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct WaitTerminalAnswer {
     /// The execution.

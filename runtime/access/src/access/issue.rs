@@ -76,7 +76,8 @@ impl Access {
         let is_mixed = fields.len() > 1 && fields.iter().any(|field| field == "*");
         if fields.is_empty() || is_mixed || serde_json::json!(fields).to_string().len() > FIELDS_BYTES_MAX {
             return Err(EngineError::invalid_input(format!(
-                "fields: list the state's members that a browser may see, in {FIELDS_BYTES_MAX} bytes, or only *"
+                "fields: list the state fields that a browser may see (at most {FIELDS_BYTES_MAX} bytes in total), \
+                 or pass only * for all fields"
             )));
         }
         self.token(caller, expires_at, Opened::Actor(address, fields)).await
@@ -87,13 +88,13 @@ impl Access {
         let allowed = match caller.kind() {
             CallerKind::Root | CallerKind::Anybody | CallerKind::Key => caller.require(Scope::Payloads, READ_TOKEN),
             CallerKind::ReadToken => Err(beyond_token()),
-            _ => Err(Denial::ScopeMissing.error("a read token ends with its key, so only a key gets one")),
+            _ => Err(Denial::ScopeMissing.error("you cannot create a read token with a login; use an API key")),
         };
         allowed.inspect_err(|error| self.note(error, caller, READ_TOKEN))?;
         let ttl = ttl.unwrap_or(READ_TOKEN_TTL);
         if !(Duration::from_secs(1)..=READ_TOKEN_TTL_MAX).contains(&ttl) {
             let (given, most) = (ttl.as_millis(), READ_TOKEN_TTL_MAX.as_millis());
-            return Err(EngineError::invalid_input(format!("ttl_ms: {given}, from 1000 to {most}")));
+            return Err(EngineError::invalid_input(format!("ttl_ms: must be from 1000 to {most}, but is {given}")));
         }
         let end = self.now().plus(ttl.as_millis() as u64);
         Ok(caller.expires_at().map_or(end, |own| own.min(end)))

@@ -18,8 +18,11 @@ impl Caller {
     /// Refuses a namespace other than that of a confined caller.
     pub(crate) fn check_namespace(&self, given: &Namespace) -> EngineResult<()> {
         match self.confinement() {
-            Some(own) if own != given => Err(Denial::NamespaceRefused
-                .error(format!("namespace: {} is confined to {own}, and cannot use {given}; name {own}", self.name()))),
+            Some(own) if own != given => Err(Denial::NamespaceRefused.error(format!(
+                "namespace: {} is restricted to the namespace {own} and cannot use {given}; \
+                 set the namespace to {own}",
+                self.name()
+            ))),
             _ => Ok(()),
         }
     }
@@ -27,7 +30,10 @@ impl Caller {
     /// Refuses a confined caller.
     pub(crate) fn require_all_namespaces(&self, what: &str) -> EngineResult<()> {
         self.namespace().map_or(Ok(()), |own| {
-            let detail = format!("{what} concerns all namespaces, and {} is confined to {own}", self.name());
+            let detail = format!(
+                "{what} needs access to all namespaces, but {} is restricted to the namespace {own}",
+                self.name()
+            );
             Err(Denial::NamespaceRefused.error(detail))
         })
     }
@@ -46,11 +52,13 @@ impl Caller {
             self.require_all_namespaces(row.name)?;
         }
         if self.is_read_only && !row.reads {
-            return Err(Denial::ReadOnly.error(format!("{} is a change, and this server is read-only", row.name)));
+            return Err(Denial::ReadOnly.error(format!("{} changes data, but this server is read-only", row.name)));
         }
         // Such a key would outlast the setting of a token, and let its maker in.
         if self.kind() == CallerKind::Anybody && row.issues_key {
-            return Err(EngineError::invalid_input("a server without a token issues no key; set http.token first"));
+            return Err(EngineError::invalid_input(
+                "this server cannot issue API keys while authentication is off; set http.token first",
+            ));
         }
         Ok(())
     }
@@ -58,6 +66,8 @@ impl Caller {
 
 /// Returns the refusal of all that a read token does not open.
 pub(crate) fn beyond_token() -> EngineError {
-    Denial::ScopeMissing
-        .error("a read token opens only the output, the state and the result of its own execution or actor")
+    Denial::ScopeMissing.error(
+        "a read token can only read the output, state and result of the execution or actor that it was issued for; \
+         use an API key for this call",
+    )
 }

@@ -30,7 +30,9 @@ impl Checked {
     pub(super) fn check_actor(&self, name: &str) -> EngineResult<()> {
         match self.caller.confinement() {
             Some(own) if name.split_once(':').is_none_or(|(prefix, _)| prefix != own.as_str()) => {
-                Err(Denial::LaneRefused.error(format!("{name} is no actor of {own}; name your own actors {own}:NAME")))
+                Err(Denial::LaneRefused.error(format!(
+                    "the actor {name} does not belong to the namespace {own}; name your own actors {own}:NAME"
+                )))
             }
             _ => Ok(()),
         }
@@ -58,7 +60,7 @@ impl Checked {
         let remedy = if self.caller.may_use_lane(served) {
             "send the message in that lane".to_owned()
         } else {
-            format!("the key needs --lane {served}, and its own actors are named {own}:NAME")
+            format!("the API key needs --lane {served}; if you meant one of your own actors, name it {own}:NAME")
         };
         let name = self.caller.name();
         let detail =
@@ -78,7 +80,10 @@ impl Checked {
     /// A denial is the outcome of its item. Without `payloads` an ask shows no end, which would read as no result.
     pub(super) async fn send_to_actor(&self, mut args: SendToActor) -> EngineResult<SentToActor> {
         if args.items.len() > SEND_ITEMS_MAX {
-            return Err(EngineError::invalid_input(format!("items: {}, at most {SEND_ITEMS_MAX}", args.items.len())));
+            return Err(EngineError::invalid_input(format!(
+                "items: got {} messages, but the limit is {SEND_ITEMS_MAX}; split them over several requests",
+                args.items.len()
+            )));
         }
         let mut verdicts = Vec::with_capacity(args.items.len());
         for mut item in std::mem::take(&mut args.items) {
@@ -97,7 +102,7 @@ impl Checked {
 
     pub(super) async fn finish_messages(&self, mut args: FinishMessages) -> EngineResult<MessagesFinished> {
         if args.messages.iter().any(|message| message.requests().next().is_some()) {
-            self.caller.require(Scope::Submit, "a tell or a reminder")?;
+            self.caller.require(Scope::Submit, "sending a message with `tell` or setting a reminder")?;
         }
         if self.caller.confinement().is_some() {
             let front = self.engine().read_execution_info(args.execution_id).await?;
@@ -123,7 +128,7 @@ impl Checked {
             && *fields != ["*"]
         {
             // The parser's message could quote a hidden value.
-            let corrupt = |_: serde_json::Error| EngineError::corruption("actor", "state", "no JSON object");
+            let corrupt = |_: serde_json::Error| EngineError::corruption("actor", "state", "not a JSON object");
             let mut members: BTreeMap<String, &RawValue> = serde_json::from_slice(state.bytes()).map_err(corrupt)?;
             members.retain(|name, _| fields.contains(name));
             snapshot.state = JsonText::new(serde_json::to_vec(&members).map_err(corrupt)?);

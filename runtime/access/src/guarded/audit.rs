@@ -68,7 +68,9 @@ impl Checked {
         match self.begin_audit(operation, names).await {
             Ok(Some(begun)) => begun.end(None).await,
             Ok(None) => {}
-            Err(error) => tracing::warn!(%error, caller = self.caller.name(), operation, "a change is not audited"),
+            Err(error) => {
+                tracing::warn!(%error, caller = self.caller.name(), operation, "failed to write an audit log entry");
+            }
         }
     }
 }

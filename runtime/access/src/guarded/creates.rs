@@ -73,7 +73,10 @@ impl Checked {
             return create(all).await;
         }
         if all.len() > BULK_MAX {
-            return Err(EngineError::invalid_input(format!("{} executions at once, at most {BULK_MAX}", all.len())));
+            return Err(EngineError::invalid_input(format!(
+                "cannot create {} executions in one request; send at most {BULK_MAX} at a time",
+                all.len()
+            )));
         }
         let mut verdicts = Vec::with_capacity(all.len());
         let mut passed = Vec::with_capacity(all.len());
@@ -149,7 +152,7 @@ impl Checked {
 
     pub(super) async fn write_steps(&self, mut args: WriteSteps) -> EngineResult<StepsWritten> {
         if args.entries.iter().any(|entry| entry.child.is_some() || entry.undo.is_some()) {
-            self.caller.require(Scope::Submit, "a child or an undo")?;
+            self.caller.require(Scope::Submit, "starting a child or registering an undo")?;
             if self.caller.confinement().is_some() {
                 Box::pin(self.confine_children(&mut args)).await?;
             }
@@ -183,7 +186,7 @@ impl Checked {
         child: &mut ChildRequest,
     ) -> EngineResult<()> {
         if !self.caller.sees(parent) {
-            let detail = "a child would get its parent's namespace, to which this key has no access";
+            let detail = "a child inherits its parent's namespace, which this API key cannot access";
             return Err(Denial::NamespaceRefused.error(detail));
         }
         let actor = actor_of(child.policy.as_ref().map(|json| &json.bytes()[..]))?;

@@ -91,7 +91,7 @@ names! {
         args.tasks.iter().map(|task| Lane(task.lane_id.clone())).chain([Namespace(&mut args.namespace)]).collect()
     };
     Subscribe => |args| match args.family {
-        Some(contract::EventFamily::Audit) => vec![Name::Scope(Scope::Admin), Name::Everything("the audit")],
+        Some(contract::EventFamily::Audit) => vec![Name::Scope(Scope::Admin), Name::Everything("the audit log")],
         _ => vec![Namespace(&mut args.namespace)],
     };
     SubscribeLeaseHistory SubscribeCompletion SubscribeSignalDelivery SubscribeInstanceTags

@@ -19,7 +19,7 @@ const PAGE_MAX: u32 = 1000;
 pub(super) fn page_length(given: Option<u32>, default: u32) -> EngineResult<usize> {
     match given.unwrap_or(default) {
         limit @ 1..=PAGE_MAX => Ok(limit as usize),
-        limit => Err(EngineError::invalid_input(format!("limit: {limit} is not within 1 to {PAGE_MAX}"))),
+        limit => Err(EngineError::invalid_input(format!("limit: must be from 1 to {PAGE_MAX}, but is {limit}"))),
     }
 }
 
@@ -161,7 +161,7 @@ impl Checked {
                 None => false,
             };
             if !is_own {
-                "the cause lies outside this namespace; an operator of the server sees more"
+                "the cause is outside this namespace; ask an operator of the server for details"
                     .clone_into(&mut blocker.detail);
                 (blocker.command, blocker.changes_at, blocker.ahead, blocker.limit_id) = (None, None, None, None);
             }

@@ -210,7 +210,8 @@ impl Checked {
             return Ok(());
         }
         let detail = format!(
-            "the {kind} {id} is no limit of {}; a key gets limits by --limit, and a person by a grant",
+            "the {kind} {id} is not assigned to {}; \
+             an administrator can assign it to an API key with --limit, or to a person with a grant",
             self.caller.name()
         );
         Err(Denial::LimitRefused.error(detail))

@@ -34,7 +34,10 @@ impl Checked {
             && self.caller.credential().is_some()
             && self.engine().explain_execution(ExplainExecution::new(args.execution_id)).await?.approval.is_some()
         {
-            return Err(Denial::VoteRefused.error("a personal key answers an approval only by `approve` or `reject`"));
+            return Err(Denial::VoteRefused.error(
+                "a personal API key cannot send a signal to an execution that is waiting for approval; \
+                 use `approve` or `reject`",
+            ));
         }
         self.engine().deliver_signal(args).await
     }
@@ -50,11 +53,16 @@ impl Checked {
         });
         let approval = self.engine().explain_execution(ExplainExecution::new(execution_id)).await?.approval;
         let (Some(chosen), Some(approval)) = (chosen, approval) else {
-            return refuse("the execution waits for no vote there; it may have been decided meanwhile".to_owned());
+            return refuse(
+                "the execution is not waiting for a vote at this waitpoint; the approval may already have been decided"
+                    .to_owned(),
+            );
         };
         let key = &chosen.waitpoint_key;
         if !self.caller.may_vote_at(key, open.len() == 1) {
-            return refuse(format!("this vote is for {key}, which is neither the name nor a group of {name}"));
+            return refuse(format!(
+                "this vote is for {key}, and {name} is neither that person nor a member of that group"
+            ));
         }
         // A partition on a node of 0.2.0 does not count people.
         if approval.votes.iter().any(|vote| vote.counted && vote.by == name) {

@@ -62,7 +62,8 @@ impl Checked {
     pub(super) fn check_lane(&self, lane: &LaneId) -> EngineResult<()> {
         match self.caller.confinement() {
             Some(own) if !self.caller.may_use_lane(lane) => Err(Denial::LaneRefused.error(format!(
-                "{} cannot submit to the lane {lane}; use a lane named {own}:NAME, or one that the key got by --lane",
+                "{} cannot submit to the lane {lane}; \
+                 use a lane named {own}:NAME, or a shared lane that was granted to the API key with --lane",
                 self.caller.name()
             ))),
             _ => Ok(()),
@@ -76,7 +77,8 @@ impl Checked {
         most: Option<T>,
     ) -> EngineResult<()> {
         most.filter(|most| given > *most).map_or(Ok(()), |most| {
-            Err(Denial::LimitRefused.error(format!("{field}: {} may give at most {most}", self.caller.name())))
+            Err(Denial::LimitRefused
+                .error(format!("{field}: the highest value that {} may set is {most}", self.caller.name())))
         })
     }
 
@@ -105,7 +107,9 @@ impl Checked {
     pub(super) async fn admit(&self, work: Work<'_>, policy: &mut Option<JsonText>) -> EngineResult<()> {
         self.check_receiver(work).await?;
         if let Some(json) = self.admitted(work, policy.as_ref().map(|json| &json.bytes()[..]))? {
-            *policy = Some(JsonText::new(json).ok_or_else(|| malformed("it cannot take the limits".to_owned()))?);
+            *policy = Some(JsonText::new(json).ok_or_else(|| {
+                malformed("the caller's budgets and quota could not be added to the policy".to_owned())
+            })?);
         }
         Ok(())
     }
@@ -140,8 +144,10 @@ impl Checked {
         {
             return Ok(());
         }
-        Err(Denial::LimitRefused
-            .error(format!("this work lacks the limits of {name}; submit or set it again as {name}")))
+        Err(Denial::LimitRefused.error(format!(
+            "this work was created without the budgets or quota of {name}; \
+             submit it or set its schedule again as {name}"
+        )))
     }
 
     /// Checks a hook as new work, and returns it with the caller's limits.
@@ -171,9 +177,12 @@ impl Checked {
         if let Some(id) = quota.map_err(|error| malformed(format!("{QUOTA}: {error}")))? {
             self.check_limit("quota policy", &id, terms.quota_policy_id == Some(id))?;
         }
-        for (member, gain) in [("quota_key", "the whole quota"), ("fair_key", "turns of its own")] {
+        for (member, gain) in [("quota_key", "the whole quota"), ("fair_key", "its own share of the lane")] {
             if given(member).is_some() {
-                let detail = format!("{member}: each would get {gain}, so a confined key names none; leave it out");
+                let detail = format!(
+                    "{member}: a namespace-scoped API key cannot set this option, \
+                     because each value would get {gain}; leave it out"
+                );
                 return Err(Denial::LimitRefused.error(detail));
             }
         }

@@ -40,7 +40,10 @@ async fn a_tenant_declares_the_schema_only_of_its_own_actors() {
     let tasks = ["a:cart.add", "wallet.add"].map(|kind| json!({"kind": kind, "lane": "a:actors"}));
     let declare = args!(DeclareTasks, {"tasks": tasks, "actors": {"a:cart": 2, "wallet": 9}});
     let warnings = world.tenant("a").await.declare_tasks(declare).await.unwrap().warnings;
-    assert!(matches!(&warnings[..], [one] if one.contains("wallet is no actor of a")), "{warnings:?}");
+    assert!(
+        matches!(&warnings[..], [one] if one.contains("wallet does not belong to the namespace a")),
+        "{warnings:?}"
+    );
     let stored = world.engine.list_tasks(ListTasks::default()).await.unwrap().items;
     let schemas: Vec<_> = stored.into_iter().map(|task| task.actor.map(|actor| actor.schema)).collect();
     assert_eq!(schemas, [Some(2), None]);

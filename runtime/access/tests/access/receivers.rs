@@ -32,11 +32,11 @@ async fn a_message_in_another_lane_is_refused_with_the_lane_of_its_actor() {
     declare(&a, "wallet.add", "a:mine", json!({})).await;
     declare(&world.tenant("b").await, "b:room.add", "b:hidden", json!({"b:room": 1})).await;
     for (actor, given, advice) in [
-        ("wallet", None, "the key needs --lane leasehold.actors,"),
-        ("wallet", Some("mail"), "the key needs --lane leasehold.actors,"),
-        ("wallet", Some("a:mine"), "the key needs --lane leasehold.actors,"),
-        ("ledger", Some("mail"), "the key needs --lane billing,"),
-        ("ledger", Some("billing"), "the key needs --lane billing,"),
+        ("wallet", None, "key needs --lane leasehold.actors;"),
+        ("wallet", Some("mail"), "key needs --lane leasehold.actors;"),
+        ("wallet", Some("a:mine"), "key needs --lane leasehold.actors;"),
+        ("ledger", Some("mail"), "key needs --lane billing;"),
+        ("ledger", Some("billing"), "key needs --lane billing;"),
         ("cart", Some("mail"), "the actor's lane is carts, so send"),
         ("a:own", Some("mail"), "the actor's lane is a:leasehold.actors, so send"),
         ("b:room", Some("mail"), "the actor's lane is b:leasehold.actors,"),

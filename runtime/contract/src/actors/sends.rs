@@ -34,16 +34,17 @@ pub struct ActorMessage {
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     #[schema(value_type = Option<Value>)]
     pub payload: Option<JsonText>,
-    /// True if the sender wants the outcome. By default an ask has no retries, and its failure pauses nothing.
+    /// True if the sender wants the result. By default such a message is not retried, and does not pause the mailbox if
+    /// it fails.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ask: bool,
-    /// Makes a repeat safe. It counts only for this actor and this method.
+    /// Makes the call safe to retry. The key is scoped to this actor and method.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idempotency_key: Option<String>,
     /// The lane; by default `leasehold.actors`, after the name's `NAMESPACE:` if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none", alias = "lane")]
     pub lane_id: Option<LaneId>,
-    /// 0 to 9000. It counts in the lane, and never reorders the mailbox.
+    /// The priority in the lane, from 0 to 9000. It never changes the order within the mailbox.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<i32>,
     /// Labels with keys of the form `namespace.name`.

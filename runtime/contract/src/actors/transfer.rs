@@ -17,7 +17,7 @@ pub const TRANSFER_BYTES: usize = 4 << 20;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ExportedActor {
-    /// The namespace. An import takes that of a confined key, or `default`, if it is absent.
+    /// The namespace. If it is absent, an import uses the API key's namespace, or else `default`.
     pub namespace: Option<Namespace>,
     /// The name of the actor.
     pub name: String,
@@ -43,10 +43,10 @@ impl ExportedActor {
             return Err("state: expected a JSON object".to_owned());
         }
         if state.len() > STATE_BYTES_MAX {
-            return Err(format!("state: {} bytes, at most {STATE_BYTES_MAX}", state.len()));
+            return Err(format!("state: {} bytes exceed the limit of {STATE_BYTES_MAX} bytes", state.len()));
         }
         if self.schema == 0 {
-            return Err("schema: expected a number from 1".to_owned());
+            return Err("schema: expected a version number of 1 or higher".to_owned());
         }
         let namespace = self.namespace.clone().unwrap_or_else(|| Namespace::new("default"));
         let checked = Filter { namespace: Some(namespace.clone()), ..Filter::default() }.check();
@@ -72,17 +72,17 @@ pub struct ExportActors {
     pub cursor: Option<String>,
 }
 
-/// A page of states, with the counts of what their mailboxes hold besides.
+/// A page of actor states, with counts of the mailbox contents that are not exported.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ActorExport {
     /// The states.
     pub items: Vec<ExportedActor>,
-    /// The reminders that the page leaves behind.
+    /// The number of reminders, which are not exported.
     pub reminders: u64,
-    /// The open messages that it leaves behind.
+    /// The number of unfinished messages, which are not exported.
     pub messages: u64,
-    /// The pauses that it leaves behind.
+    /// The number of paused mailboxes. Pauses are not exported.
     pub pauses: u64,
     /// The cursor of the next page. A short page may have one too.
     pub next: Option<String>,

@@ -20,11 +20,11 @@ pub struct MailboxView {
     pub count: u64,
     /// The first message. Only it can run.
     pub front: Option<ExecutionId>,
-    /// The messages in order, from the front on: all, or at least 64.
+    /// The messages in order, starting with the first. A long list is truncated, but has at least 64.
     pub messages: Vec<ExecutionId>,
     /// The pause.
     pub paused: Option<MailboxPauseView>,
-    /// The time since which it is paused, or known to be held up by its front.
+    /// Since when the mailbox has been paused, or known to be blocked by its first message.
     pub stuck_since: Option<Rfc3339>,
     /// True if the actor has a stored state.
     pub has_state: bool,

@@ -12,7 +12,7 @@ pub struct ListFindings {
     pub namespace: Option<Namespace>,
 }
 
-/// All that needs a person. All is well only if both lists are empty.
+/// The problems that need attention. The system is healthy only if both lists are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct FindingPage {
@@ -58,7 +58,7 @@ pub struct Finding {
     pub severity: Severity,
     /// One sentence for people.
     pub summary: String,
-    /// Further facts, or the remedy. It may be empty.
+    /// More details, or how to fix the problem. It may be empty.
     pub detail: String,
     /// The command that helps, quoted for a POSIX shell.
     pub command: Option<String>,

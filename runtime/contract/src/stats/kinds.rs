@@ -24,7 +24,7 @@ pub struct ListKinds {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct KindPage {
-    /// The time that the counts cover. It is shorter after a start, or the end of another node.
+    /// The period that the counts cover. It is shorter if a node recently started or stopped.
     pub window_ms: u64,
     /// True if counts are missing, because a node has not answered or has seen too many kinds.
     pub is_partial: bool,

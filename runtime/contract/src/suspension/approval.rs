@@ -39,7 +39,7 @@ pub struct DeliverApproval {
     pub signal_id: SignalId,
     /// By convention `approved` or `rejected`.
     pub signal_name: String,
-    /// Together with the name, makes a repeat at the same waitpoint a duplicate.
+    /// A second signal with the same name and suffix at the same waitpoint is treated as a duplicate.
     pub idempotency_key: String,
     /// The approver, for conditions that count distinct sources.
     pub source_identity: String,

@@ -74,7 +74,7 @@ pub struct SuspensionView {
     pub created_at: TimestampMs,
     /// Its deadline.
     pub timeout: Option<SuspensionTimeout>,
-    /// The worker's note on where to go on.
+    /// The worker's note on where to resume.
     pub continuation_metadata_pointer: Option<String>,
     /// When its condition was satisfied.
     pub satisfied_at: Option<TimestampMs>,

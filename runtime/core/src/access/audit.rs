@@ -20,7 +20,7 @@ pub const AUDIT_ENTRIES_MAX: u64 = 100_000;
 #[serde(transparent)]
 pub struct AuditId(pub u64);
 
-/// A call that the audit records. It never holds a payload.
+/// A call recorded in the audit log. It never includes a payload.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct AuditCall {

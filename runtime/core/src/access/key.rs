@@ -28,11 +28,11 @@ pub struct ApiKey {
     pub scopes: Scopes,
     /// The namespace to which it is confined, if any.
     pub namespace: Option<Namespace>,
-    /// The shared lanes to which a confined key may submit.
+    /// The shared lanes to which a namespace-scoped API key may submit.
     pub lanes: Vec<LaneId>,
-    /// The budgets that all work of a confined key draws on.
+    /// The budgets that apply to all work submitted with a namespace-scoped API key.
     pub budget_ids: Vec<BudgetId>,
-    /// The quota policy that admits all work of a confined key.
+    /// The quota policy that admits all work of a namespace-scoped API key.
     pub quota_policy_id: Option<QuotaPolicyId>,
     /// The digest of its present secret.
     pub digest: SecretDigest,
@@ -98,9 +98,10 @@ impl ApiKey {
     /// `invalid_input` below a second and above [`KEY_LIFE_MS_MAX`].
     pub fn expiry(expires_in_ms: Option<u64>, now: TimestampMs) -> Result<Option<TimestampMs>, EngineError> {
         match expires_in_ms {
-            Some(ms) if !(1000..=KEY_LIFE_MS_MAX).contains(&ms) => {
-                refuse("expires_in_ms: give a second to 100 years, or leave it out for a key that does not expire")
-            }
+            Some(ms) if !(1000..=KEY_LIFE_MS_MAX).contains(&ms) => refuse(
+                "expires_in_ms: must be between 1 second and 100 years; \
+                 leave it out for an API key that never expires",
+            ),
             life => Ok(life.map(|ms| now.plus(ms))),
         }
     }
@@ -142,13 +143,14 @@ impl ApiKeyName {
     pub fn check(field: &str, name: &str) -> Result<(), EngineError> {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._@-".contains(&byte);
         let fault = if name.starts_with(PREFIX) {
-            "this looks like the secret of a key; give a name that does not begin with lh_"
+            "this looks like the secret of an API key; choose a name that does not begin with lh_"
         } else if name.len() > 64 || !name.starts_with(char::is_alphanumeric) || !name.bytes().all(is_allowed) {
-            "a name has 1 to 64 ASCII letters, digits and . _ @ -, and begins with a letter or a digit"
+            "a name must have 1 to 64 ASCII letters, digits or the characters . _ @ -, \
+             and must begin with a letter or a digit"
         } else if name.parse::<ApiKeyId>().is_ok() {
-            "16 hexadecimal digits are the id of a key; choose another name"
+            "a name of 16 hexadecimal digits would be mistaken for an API key id; choose another name"
         } else if ["root", "anonymous"].iter().any(|taken| taken.eq_ignore_ascii_case(name)) {
-            "root and anonymous stand for callers without an API key; choose another name"
+            "root and anonymous are reserved for callers without an API key; choose another name"
         } else {
             return Ok(());
         };
@@ -189,23 +191,23 @@ pub struct CreateApiKey {
     pub scopes: Scopes,
     /// Confines it to this namespace: up to 32 of `a-z`, `0-9`, `_` and `-`.
     pub namespace: Option<Namespace>,
-    /// The shared lanes to which a confined key may submit, at most 64.
+    /// The shared lanes to which a namespace-scoped API key may submit, at most 64.
     #[serde(default)]
     pub lanes: Vec<LaneId>,
-    /// The budgets that all work of a confined key draws on, at most 64.
+    /// The budgets that all work of a namespace-scoped API key draws on, at most 64.
     #[serde(default)]
     pub budget_ids: Vec<BudgetId>,
-    /// The quota policy that admits all work of a confined key.
+    /// The quota policy that admits all work of a namespace-scoped API key.
     pub quota_policy_id: Option<QuotaPolicyId>,
-    /// Its life, from a second to 100 years. Without one it does not expire.
+    /// The lifetime of the API key, from 1 second to 100 years. By default it never expires.
     pub expires_in_ms: Option<u64>,
-    /// The highest priority that a confined key may give its work.
+    /// The highest priority that a namespace-scoped API key may give its work.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_priority: Option<i32>,
-    /// The longest `retention_ms` that a confined key may give its work.
+    /// The longest `retention_ms` that a namespace-scoped API key may give its work.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_retention_ms: Option<u64>,
-    /// True if it stands for one person. It then votes only under its name, and counts once in a quorum.
+    /// True if the API key belongs to one person. It then votes only under its own name, and counts once in a quorum.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub personal: bool,
     /// The groups for which that person may vote, at most 64.
@@ -228,7 +230,10 @@ impl CreateApiKey {
         ApiKeyName::check("name", &self.name)?;
         let scopes: Scopes = self.scopes.iter().chain(self.role.map(Role::scopes).unwrap_or_default().iter()).collect();
         if scopes.is_empty() {
-            return refuse("role: give viewer, producer, worker, approver, operator or admin, or give scopes");
+            return refuse(
+                "role: an API key needs a role (viewer, producer, worker, approver, \
+                 operator or admin) or a list of scopes",
+            );
         }
         let mut key = ApiKey {
             id,

@@ -66,7 +66,11 @@ impl<'de> Deserialize<'de> for Scopes {
         let scope = |name: &String| {
             let found = Self::all().iter().find(|scope| scope.name().eq_ignore_ascii_case(name.trim()));
             found.ok_or_else(|| {
-                de::Error::custom(format!("`{}` is no scope; use {}", crate::ids::text::shown(name), Self::all()))
+                de::Error::custom(format!(
+                    "`{}` is not a known scope; use {}",
+                    crate::ids::text::shown(name),
+                    Self::all()
+                ))
             })
         };
         Vec::<String>::deserialize(deserializer)?.iter().map(scope).collect()

@@ -27,7 +27,9 @@ impl std::str::FromStr for ApiKeyId {
 
     fn from_str(text: &str) -> Result<Self, EngineError> {
         let number = u64::from_str_radix(text, 16).ok().filter(|_| is_hex(text, ID_DIGITS));
-        number.map(Self).ok_or_else(|| EngineError::invalid_input("the id of an API key has 16 hexadecimal digits"))
+        number
+            .map(Self)
+            .ok_or_else(|| EngineError::invalid_input("the id of an API key must have 16 hexadecimal digits"))
     }
 }
 

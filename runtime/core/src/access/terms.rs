@@ -36,7 +36,7 @@ impl Extension for KeyTerms {
     const TAG: u16 = Tag::KeyTerms as u16;
 }
 
-/// A term that `update_api_key` can remove. A list is removed by an empty one.
+/// A setting that `update_api_key` can remove. To clear a list, pass an empty list instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -65,11 +65,11 @@ pub struct UpdateApiKey {
     pub max_priority: Option<i32>,
     /// Replaces the longest `retention_ms` of its work.
     pub max_retention_ms: Option<u64>,
-    /// True if it stands for one person. False also removes its groups.
+    /// True if the API key belongs to one person. False also removes its groups.
     pub personal: Option<bool>,
     /// Replaces the groups of that person.
     pub groups: Option<Vec<String>>,
-    /// A new life from now. A key that has expired needs a rotation instead.
+    /// A new lifetime, counted from now. If the API key has already expired, rotate it instead.
     pub expires_in_ms: Option<u64>,
     /// The terms to remove, before the other fields apply.
     #[serde(default)]
@@ -85,7 +85,9 @@ impl UpdateApiKey {
     /// Changes a key, with the checks of a create.
     pub(crate) fn apply(self, key: &mut ApiKey, now: TimestampMs) -> Result<(), EngineError> {
         if self.expires_in_ms.is_some() && key.has_expired(now) {
-            return refuse("expires_in_ms: the key has expired, and its secret stays void; rotate it with a new life");
+            return refuse(
+                "expires_in_ms: the API key has expired and cannot be extended; rotate it and set a new expiry",
+            );
         }
         key.expires_at = ApiKey::expiry(self.expires_in_ms, now)?.or(key.expires_at);
         let (old, stays) = (key.terms()?, |term| !self.unset.contains(&term));
@@ -124,7 +126,9 @@ impl CreateApiKey {
     pub(super) fn give_terms(self, key: &mut ApiKey) -> Result<(), EngineError> {
         self.check_confinement()?;
         if self.groups.len() > KEY_LISTS_MAX || (!self.personal && !self.groups.is_empty()) {
-            return refuse(format!("groups: only a personal key has them, and at most {KEY_LISTS_MAX}"));
+            return refuse(format!(
+                "groups: only a personal API key can have groups, and it can have at most {KEY_LISTS_MAX}"
+            ));
         }
         self.groups.iter().try_for_each(|group| crate::text::name("groups", group))?;
         let ceilings = Ceilings { priority: self.max_priority, retention_ms: self.max_retention_ms };
@@ -145,22 +149,25 @@ impl CreateApiKey {
             ("max_retention_ms", self.max_retention_ms.iter().len()),
         ] {
             if count > KEY_LISTS_MAX {
-                return refuse(format!("{field}: {count}, at most {KEY_LISTS_MAX}"));
+                return refuse(format!("{field}: got {count} entries, but the limit is {KEY_LISTS_MAX}"));
             }
             if count > 0 && self.namespace.is_none() {
-                return refuse(format!("{field}: only a confined key obeys it; give a namespace, or leave it out"));
+                return refuse(format!(
+                    "{field}: this option only applies to a namespace-scoped API key; \
+                     set a namespace, or leave the option out"
+                ));
             }
         }
         if self.max_priority.is_some_and(|most| !(0..=PRIORITY_MAX).contains(&most)) {
-            return refuse(format!("max_priority: give 0 to {PRIORITY_MAX}"));
+            return refuse(format!("max_priority: must be from 0 to {PRIORITY_MAX}"));
         }
         let Some(namespace) = self.namespace.as_ref().map(Namespace::as_str) else { return Ok(()) };
         if !can_confine(namespace) {
-            return refuse("namespace: that of a key has 1 to 32 of a-z, 0-9, _ and -");
+            return refuse("namespace: an API key's namespace must have 1 to 32 characters from a-z, 0-9, _ and -");
         }
         match self.lanes.iter().find_map(|lane| Some((lane, lane_owner(lane).filter(|owner| *owner != namespace)?))) {
             Some((lane, owner)) => {
-                refuse(format!("lanes: {lane} is private to the namespace {owner}; name shared lanes"))
+                refuse(format!("lanes: {lane} is private to the namespace {owner}; list only shared lanes"))
             }
             None => Ok(()),
         }

@@ -11,5 +11,5 @@ pub fn personal_key(name: &str) -> String {
 
 /// Returns the refusal of a person's second vote.
 pub fn voted_already(name: &str) -> EngineError {
-    denial("vote_refused", format!("{name} has voted already, and counts once"))
+    denial("vote_refused", format!("{name} has voted already; each person can vote only once"))
 }

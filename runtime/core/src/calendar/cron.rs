@@ -52,7 +52,7 @@ impl Cron {
             (Some(one), Some(other)) if name(&one) != name(&other) => {
                 let (one, other) = (name(&one), name(&other));
                 return Err(text::refusal(&format!(
-                    "the text names the zone {one}, but time_zone is {other}; give only one"
+                    "the cron expression names the time zone {one}, but time_zone is {other}; give only one"
                 )));
             }
             (one, other) => one.or(other).unwrap_or(TimeZone::UTC),
@@ -147,7 +147,7 @@ fn zone(name: &str) -> Result<TimeZone, EngineError> {
     TimeZoneDatabase::bundled().get(name).ok().filter(|zone| !zone.is_unknown()).ok_or_else(|| {
         let name = name.escape_debug();
         EngineError::invalid_input(format!(
-            "time_zone: `{name}` is no known zone; give an IANA name, such as America/New_York or UTC"
+            "time_zone: `{name}` is not a known time zone; give an IANA name, such as America/New_York or UTC"
         ))
     })
 }

@@ -61,7 +61,9 @@ impl Calendar {
                 Self::every(every_ms, starts_at)
             }
             (Some(_), Some(_)) => Err(EngineError::invalid_input("cron and every_ms: give only one of them")),
-            (None, None) => Err(EngineError::invalid_input("no timing: give cron, such as `30 2 * * *`, or every_ms")),
+            (None, None) => {
+                Err(EngineError::invalid_input("no timing is set; set either cron, such as `30 2 * * *`, or every_ms"))
+            }
         }
     }
 

@@ -67,7 +67,10 @@ impl Text {
     /// Returns the text, and the zone that it names.
     pub(super) fn read(pasted: &str) -> Result<(Self, Option<String>), EngineError> {
         if pasted.len() > BYTES_MAX {
-            return Err(refusal(&format!("{} bytes, at most {BYTES_MAX}; {FORM}", pasted.len())));
+            return Err(refusal(&format!(
+                "the expression has {} bytes, but the limit is {BYTES_MAX}; {FORM}",
+                pasted.len()
+            )));
         }
         let plain = plain(pasted);
         let uncommented =
@@ -105,7 +108,7 @@ impl Text {
                 fields[WEEKDAY]
             ));
         }
-        let pattern = parse(&fields).ok_or_else(|| format!("`{clean}` cannot be read; {FORM}"))?;
+        let pattern = parse(&fields).ok_or_else(|| format!("`{clean}` is not a valid cron expression; {FORM}"))?;
         let names_times_of_day = !fields[1..DAY].iter().any(|field| field.starts_with(['*', '/']));
         Ok(Self { clean, pattern, names_times_of_day })
     }
@@ -133,9 +136,9 @@ fn nickname(word: &str, rest: &[&str]) -> Result<&'static str, String> {
         (Some((_, fields)), None) => Ok(fields),
         (Some(_), Some(command)) => Err(trailing(command)),
         _ if word.eq_ignore_ascii_case("@reboot") => {
-            Err("@reboot names no time; submit the execution when your program starts".to_owned())
+            Err("@reboot is not supported; submit the execution when your program starts".to_owned())
         }
-        _ if word.eq_ignore_ascii_case("@every") => Err(format!("@every is not read; {INTERVAL}")),
+        _ if word.eq_ignore_ascii_case("@every") => Err(format!("@every is not supported; {INTERVAL}")),
         _ => Err(format!("`{}` is unknown; write @hourly, @daily, @weekly, @monthly or @yearly", word.escape_debug())),
     }
 }
@@ -149,26 +152,30 @@ fn check_shape(fields: &[&str], words: &[&str]) -> Result<(), String> {
     const YEAR: &str = "remove the year, and give starts_at or ends_at to limit the time";
     let first = fields.first().copied().unwrap_or_default();
     if first.starts_with("CRON(") {
-        return Err("cron(…) is the form of AWS; give its first five fields alone, with weekdays as names".to_owned());
+        return Err("cron(…) is AWS syntax; give only the first five fields, with weekdays as names".to_owned());
     }
     if first.starts_with("RATE(") {
-        return Err(format!("rate(…) is the form of AWS; {INTERVAL}"));
+        return Err(format!("rate(…) is AWS syntax; {INTERVAL}"));
     }
     if fields.iter().take(2).any(|field| field.ends_with(':') || field.contains('=')) {
-        return Err("the text begins with the name of a setting; give only its value, such as `30 2 * * *`".to_owned());
+        return Err(
+            "the expression begins with the name of a setting; give only its value, such as `30 2 * * *`".to_owned()
+        );
     }
     if let Some(command) = (5..fields.len()).find(|index| is_command(fields[*index])) {
         return Err(trailing(words[command]));
     }
     match fields {
-        [_, _, day, _, weekday, last] if *day == "?" || *weekday == "?" || is_year(last) => {
-            Err(format!("the sixth field is a year, as in AWS, but six fields begin with seconds here; {YEAR}"))
-        }
+        [_, _, day, _, weekday, last] if *day == "?" || *weekday == "?" || is_year(last) => Err(format!(
+            "the sixth field is a year, as in AWS, but Leasehold reads six fields as starting with seconds; {YEAR}"
+        )),
         [_, _, _, _, _] | [_, _, _, _, _, _] => Ok(()),
-        [_, _, _, _, _, _, _] => Err(format!("seven fields end with a year, as in Quartz; {YEAR}")),
-        [] => Err(format!("the text is empty; {FORM}")),
-        [_] => Err(format!("one field is too few; {FORM}")),
-        _ => Err(format!("{} fields; {FORM}", fields.len())),
+        [_, _, _, _, _, _, _] => {
+            Err(format!("seven fields with a year at the end, as in Quartz, are not supported; {YEAR}"))
+        }
+        [] => Err(format!("the expression is empty; {FORM}")),
+        [_] => Err(format!("the expression has only one field; {FORM}")),
+        _ => Err(format!("the expression has {} fields; {FORM}", fields.len())),
     }
 }
 
@@ -195,13 +202,13 @@ fn check_field(index: usize, field: &str) -> Result<(), String> {
     let shown = field.escape_debug();
     if letter_runs(field).any(|run| run == "H") {
         return Err(format!(
-            "H in the {name} is the form of Jenkins; write a number, and give jitter_ms to spread the load"
+            "H in the {name} is Jenkins syntax; write a number, and give jitter_ms to spread the load"
         ));
     }
     let steps = field.split(',').filter_map(|item| item.split_once('/')?.1.parse::<u32>().ok());
     if steps.max().is_some_and(|step| step > values) {
         return Err(format!(
-            "the step of the {name} `{shown}` is above {values}, where the field starts again; {INTERVAL}"
+            "the step of the {name} `{shown}` is above {values}, the number of values in that field; {INTERVAL}"
         ));
     }
     let items = || field.split(',');
@@ -217,7 +224,8 @@ fn check_field(index: usize, field: &str) -> Result<(), String> {
     let known = letter_runs(field).all(|run| words.split(' ').any(|word| word == run));
     if !known || items().any(misread) || (field != "*" && parse(&alone).is_none()) {
         return Err(format!(
-            "the {name} `{shown}` cannot be read; write {hint}, *, a list with commas, a rising range like 1-5 or a step like */2"
+            "the {name} `{shown}` is not valid; \
+             write {hint}, *, a comma-separated list, an ascending range like 1-5 or a step like */2"
         ));
     }
     Ok(())

@@ -91,10 +91,10 @@ fn check_policy(json: &[u8]) -> Result<(), String> {
 
 fn check(json: &[u8], bytes_max: usize) -> Result<(), String> {
     if json.len() > bytes_max {
-        return Err(format!("{} bytes, at most {bytes_max}", json.len()));
+        return Err(format!("{} bytes exceed the limit of {bytes_max} bytes", json.len()));
     }
     if depth(&serde_json::from_slice(json).map_err(|error| error.to_string())?) > DEPTH_MAX {
-        return Err(format!("nested more than {DEPTH_MAX} deep"));
+        return Err(format!("the JSON is nested more than {DEPTH_MAX} levels deep"));
     }
     Ok(())
 }

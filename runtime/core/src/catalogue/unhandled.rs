@@ -7,7 +7,7 @@ use crate::time::{Rfc3339, TimestampMs};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Arguments of `decline_task`. Refused by the validation sequence of writes under a lease.
+/// Arguments of `decline_task`. Rejected unless the caller holds the current lease.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct DeclineTask {
@@ -45,7 +45,7 @@ pub struct TaskDeclined {
     pub outcome: DeclineOutcome,
     /// True for the first decline in a row.
     pub is_first: bool,
-    /// The cause and its remedy, for the worker's log.
+    /// The cause and how to fix it, for the worker's log.
     pub reason: String,
     /// The end of the pause.
     #[serde(default, skip_serializing_if = "Option::is_none")]

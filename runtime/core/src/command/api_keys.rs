@@ -33,11 +33,16 @@ impl Step for StoreApiKey {
         let key = &self.key;
 
         if let Some(taken) = view.named::<ApiKeyName>(&ApiKeyName::key_of(&key.name)) {
-            let detail = format!("name: the key {} exists; rotate it, revoke it, or choose another name", taken.name);
+            let detail = format!(
+                "name: the API key {} already exists; rotate it, revoke it, or choose another name",
+                taken.name
+            );
             return Err(EngineError::invalid_input(detail).into());
         }
         if view.named::<ApiKey>(&key.key()).is_some() {
-            return Err(EngineError::invalid_input("the random id of the key is taken; try again").into());
+            return Err(
+                EngineError::invalid_input("the id generated for the API key is already in use; try again").into()
+            );
         }
 
         view.put_named(ApiKeyName { name: key.name.clone(), id: key.id, namespace: key.namespace.clone() });
@@ -110,9 +115,10 @@ impl Step for ChangeApiKey {
                 key.rotated_at = Some(now);
                 key.expires_at = expires_at.or(key.expires_at);
                 if key.has_expired(now) {
-                    return Err(
-                        EngineError::invalid_input("expires_in_ms: the key has expired; give it a new life").into()
-                    );
+                    return Err(EngineError::invalid_input(
+                        "expires_in_ms: the API key has expired; set a new expiry when you rotate it",
+                    )
+                    .into());
                 }
             }
         }

@@ -42,8 +42,8 @@ pub struct AppendFrame {
     pub fence: LeaseFence,
     /// From 1 to 256 frames, at most 131,072 bytes together. All are appended, or none.
     pub frames: Vec<Frame>,
-    /// A number that grows with each append under this lease. A repeat of the last number appends nothing,
-    /// and is refused if its frames differ.
+    /// A number that increases with each append under this lease. A retry with the last number does not append again,
+    /// and is rejected if its frames differ.
     pub sequence: Option<u64>,
 }
 
@@ -75,7 +75,7 @@ fn check_size(field: &str, bytes: usize, max: usize) -> Result<(), EngineError> 
     if bytes <= max {
         return Ok(());
     }
-    let detail = format!("{field}: {bytes} bytes, at most {max}");
+    let detail = format!("{field}: {bytes} bytes exceed the limit of {max} bytes");
     Err(EngineError::validation(ValidationKind::RetentionLimitExceeded, detail))
 }
 
@@ -88,7 +88,10 @@ impl AppendFrame {
     /// Checks sizes and labels, and decodes the payloads.
     fn payloads(&self) -> Result<Vec<Vec<u8>>, EngineError> {
         if !(1..=FRAMES_MAX).contains(&self.frames.len()) {
-            return Err(EngineError::invalid_input(format!("frames: {}, give 1 to {FRAMES_MAX}", self.frames.len())));
+            return Err(EngineError::invalid_input(format!(
+                "frames: an append must have 1 to {FRAMES_MAX} frames, got {}",
+                self.frames.len()
+            )));
         }
 
         let mut payloads = Vec::new();
@@ -105,7 +108,7 @@ impl AppendFrame {
             }
             if frame.maxlen_floor.max(frame.maxlen_ceiling) > Some(LIVE_FRAMES_MAX) {
                 return Err(EngineError::invalid_input(format!(
-                    "maxlen_floor, maxlen_ceiling: at most {LIVE_FRAMES_MAX}"
+                    "maxlen_floor, maxlen_ceiling: must be at most {LIVE_FRAMES_MAX}"
                 )));
             }
             bytes += payload.len();
@@ -150,7 +153,7 @@ impl AppendFrame {
         for (frame, payload) in self.frames.iter().zip(payloads).filter(|(frame, _)| frame.mode == StreamMode::Summary)
         {
             if frame.patch_kind.as_ref().is_some_and(|kind| kind != PATCH_KIND) {
-                return Err(EngineError::invalid_input(format!("patch_kind: only {PATCH_KIND} exists")));
+                return Err(EngineError::invalid_input(format!("patch_kind: only {PATCH_KIND} is supported")));
             }
             patches.push(payload.as_slice());
         }
@@ -203,7 +206,10 @@ impl Decide for AppendFrame {
                 return Ok(outcome(id, version));
             }
             if sequence < last {
-                return Err(EngineError::invalid_input(format!("sequence: {sequence} is behind {last}")).into());
+                return Err(EngineError::invalid_input(format!(
+                    "sequence: {sequence} is lower than the previous number, {last}; give each append a higher number"
+                ))
+                .into());
             }
         }
 

@@ -145,7 +145,7 @@ pub struct UnblockExecution {
     pub expected_reason: Option<BlockingReason>,
 }
 
-/// Answer of `unblock_execution`.
+/// The response of `unblock_execution`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Unblocked {
     /// The execution.

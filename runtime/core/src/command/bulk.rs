@@ -165,7 +165,8 @@ impl Step for KeepBulk {
 /// Stores a new job and adds it to the list of jobs. A full list drops its oldest finished job.
 fn start(view: &mut View<'_>, mut roll: BulkRoll, job: &Arc<BulkJob>) -> Result<Arc<BulkJob>, EngineError> {
     if let Some(first) = view.named::<BulkJob>(&job.key()) {
-        let differs = || EngineError::invalid_input("bulk_id: a job with other arguments has this id");
+        let differs =
+            || EngineError::invalid_input("bulk_id: this id belongs to a bulk job with other arguments; use a new id");
         return (first.order == job.order).then_some(first).ok_or_else(differs);
     }
     if roll.open.len() >= RUNNING_MAX {

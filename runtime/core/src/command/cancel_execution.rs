@@ -32,7 +32,7 @@ pub struct CancelExecution {
     pub fence: FenceTriple,
 }
 
-/// Answer of `cancel_execution`.
+/// The response of `cancel_execution`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Cancelled {
     /// The execution.

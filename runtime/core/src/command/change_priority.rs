@@ -21,7 +21,7 @@ pub struct ChangePriority {
     pub new_priority: i32,
 }
 
-/// Answer of `change_priority`.
+/// The response of `change_priority`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Changed {
     /// The execution.

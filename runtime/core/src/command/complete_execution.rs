@@ -29,7 +29,7 @@ pub struct CompleteExecution {
     pub source: Source,
 }
 
-/// Answer of `complete_execution`.
+/// The response of `complete_execution`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Completed {
     /// The execution.

@@ -291,15 +291,18 @@ impl CreateExecution {
     ) -> Result<(), EngineError> {
         let Some(to) = mailbox else { return Ok(()) };
         if self.delay_until.or(next.spec.policy.as_ref().and_then(|policy| policy.delay_until)).is_some() {
-            let detail = "policy.mailbox: a start date would hold up all later messages; use an actor's reminder";
+            let detail = "policy.mailbox: a message cannot have a start date, \
+                          because it would block all later messages; use an actor's reminder instead";
             return Err(EngineError::invalid_input(detail));
         }
         if duplicates.changes_holder() {
-            let detail = "policy.mailbox: `replace` and `debounce` would break the order; use an actor's reminder";
+            let detail = "policy.mailbox: `replace` and `debounce` are not allowed, \
+                          because they would break the order of messages; use an actor's reminder instead";
             return Err(EngineError::invalid_input(detail));
         }
         if to.actor && next.has_extension::<Membership>() {
-            let detail = "policy.group: an actor is shared, so its messages are in no group; leave it out";
+            let detail = "policy.group: a message to an actor cannot belong to a group, \
+                          because other callers share the actor; leave `group` out";
             return Err(EngineError::invalid_input(detail));
         }
 

@@ -54,7 +54,9 @@ impl Step for DeclareTasks {
                 Some(old) if is_same(&old) && now < old.declared_at.plus(REFRESH_MS) => continue,
                 Some(old) => view.cancel_timer(old.declared_at.plus(KEPT_MS), &timer_name),
                 None if tasks_of(view, &namespace) >= TASKS_MAX => {
-                    let full = format!("the task {kind:?} is not declared: a namespace has at most {TASKS_MAX}");
+                    let full = format!(
+                        "the task {kind:?} was not declared, because a namespace can declare at most {TASKS_MAX} tasks"
+                    );
                     outcome.warnings.push(full);
                     continue;
                 }

@@ -29,7 +29,7 @@ pub struct Delay {
     pub delay_until: TimestampMs,
 }
 
-/// Answer of `delay` and `wait_children`.
+/// The response of `delay` and `wait_children`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Delayed {
     /// The execution.

@@ -141,7 +141,10 @@ pub(super) fn take_key_back(
             succession::start_after(view, holder.id, execution.id)?;
         }
         Some(holder) if !holder.is_settled()? => {
-            let detail = format!("{} now holds the key {:?}; replay after its end, or cancel it", holder.id, key.key);
+            let detail = format!(
+                "{} now holds the idempotency key {:?}; wait for that execution to finish or cancel it, then replay",
+                holder.id, key.key
+            );
             return Err(EngineError::invalid_input(detail));
         }
         _ => {}
@@ -159,7 +162,8 @@ fn check_holder(holder: &Execution, requested: &Execution) -> Result<(), EngineE
         Some(flow_id) => format!("is a member of flow {flow_id}"),
         None => return Ok(()),
     };
-    let detail = format!("idempotency_key: it stands for {}, which {which}; use another key", holder.id);
+    let detail =
+        format!("idempotency_key: this key belongs to the execution {}, which {which}; use another key", holder.id);
     Err(EngineError::invalid_input(detail))
 }
 
@@ -176,7 +180,11 @@ fn check_caller_scope(
     let Some(shared) = confined else { return Ok(true) };
     let lane = &holder.lane_id;
     if lane_owner(lane) != Some(requested.spec.namespace.as_str()) && !shared.contains(lane) {
-        let detail = format!("idempotency_key: it stands for {} in the lane {lane}; use another key", holder.id);
+        let detail = format!(
+            "idempotency_key: this key belongs to the execution {} in the lane {lane}, which you cannot use; \
+             use another key",
+            holder.id
+        );
         return Err(denial("lane_refused", detail));
     }
 

@@ -54,7 +54,7 @@ pub struct ExpireExecution {
     pub attempt_index: Option<AttemptIndex>,
 }
 
-/// Answer of `expire_execution`.
+/// The response of `expire_execution`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum ExpireOutcome {
     /// The execution ended now, or its attempt did and a retry follows.

@@ -35,7 +35,7 @@ pub struct FailExecution {
     pub source: Source,
 }
 
-/// Answer of `fail_execution`.
+/// The response of `fail_execution`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum FailOutcome {
     /// Another attempt follows.
@@ -45,7 +45,7 @@ pub enum FailOutcome {
         /// The index it will have.
         next_attempt_index: AttemptIndex,
     },
-    /// The execution failed for good.
+    /// The execution failed permanently.
     TerminalFailed,
 }
 

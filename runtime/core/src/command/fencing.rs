@@ -105,7 +105,7 @@ impl FenceTriple {
 
 // The rule is in `give_back.rs`, and fails with the errors of `validate` below. With `started`, the next run gets as
 // much time before its attempt timeout as this run had when it began.
-/// Arguments of `give_back`. Refused by the validation sequence of writes under a lease.
+/// Arguments of `give_back`. Rejected unless the caller holds the current lease.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 #[non_exhaustive]
 pub struct GiveBack {

@@ -26,7 +26,7 @@ impl Format {
             return Ok(());
         }
         Err(EngineError::Unavailable { op }.with_context(format!(
-            "it needs format {} of the store; upgrade all nodes, then run `leasehold migrate`",
+            "this feature needs format {} of the store; upgrade all nodes, then run `leasehold migrate`",
             needed.number()
         )))
     }

@@ -34,7 +34,7 @@ impl OrderShares {
             text::name("weights", key)?;
             if !(1..=WEIGHT_MAX).contains(&weight) {
                 return Err(EngineError::invalid_input(format!(
-                    "weights: {key:?} has {weight}, give 1 to {WEIGHT_MAX}"
+                    "weights: the weight of {key:?} must be from 1 to {WEIGHT_MAX}, but is {weight}"
                 )));
             }
             fairness.weights.insert(key.clone(), weight);
@@ -44,7 +44,8 @@ impl OrderShares {
         fairness.weights.retain(|_, weight| *weight > 1);
         let count = fairness.weights.len();
         if count > KEYS_MAX {
-            let detail = format!("weights: {count} keys, at most {KEYS_MAX}; set some back to 1");
+            let detail =
+                format!("weights: {count} keys would have a weight, but the limit is {KEYS_MAX}; set some back to 1");
             return Err(EngineError::invalid_input(detail));
         }
         Ok(fairness)

@@ -45,7 +45,9 @@ impl NameLimit {
             LimitId::Quota(_) => QuotaPolicyId::resolve(name)?.as_uuid(),
         };
         if id != limit.uuid() {
-            return Err(EngineError::invalid_input(format!("name: {name:?} stands for the id {id}; give that id")));
+            return Err(EngineError::invalid_input(format!(
+                "name: the id derived from {name:?} is {id}, but the request has a different id; use the derived id"
+            )));
         }
 
         Ok(uuid::Uuid::try_parse(name).is_err().then(|| Self {

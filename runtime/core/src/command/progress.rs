@@ -28,7 +28,7 @@ pub struct UpdateProgress {
     pub message: Option<String>,
 }
 
-/// Answer of `progress`.
+/// The response of `progress`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct ProgressUpdated {
     /// When it was noted.

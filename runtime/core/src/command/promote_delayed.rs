@@ -19,7 +19,7 @@ pub struct PromoteDelayed {
     pub execution_id: ExecutionId,
 }
 
-/// Answer of `promote_delayed`.
+/// The response of `promote_delayed`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum PromoteOutcome {
     /// It is eligible now.

@@ -28,8 +28,8 @@ pub(super) fn check(bindings: &[WaitpointBinding], condition: &ResumeCondition) 
         return Ok(());
     }
     Err(EngineError::invalid_input(
-        "until_rejected: it needs a quorum, which counts distinct fresh waitpoints with signals of one name, \
-         such as `approved`",
+        "until_rejected: this option needs a quorum condition that counts distinct fresh waitpoints and matches one \
+         signal name, such as `approved`",
     ))
 }
 

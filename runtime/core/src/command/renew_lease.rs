@@ -23,7 +23,7 @@ pub struct RenewLease {
     pub lease_ttl_ms: u64,
 }
 
-/// Answer of `renew_lease`.
+/// The response of `renew_lease`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Renewed {
     /// The new expiry.

@@ -95,7 +95,9 @@ impl Decide for ReplaySteps {
         let Self { execution_id, from, requested_by, reason } = self.clone();
         let length = view.execution(execution_id)?.journal()?.map_or(0, |journal| journal.length);
         if !(1..=length).contains(&from) {
-            let detail = format!("from: {from}, but the journal has {length} entries; give the `seq` of a step");
+            let detail = format!(
+                "from: {from} is out of range, because the journal has {length} entries; give the `seq` of a step"
+            );
             return Err(EngineError::invalid_input(detail).into());
         }
         ReplayExecution { execution_id, requested_by, reason }.replay(

@@ -22,7 +22,7 @@ pub struct ResumeExecution {
     pub resume_delay_ms: u64,
 }
 
-/// Answer of `resume_execution`.
+/// The response of `resume_execution`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Resumed {
     /// Resumable, or delayed.

@@ -24,7 +24,7 @@ pub struct SetExecutionTag {
     pub value: String,
 }
 
-/// Answer of `set_execution_tag`.
+/// The response of `set_execution_tag`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct TagSet {
     /// The execution.
@@ -41,7 +41,7 @@ impl Decide for SetExecutionTag {
         let execution = view.execution(self.execution_id)?;
         if execution.tags.get(&self.key) != Some(&self.value) {
             if self.key == GROUP_TAG {
-                let detail = format!("{GROUP_TAG}: this tag only shows the group; give `group` with the submit");
+                let detail = format!("{GROUP_TAG}: this tag is read-only; set `group` when you submit the execution");
                 return Err(EngineError::invalid_input(detail).into());
             }
 

@@ -44,7 +44,7 @@ impl Hook {
     pub(crate) fn check(&self) -> Result<(), EngineError> {
         for (member, remedy) in REFUSED {
             if self.policy.as_ref().and_then(|policy| policy.get(member)).is_some_and(|value| !value.is_null()) {
-                return Err(refusal(&format!("its task cannot have `{member}`; {remedy}")));
+                return Err(refusal(&format!("the hook's policy cannot have `{member}`; {remedy}")));
             }
         }
         let create = self.create(Sender::Client(&Namespace::new("default")), String::new());

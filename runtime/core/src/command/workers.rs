@@ -100,7 +100,11 @@ pub(super) fn within(field: &str, value: u64, range: RangeInclusive<u64>) -> Res
     if range.contains(&value) {
         return Ok(());
     }
-    Err(EngineError::invalid_input(format!("{field}: {value} is not within {} to {}", range.start(), range.end())))
+    Err(EngineError::invalid_input(format!(
+        "{field}: must be from {} to {}, but is {value}",
+        range.start(),
+        range.end()
+    )))
 }
 
 /// Outcome of `register_worker`.

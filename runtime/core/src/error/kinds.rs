@@ -159,14 +159,15 @@ code_table! {
 
     /// The kind of contention that stopped the call.
     ContentionKind: Retryable {
-        "use_claim_resumed_execution" UseClaimResumedExecution "the execution was interrupted; claim it as resumed";
-        "not_a_resumed_execution" NotAResumedExecution "the execution was not interrupted; claim it as fresh";
+        "use_claim_resumed_execution" UseClaimResumedExecution
+            "the execution has an interrupted attempt; use claim_resumed_execution";
+        "not_a_resumed_execution" NotAResumedExecution "the execution has no interrupted attempt; use claim_execution";
         "execution_not_leaseable" ExecutionNotLeaseable "the execution cannot be leased now";
-        "lease_conflict" LeaseConflict "another lease is in force";
-        "invalid_claim_grant" InvalidClaimGrant "no grant for this worker exists";
-        "claim_grant_expired" ClaimGrantExpired "the grant has expired";
+        "lease_conflict" LeaseConflict "the execution already has another lease";
+        "invalid_claim_grant" InvalidClaimGrant "this worker has no claim grant for the execution";
+        "claim_grant_expired" ClaimGrantExpired "the claim grant has expired; request a new one";
         "no_eligible_execution" NoEligibleExecution "no execution is waiting";
-        "waitpoint_not_found" WaitpointNotFound "the waitpoint does not exist yet or no longer";
+        "waitpoint_not_found" WaitpointNotFound "the waitpoint does not exist yet, or no longer exists";
         "waitpoint_pending_use_buffer_script" WaitpointPendingUseBufferScript
             "the waitpoint is still pending; the signal must be buffered";
         "stale_graph_revision" StaleGraphRevision "the flow has changed since it was read";
@@ -178,13 +179,13 @@ code_table! {
         "execution_not_reclaimable" ExecutionNotReclaimable [Informational] "the execution cannot be reclaimed";
         "no_active_lease" NoActiveLease [Informational] "the execution has no lease";
         beyond {
-            "retry_exhausted" RetryExhausted "the store stayed busy or out of reach";
+            "retry_exhausted" RetryExhausted "the store is still busy or unreachable after retries; try again later";
         }
     }
 
     /// The kind of conflict between the call and stored state.
     ConflictKind: Terminal {
-        "cycle_detected" CycleDetected "the dependency would close a cycle";
+        "cycle_detected" CycleDetected "the dependency would create a cycle";
         "self_referencing_edge" SelfReferencingEdge "an execution cannot depend on itself";
         "execution_already_in_flow" ExecutionAlreadyInFlow "the execution belongs to another flow";
         "waitpoint_already_exists" WaitpointAlreadyExists [Informational] "the waitpoint exists already";
@@ -207,8 +208,8 @@ code_table! {
         "lease_revoked" LeaseRevoked "the lease was revoked";
         "target_not_signalable" TargetNotSignalable "the execution takes no signals now";
         "resume_condition_not_met" ResumeConditionNotMet "the resume condition is not met";
-        "execution_not_terminal" ExecutionNotTerminal "the execution has not ended";
-        "max_replays_exhausted" MaxReplaysExhausted "no replays are left";
+        "execution_not_terminal" ExecutionNotTerminal "the execution has not finished yet";
+        "max_replays_exhausted" MaxReplaysExhausted "the execution has reached its max_replay_count";
         "stream_closed" StreamClosed "the stream is closed";
         "stale_owner_cannot_append" StaleOwnerCannotAppend "only the current lease may write to the stream";
         "execution_not_in_flow" ExecutionNotInFlow "the execution is not a member of the flow";
@@ -225,10 +226,10 @@ code_table! {
         "waitpoint_closed" WaitpointClosed [Informational] "the waitpoint is closed";
         "duplicate_signal" DuplicateSignal [Informational] "the signal was delivered before";
         "grant_already_exists" GrantAlreadyExists [Informational] "a grant exists already";
-        "ok_already_applied" OkAlreadyApplied [Informational] "this was done before";
+        "ok_already_applied" OkAlreadyApplied [Informational] "this change was already applied";
         "attempt_already_terminal" AttemptAlreadyTerminal [Informational] "the attempt has ended already";
         "stream_already_closed" StreamAlreadyClosed [Informational] "the stream is closed already";
-        "budget_soft_exceeded" BudgetSoftExceeded [Informational] "the soft limit of the budget is passed";
+        "budget_soft_exceeded" BudgetSoftExceeded [Informational] "the budget's soft limit is exceeded";
         "waitpoint_not_open" WaitpointNotOpen [Informational] "the waitpoint is not open";
         "waitpoint_not_pending" WaitpointNotPending [Informational] "the waitpoint is not pending";
         "pending_waitpoint_expired" PendingWaitpointExpired [Informational] "the pending waitpoint has expired";

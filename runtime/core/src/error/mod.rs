@@ -68,11 +68,11 @@ pub enum EngineError {
         backend: crate::encoding::Word,
         /// The kind of failure between the engine and its store.
         kind: BackendErrorKind,
-        /// The store's own words.
+        /// The error message from the store.
         message: String,
     },
     /// This configuration does not offer the operation.
-    #[error("unavailable: {op} is not offered here")]
+    #[error("unavailable: {op} is not supported by this server or configuration")]
     Unavailable {
         /// The name of the operation.
         #[serde(deserialize_with = "crate::encoding::word")]
@@ -293,9 +293,9 @@ fn exhausted(pool: &str, max: u64) -> String {
     match (pool, max) {
         ("draining", 0) => "the node is draining and takes no new work".to_owned(),
         ("counting", 0) => "the executions are still being counted after a restart".to_owned(),
-        ("missing_node", 0) => "the executions of a node that does not answer cannot be counted".to_owned(),
-        ("flow_removal", 0) => "an earlier flow of this id is still being removed".to_owned(),
-        (_, 0) => format!("the {pool} has no room"),
+        ("missing_node", 0) => "cannot count all executions, because a node is not responding".to_owned(),
+        ("flow_removal", 0) => "an earlier flow with this id is still being removed; try again later".to_owned(),
+        (_, 0) => format!("the {pool} is at capacity"),
         _ => format!("{pool} is full, its limit is {max}"),
     }
 }

@@ -77,7 +77,10 @@ fn every_error_begins_with_its_code() {
             EngineError::corruption("execution", "priority", "x\0y"),
             "corruption: a stored or encoded value cannot be read: execution.priority: x\\0y",
         ),
-        (ContentionKind::RetryExhausted.into(), "retry_exhausted: the store stayed busy or out of reach"),
+        (
+            ContentionKind::RetryExhausted.into(),
+            "retry_exhausted: the store is still busy or unreachable after retries; try again later",
+        ),
         (
             not_active(LifecyclePhase::Terminal, TerminalOutcome::Success),
             "execution_not_active: the execution is not active: it ended as success under lease epoch 4",
@@ -96,7 +99,10 @@ fn every_error_begins_with_its_code() {
             "panic: a decision panicked and was discarded: index out of bounds",
         ),
         (transport(BackendErrorKind::BusyLoading), "transport: sqlite reports busy_loading: gone"),
-        (EngineError::Unavailable { op: "claim" }, "unavailable: claim is not offered here"),
+        (
+            EngineError::Unavailable { op: "claim" },
+            "unavailable: claim is not supported by this server or configuration",
+        ),
         (
             EngineError::ResourceExhausted { pool: "mailbox", max: 8, retry_after_ms: None },
             "resource_exhausted: mailbox is full, its limit is 8",

@@ -49,12 +49,15 @@ pub fn lack_of_workers(lane: &LaneId, kind: &str, required: &CapabilitySet, all:
         let least = lacks.min_by_key(|names| names.matches(',').count()).unwrap_or_default();
         (
             Cause::CapabilityMissing,
-            format!("no worker of lane {lane} offers {}; the nearest lacks {least}", required.to_csv()),
+            format!(
+                "no worker of lane {lane} offers the capabilities {}; the closest match lacks {least}",
+                required.to_csv()
+            ),
         )
     } else if none(&|worker| worker.kinds.is_empty() || worker.kinds.iter().any(|known| known == kind)) {
         (Cause::NoWorkerForKind, format!("no worker of lane {lane} that can claim it has a handler for {kind}"))
     } else if none(&|worker| !worker.is_resting) {
-        (Cause::WorkersDraining, "every worker that can run it drains or is unhealthy".to_owned())
+        (Cause::WorkersDraining, "every worker that can run it is draining or unhealthy".to_owned())
     } else if none(&|worker| !worker.is_full) {
         (Cause::WorkersBusy, "no worker that can run it has a free slot".to_owned())
     } else {
@@ -81,10 +84,10 @@ fn limits(execution: &Execution, facts: &Facts, total: Option<&Total>) -> Vec<Bl
         };
         let (id, taken) = (budget.id.to_string(), budget.taken(dimension));
         let held = taken - budget.used(dimension);
-        let mut detail = format!("budget {id} allows no more {dimension}, at {taken} of {limit}");
-        detail.extend((held > 0).then(|| format!(", of which {held} are reserved and stay over a reset")));
-        detail.extend(budget.closed.as_ref().map(|_| ", because it has refused spending that does not fit"));
-        detail.push_str("; raise the limit or reset it");
+        let mut detail = format!("budget {id} allows no more {dimension}: usage is at {taken} of {limit}");
+        detail.extend((held > 0).then(|| format!(", of which {held} are reservations that a reset does not clear")));
+        detail.extend(budget.closed.as_ref().map(|_| ", and it has rejected spending that would exceed the limit"));
+        detail.push_str("; raise the limit or reset the budget");
         found.push(
             Blocker::new(Cause::BudgetSpent, OPERATOR, detail)
                 .of_limit(&id)
@@ -108,7 +111,7 @@ fn limits(execution: &Execution, facts: &Facts, total: Option<&Total>) -> Vec<Bl
             found.push(raise(Cause::ConcurrencyLimit, detail, "--max-concurrent", quota.active));
         }
         if let Some(at) = quota.rate_frees_behind(facts.ahead, facts.now) {
-            let detail = format!("{subject} lets {} start in {} s", terms.rate, terms.window_seconds);
+            let detail = format!("{subject} limits starts to {} per {} s", terms.rate, terms.window_seconds);
             found.push(
                 raise(Cause::RateLimit, detail, "--max-requests-per-window", quota.in_window(facts.now))
                     .until(Some(at)),
@@ -121,13 +124,21 @@ fn limits(execution: &Execution, facts: &Facts, total: Option<&Total>) -> Vec<Bl
     let awaited = facts.budgets.iter().find(|budget| execution.gate().waits_for == Some(LimitId::Budget(budget.id)));
     if let Some(budget) = awaited.filter(|budget| budget.admits() && budget.is_pacing()) {
         let id = budget.id.to_string();
-        let blocker =
-            Blocker::new(Cause::BudgetReserved, ENGINE, format!("it waits until its reservation fits budget {id}"));
+        let blocker = Blocker::new(
+            Cause::BudgetReserved,
+            ENGINE,
+            format!("it is waiting until budget {id} has enough left for its reservation"),
+        );
         found.push(blocker.of_limit(&id).because(execution.blocking_detail.as_deref()).help(&["budget", "show", &id]));
     }
     if let Some(limit) = execution.gate().waits_for.filter(|_| found.is_empty()) {
-        let queue =
-            |of| Blocker::new(Cause::LimitQueue, ENGINE, format!("{of} has room again and calls its waiters in order"));
+        let queue = |of| {
+            Blocker::new(
+                Cause::LimitQueue,
+                ENGINE,
+                format!("{of} has capacity again and is starting the waiting executions in order"),
+            )
+        };
         found.push(match limit {
             LimitId::Budget(id) => {
                 queue(format!("budget {id}")).of_limit(&id.to_string()).help(&["budget", "show", &id.to_string()])
@@ -146,19 +157,21 @@ fn add_total(execution: &Execution, facts: &Facts, total: &Total, found: &mut Ve
     let (load, id) = (&total.load, total.load.id.to_string());
     let raise = |cause, detail: String, option: &str, used: u64| {
         let limit = used.saturating_add(load.head.waiting.max(1)).to_string();
-        let detail = format!("{detail}; keys that wait for their turn: {}", load.head.waiting);
+        let detail = format!("{detail}; quota keys waiting for their turn: {}", load.head.waiting);
         Blocker::new(cause, OPERATOR, detail).of_limit(&id).help(&["quota", "update", &id, option, &limit])
     };
     if total.counting.is_some() {
-        let detail = format!("quota {id} counts the running executions for its new total");
+        let detail = format!("quota {id} has a new total limit and is still counting the running executions");
         found.push(Blocker::new(Cause::LimitQueue, ENGINE, detail).of_limit(&id).help(&["quota", "show", &id]));
     } else if load.active >= load.cap() && !execution.gate().seated {
-        let detail = format!("the total of quota {id} has {} of {} slots taken", load.active, load.cap());
+        let detail = format!("quota {id} has {} of {} slots taken across all keys", load.active, load.cap());
         found.push(raise(Cause::ConcurrencyLimit, detail, "--total-max-concurrent", load.active));
     }
     if let Some(at) = load.rate_frees_at(facts.now) {
-        let detail =
-            format!("the total of quota {id} lets {} start in {} s", load.terms.rate, load.terms.window_seconds);
+        let detail = format!(
+            "quota {id} limits starts to {} per {} s across all keys",
+            load.terms.rate, load.terms.window_seconds
+        );
         let blocker = raise(Cause::RateLimit, detail, "--total-max-requests-per-window", load.in_window(facts.now));
         found.push(blocker.until(Some(at)));
     }

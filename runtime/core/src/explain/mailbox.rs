@@ -38,7 +38,7 @@ pub(super) fn behind(execution: &Execution, tree: &Tree) -> Vec<Blocker> {
         let (id, place) = (front.execution_id.plain(), mailbox.first.iter().position(|id| *id == execution.id));
         let place = place.map_or_else(|| "one".to_owned(), |place| format!("number {}", place + 1));
         let detail = format!(
-            "it is {place} of {} messages in mailbox {}, behind the front {id} ({state})",
+            "it is {place} of {} messages in mailbox {}, behind the first message {id} ({state})",
             mailbox.count, mailbox.address
         );
         found.push(Blocker::new(Cause::BehindInMailbox, WORKER, detail).help(&["explain", &id]));
@@ -57,11 +57,14 @@ pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanat
     let is_for_children = |blocker: &&mut Blocker| blocker.cause == Cause::WaitsForChildren.as_str();
     let Some(waits) = explanation.blockers.iter_mut().find(is_for_children) else { return };
     if let Some((id, address)) = &tree.asked {
-        waits.detail.extend(["; it has asked ", &address.to_string()]);
+        waits.detail.extend(["; it is waiting for a reply from ", &address.to_string()]);
         waits.command = Some(command_line(&["explain", &id.plain()]));
     }
     explanation.blockers.extend(tree.in_transit.map(|id| {
-        let detail = format!("its child {}, or the end of that child, is on its way between partitions", id.plain());
+        let detail = format!(
+            "the request to start its child {}, or that child's result, is still in transit between partitions",
+            id.plain()
+        );
         Blocker::new(Cause::ChildInTransit, ENGINE, detail).help(&["doctor"])
     }));
 }

@@ -44,7 +44,7 @@ pub const UPSTREAMS_MAX: usize = 10;
 /// The most waiters that an explanation counts ahead of an execution.
 pub const AHEAD_MAX: u64 = 10_000;
 
-/// The answer of `explain_execution`.
+/// The response of `explain_execution`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct Explanation {
@@ -54,12 +54,12 @@ pub struct Explanation {
     pub state: PublicState,
     /// One sentence on its state.
     pub summary: String,
-    /// Words to show in place of its state, such as `waiting for a message`.
+    /// A label to show instead of the state, such as `waiting for a message`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<String>,
     /// The time at which it expires, whatever it waits for.
     pub deadline_at: Option<Rfc3339>,
-    /// All that keeps it from running, nearest first. Empty if it runs or has completed.
+    /// Everything that keeps the execution from running, most direct cause first. Empty if it is running or completed.
     pub blockers: Vec<Blocker>,
     /// The budgets and the quota policy that it is attached to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -67,7 +67,7 @@ pub struct Explanation {
     /// The approval that it waits for, with the votes so far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approval: Option<crate::approval::PendingApproval>,
-    /// The loose ends of an ended execution, such as a failed undo or untaken messages.
+    /// Problems that a finished execution left behind, such as a failed undo or unread messages.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Blocker>,
     /// The step to replay from, if a plain replay would repeat an undone step and keep a later body or child.

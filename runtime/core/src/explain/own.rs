@@ -21,14 +21,15 @@ pub(super) fn blockers(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec
     let mut found = match execution.vector().lifecycle_phase() {
         LifecyclePhase::Terminal => return ended(execution, facts, tree),
         LifecyclePhase::Active if !facts.needs_claim(execution) => Vec::new(),
-        LifecyclePhase::Active => vec![lost_lease(execution)],
+        LifecyclePhase::Active => vec![lost_lease(execution, facts.now)],
         LifecyclePhase::Suspended => {
             facts.waits.iter().filter_map(|waits| waits.open()).map(|open| suspended(execution, open)).collect()
         }
         LifecyclePhase::Submitted | LifecyclePhase::Runnable => parked(execution, facts, tree),
     };
     found.extend(execution.live_grant(facts.now).map(|grant| {
-        let detail = format!("worker {} has a grant and has not claimed it", grant.worker_id);
+        let detail =
+            format!("worker {} has reserved it with a claim grant, but has not claimed it yet", grant.worker_id);
         Blocker::new(Cause::Granted, WORKER, detail).until(Some(grant.expires_at))
     }));
     found
@@ -58,7 +59,8 @@ fn ended(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
         let advice = format!("; {} was erased and cannot be replayed, so submit new work", erased.id.plain());
         found[0].detail.push_str(&advice);
     } else if execution.counted_replays() >= execution.replay_cap() {
-        let detail = format!("its policy allows {} replays; submit it anew", execution.replay_cap());
+        let detail =
+            format!("it has reached its max_replay_count of {}; submit a new execution", execution.replay_cap());
         found.push(Blocker::new(Cause::ReplaysExhausted, APPLICATION, detail));
     } else {
         let help = |blocker: Blocker| match flow {
@@ -79,7 +81,11 @@ fn erased_work<'a>(execution: &'a Execution, facts: &'a Facts) -> Option<&'a Exe
 
 /// Returns the hold that its state does not show.
 fn standing(execution: &Execution, facts: &Facts, when: &str) -> Option<Blocker> {
-    let blocker = Blocker::new(Cause::Held, OPERATOR, format!("an operator holds it, also {when}"));
+    let blocker = Blocker::new(
+        Cause::Held,
+        OPERATOR,
+        format!("an operator has put it on hold, and the hold will still apply {when}"),
+    );
     let blocker = match execution.standing(facts.flow.as_ref().map(|(_, member)| &**member), facts.now) {
         Ok(Some(Beneath::Hold(reason) | Beneath::HoldOverDelay(reason, _))) => blocker.because(reason.as_deref()),
         Ok(_) => return None,
@@ -88,13 +94,20 @@ fn standing(execution: &Execution, facts: &Facts, when: &str) -> Option<Blocker>
     Some(blocker.help(&["release-hold", &execution.id.plain()]))
 }
 
-fn lost_lease(execution: &Execution) -> Blocker {
+fn lost_lease(execution: &Execution, now: TimestampMs) -> Blocker {
     let worker = execution.lease.as_ref().map_or("", |lease| lease.worker_instance_id.as_str());
     let (cause, verb) = match execution.lease_revoked_at {
         Some(_) => (Cause::LeaseRevoked, "was revoked"),
-        None => (Cause::LeaseExpired, "ran out"),
+        None => (Cause::LeaseExpired, "expired"),
     };
-    let detail = format!("a worker has to reclaim it; the lease of {worker} {verb}");
+    let detail = match execution.grace_until().filter(|until| *until > now) {
+        Some(until) => format!(
+            "the lease of worker {worker} {verb}, but after a server outage the worker gets a grace period to report; \
+             another worker can reclaim the execution after {}",
+            Rfc3339(until)
+        ),
+        None => format!("the lease of worker {worker} {verb}, so a worker has to reclaim the execution"),
+    };
     Blocker::new(cause, WORKER, detail).because(execution.lease_revoke_reason.as_deref())
 }
 
@@ -129,7 +142,9 @@ fn suspended(execution: &Execution, suspension: &Suspension) -> Blocker {
         _ if *suspension.condition == ResumeCondition::TimeoutOnly => {
             resume(Cause::Sleeping, ENGINE, "it waits for its timeout")
         }
-        (reason, None) => resume(Cause::Paused, OPERATOR, "no signal resumes it").because(Some(reason.as_str())),
+        (reason, None) => {
+            resume(Cause::Paused, OPERATOR, "it is paused until an operator resumes it").because(Some(reason.as_str()))
+        }
     };
     blocker.detail.extend(suspension.timeout.map(|timeout| format!("; on timeout: {}", timeout.behavior)));
     blocker.until(suspension.timeout.map(|timeout| timeout.at))
@@ -138,7 +153,9 @@ fn suspended(execution: &Execution, suspension: &Suspension) -> Blocker {
 fn parked(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
     let (id, vector, detail) = (execution.id.plain(), execution.vector(), execution.blocking_detail.as_deref());
     let held = |reason| {
-        Blocker::new(Cause::Held, OPERATOR, "an operator holds it").because(reason).help(&["release-hold", &id])
+        Blocker::new(Cause::Held, OPERATOR, "an operator has put it on hold")
+            .because(reason)
+            .help(&["release-hold", &id])
     };
     let waits = || {
         tree::predecessor(tree)
@@ -157,9 +174,10 @@ fn parked(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
             waits().unwrap_or_else(delay)
         }
         EligibilityState::BlockedByOperator => [held(detail)].into_iter().chain(later(execution.delay_until)).collect(),
-        EligibilityState::BlockedByDependencies if execution.is_message() => {
-            mailbox::behind(execution, tree).into_iter().chain(standing(execution, facts, "at the front")).collect()
-        }
+        EligibilityState::BlockedByDependencies if execution.is_message() => mailbox::behind(execution, tree)
+            .into_iter()
+            .chain(standing(execution, facts, "when it is first in its mailbox"))
+            .collect(),
         EligibilityState::BlockedByDependencies => {
             let mut found = dependencies(execution, facts);
             let beneath = facts.flow.as_ref().and_then(|(_, member)| member.beneath.as_ref());
@@ -171,7 +189,10 @@ fn parked(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
         }
         _ if execution.gate().waits_for.is_some() => unhandled(execution).into_iter().collect(),
         _ => {
-            let text = format!("it is blocked as {} until POST /v1/executions/{id}/unblock", vector.blocking_reason());
+            let text = format!(
+                "it is blocked as {}; unblock it with POST /v1/executions/{id}/unblock",
+                vector.blocking_reason()
+            );
             vec![Blocker::new(Cause::Blocked, APPLICATION, text).because(detail)]
         }
     }
@@ -193,7 +214,7 @@ fn delayed(execution: &Execution, until: Option<TimestampMs>) -> Blocker {
             Blocker::new(Cause::RetryBackoff, ENGINE, format!("it waits for retry {}", execution.retry_count))
                 .because(last_error(execution))
         }
-        _ => Blocker::new(Cause::Delayed, ENGINE, "its start time has not come"),
+        _ => Blocker::new(Cause::Delayed, ENGINE, "it is scheduled to start later"),
     };
     blocker.until(until)
 }
@@ -203,8 +224,11 @@ fn dependencies(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
     if let Some((flow, member)) = &facts.flow
         && !(flow.sealed && member.inbound.is_complete())
     {
-        let detail =
-            if flow.sealed { "a dependency is staged but not applied" } else { "its flow is not submitted in full" };
+        let detail = if flow.sealed {
+            "a dependency is staged but not applied"
+        } else {
+            "its flow has not been fully submitted yet"
+        };
         found.push(Blocker::new(Cause::FlowIncomplete, APPLICATION, detail).help(&[
             "flow",
             "show",

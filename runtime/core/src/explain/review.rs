@@ -244,7 +244,7 @@ impl Review {
         self.failed_undos.iter().rev().map(move |(seq, Undo { step, id, failure })| {
             // Below format 5 a failed undo forgets its step.
             let repeats = from.is_some_and(|from| from <= *seq) || self.steps.get(seq).is_some_and(|it| it.is_undone);
-            let fate = if repeats { "repeats it under a new key" } else { "keeps its result" };
+            let fate = if repeats { "repeats it under a new idempotency key" } else { "keeps its result" };
             let (plain, failure) = (id.plain(), failure.as_deref().unwrap_or_default());
             (
                 *id,
@@ -273,7 +273,8 @@ impl Review {
         let first = undone.iter().min_by_key(|step| step.first_seq)?;
         let later: Vec<_> = kept.range(first.first_seq..).map(|(_, name)| *name).collect();
         let undone: Vec<_> = undone.iter().map(|step| &*step.name).collect();
-        let clause = format!("repeats the undone {} but not the later {}", listed(&undone), listed(&later));
+        let clause =
+            format!("repeats the undone steps {} but skips the later steps {}", listed(&undone), listed(&later));
         Some((ReplayFrom { seq: first.first_seq, name: first.name.clone() }, clause))
     }
 
@@ -285,7 +286,9 @@ impl Review {
             (0, children) => {
                 Some(format!("{children} of the children that a replay resumes were not checked for undos"))
             }
-            (entries, _) => Some(format!("the first {entries} entries were not checked for undos and messages")),
+            (entries, _) => {
+                Some(format!("the first {entries} journal entries were not checked for undos and messages"))
+            }
         }
     }
 
@@ -295,7 +298,7 @@ impl Review {
         let stale = own.into_iter().chain(self.stale_children(from)).map(|(id, first, clause)| {
             let (id, option) = (id.plain(), quoted(&first.option()));
             let remedy = format!("cancel it and run `leasehold replay {id} {option}`");
-            format!("this replay {clause}; if those build on undone work, {remedy}")
+            format!("this replay {clause}; if the skipped steps depend on undone work, {remedy}")
         });
         let children = self.all_resumed(from).into_iter().filter_map(|(_, child)| child.review.as_ref());
         let undos = self.failed_undos(from).chain(children.flat_map(|review| review.failed_undos(None)));
@@ -384,7 +387,7 @@ mod tests {
         {
             assert!(review(&format!("make a, undo a 1, failed 2{rest}")).replay_warnings(ID, from)[0].contains(fate));
         }
-        assert!(Review::after(7).replay_warnings(ID, None)[0].contains("first 7 entries were not checked"));
+        assert!(Review::after(7).replay_warnings(ID, None)[0].contains("first 7 journal entries were not checked"));
     }
 
     #[test]

@@ -8,10 +8,10 @@ use crate::time::TimestampMs;
 
 /// The kinds of waits, each with its cause, its owner and its words.
 const WAITS: [(EntryKind, Cause, &str, &str); 4] = [
-    (EntryKind::Spawn, Cause::WaitsForChildren, WORKER, "it waits for the children of the steps"),
+    (EntryKind::Spawn, Cause::WaitsForChildren, WORKER, "it is waiting for the children started by the steps"),
     (EntryKind::Message, Cause::WaitsForMessage, APPLICATION, "it waits for a message on"),
-    (EntryKind::Error, Cause::StepBackoff, ENGINE, "it waits for the next try of"),
-    (EntryKind::Sleep, Cause::Sleeping, ENGINE, "it sleeps in"),
+    (EntryKind::Error, Cause::StepBackoff, ENGINE, "it is waiting to retry the step"),
+    (EntryKind::Sleep, Cause::Sleeping, ENGINE, "it is sleeping in the step"),
 ];
 
 /// Returns the waits of a parked execution, or `None` if it is not parked.
@@ -30,8 +30,10 @@ pub(super) fn parked(execution: &Execution) -> Option<Vec<Blocker>> {
     if found.is_empty() {
         let blocker = match cause(execution)? {
             Cause::WaitsForMessage => Blocker::new(Cause::WaitsForMessage, APPLICATION, "it waits for a message"),
-            Cause::Sleeping => Blocker::new(Cause::Sleeping, ENGINE, "it sleeps"),
-            cause => Blocker::new(cause, WORKER, format!("{} of its children are open", journal.open_children)),
+            Cause::Sleeping => Blocker::new(Cause::Sleeping, ENGINE, "it is sleeping"),
+            cause => {
+                Blocker::new(cause, WORKER, format!("{} of its children have not finished", journal.open_children))
+            }
         };
         found.push(blocker.until(until).help(&["steps", &id]));
     }
@@ -66,7 +68,7 @@ fn named(
     let names: Vec<_> = park.waits_for.iter().filter(|one| one.kind == kind).map(|one| one.name.as_str()).collect();
     let first = *names.first()?;
     if kind == EntryKind::Error && is_misuse(park) {
-        let detail = "its handler misuses steps or has a bug, and is tried again until its code is mended";
+        let detail = "its handler misuses steps or has a bug, and will be retried until you deploy a fix";
         return Some(Blocker::new(Cause::StepMisused, APPLICATION, detail).until(until).help(&["steps", id]));
     }
     let shown = names.iter().map(ToString::to_string);

@@ -72,10 +72,15 @@ pub(super) fn unwinding(execution: &Execution, review: &Review) -> Option<Blocke
         Ok(journal) => journal.filter(Journal::is_unwinding).map(|journal| match review.open_undo() {
             Some(undo) => {
                 let id = undo.id.plain();
-                steps(format!("it runs the undo {id} of {:?}; a replay must wait", undo.step)).help(&["explain", &id])
+                steps(format!(
+                    "it is running the undo {id} of step {:?}; you can replay it once all undos have finished",
+                    undo.step
+                ))
+                .help(&["explain", &id])
             }
             None => steps(format!(
-                "it cancels its children and runs its undos, of which {} are open; a replay must wait",
+                "it is cancelling its children and running its undos ({} unfinished); \
+                 you can replay it once they have finished",
                 journal.open_children
             )),
         }),
@@ -94,8 +99,8 @@ fn was_running_at_cancel(execution: &Execution) -> bool {
 fn lingering(execution: &Execution) -> Option<Blocker> {
     Some(match execution.lingers_until().transpose()? {
         Ok(until) => {
-            let detail =
-                "its handler may still run; undos, retries and successors start once the worker returns the lease";
+            let detail = "its handler may still be running; \
+                          undos, retries and successors start once the worker releases the lease";
             Blocker::new(Cause::LeaseLingers, WORKER, detail).until(Some(until))
         }
         Err(error) => Blocker::new(Cause::Blocked, OPERATOR, error.to_string()),
@@ -108,9 +113,11 @@ pub(super) fn predecessor(tree: &Tree) -> Option<Blocker> {
     let (undo, lingers_until) =
         (review.open_undo(), lingering(holder).and_then(|lease| lease.changes_at).map(|at| at.0));
     let state = match undo {
-        Some(undo) => format!("runs the undo {} of {:?}; cancelling that undo skips it", undo.id.plain(), undo.step),
-        None if lingers_until.is_some() => "has ended while its handler may still run".to_owned(),
-        None if holder.vector().is_terminal() => "has yet to unwind".to_owned(),
+        Some(undo) => {
+            format!("is running the undo {} of step {:?}; cancel that undo to skip it", undo.id.plain(), undo.step)
+        }
+        None if lingers_until.is_some() => "has ended, although its handler may still be running".to_owned(),
+        None if holder.vector().is_terminal() => "still has to cancel its children or run its undos".to_owned(),
         None => format!("is {}", holder.vector().public_state()),
     };
     let detail = format!("it starts after {}, which {state}", holder.id.plain());
@@ -125,10 +132,10 @@ pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanat
     for blocker in &mut explanation.blockers {
         blocker.detail.extend(match Cause::parse(&blocker.cause) {
             Some(Cause::WaitsForMessage) => {
-                review.untaken().map(|(_, topics)| format!("; messages on {topics} lie untaken"))
+                review.untaken().map(|(_, topics)| format!("; it has unread messages on {topics}"))
             }
             Some(Cause::NoWorker | Cause::NoWorkerForKind) if !lanes.is_empty() => {
-                Some(format!("; its kind is served in lane {lanes}"))
+                Some(format!("; workers handle this kind of task in lane {lanes}"))
             }
             _ => None,
         });
@@ -140,7 +147,8 @@ pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanat
         return;
     }
     if was_running_at_cancel(execution) {
-        let detail = "the cancel met a running handler, whose effects since its last stored step are unknown";
+        let detail = "it was cancelled while its handler was running, \
+                      so any side effects after its last stored step are unknown";
         explanation.warnings.push(listed(Cause::CancelMetHandler, APPLICATION, detail.to_owned()));
     }
     if has_failed(execution) {
@@ -157,16 +165,21 @@ pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanat
             Blocker::new(Cause::DescendantUnreversed, OPERATOR, detail).help(&["explain", &id.plain()])
         }));
     } else if let Some(names) = review.hidden() {
-        let detail = format!("its handler gave up on {names}, which took effect regardless; a success runs no undo");
+        let detail = format!(
+            "its handler gave up on {names}, which took effect anyway; \
+             nothing was undone, because the execution succeeded"
+        );
         explanation.warnings.push(listed(Cause::EffectLeft, APPLICATION, detail));
     }
     explanation.warnings.extend(review.untaken().map(|(count, topics)| {
-        let detail = format!("it ended with {count} untaken message{} on {topics}", if count == 1 { "" } else { "s" });
+        let detail = format!("it ended with {count} unread message{} on {topics}", if count == 1 { "" } else { "s" });
         listed(Cause::MessagesUntaken, APPLICATION, detail)
     }));
     explanation.warnings.extend(tree.descendants.iter().take(NAMED_MAX).map(|open| {
         let (id, kind) = (open.id.plain(), &open.spec.kind);
-        let detail = format!("its descendant {id} ({kind}) goes on, because the parent of that one has completed");
+        let detail = format!(
+            "its descendant {id} ({kind}) was not cancelled, because that descendant's parent had already completed"
+        );
         Blocker::new(Cause::DescendantOpen, OPERATOR, detail).help(&["cancel", &id])
     }));
     explanation.warnings.extend(review.gap().map(|text| listed(Cause::JournalUnchecked, OPERATOR, text)));
@@ -182,7 +195,7 @@ fn advise(execution: &Execution, tree: &Tree, explanation: &mut Explanation) {
     let replay =
         |blocker: Blocker, id: ExecutionId, from: &ReplayFrom| blocker.help(&["replay", &id.plain(), &from.option()]);
     let skips = |clause: &str| {
-        let detail = format!("a plain replay {clause}; use it only if those do not build on undone work");
+        let detail = format!("a plain replay {clause}; use it only if the skipped steps do not depend on undone work");
         Blocker::new(Cause::ReplaySkipsSteps, OPERATOR, detail)
     };
     // Each of these children is replayed first. Its parent's replay then takes its result.

@@ -88,7 +88,9 @@ fn check_join<'g>(node: &Node, kept: impl Iterator<Item = &'g Node>) -> Result<(
     }
     if join.is_complete() && join.is_out_of_reach() {
         let name = node.member.label();
-        let detail = format!("the quorum of {name} exceeds its dependencies; replay it alone to run it regardless");
+        let detail = format!(
+            "the quorum of {name} exceeds its number of dependencies; replay that member alone to run it anyway"
+        );
         return Err(EngineError::validation(ValidationKind::InvalidDependency, detail));
     }
     Ok(())

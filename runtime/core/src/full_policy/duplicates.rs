@@ -113,9 +113,9 @@ impl Duplicates {
         let detail = if self.changes_holder() && !stores_key {
             "policy.on_duplicate: `replace` and `debounce` need an idempotency_key, and a dedup_window_ms above 0"
         } else if self.debounce_max_ms.is_some() && !self.debounces() {
-            "policy.debounce_max_ms: it needs on_duplicate `debounce`; set that or leave it out"
+            "policy.debounce_max_ms: this option needs on_duplicate `debounce`; set that, or leave the option out"
         } else if self.waits() && !self.debounces() {
-            "policy.debounce_waits: it needs on_duplicate `debounce`; set that or leave it out"
+            "policy.debounce_waits: this option needs on_duplicate `debounce`; set that, or leave the option out"
         } else if (self.has_token() || self.keeps_key()) && !stores_key {
             "policy: `keep_key` and `submit_token` need an idempotency_key, and a dedup_window_ms above 0"
         } else {

@@ -62,7 +62,9 @@ impl Policy {
         text::optional(text::name, "fair_key", policy.fair_key.as_deref())?;
         text::optional(text::name, "group", policy.group.as_deref())?;
         if policy.start_within_ms == Some(0) {
-            return Err(EngineError::invalid_input("start_within_ms: nothing starts within 0; give more, or none"));
+            return Err(EngineError::invalid_input(
+                "start_within_ms: must be greater than 0; leave it out for no start deadline",
+            ));
         }
         Ok(policy)
     }

@@ -28,13 +28,13 @@ type StoredUuid = [u8; 16];
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ExecutionIdError {
     /// It does not begin with a partition tag.
-    #[error("an execution id begins with {{fp:N}}: or fpN-")]
+    #[error("an execution id must begin with {{fp:N}}: or fpN-")]
     MissingTag,
     /// The partition is not a number below 65536 in its one spelling.
     #[error("{0:?} is not a partition index")]
     InvalidPartitionIndex(String),
     /// The text after the tag is not a hyphenated lower-case uuid.
-    #[error("an execution id ends in a hyphenated lower-case uuid")]
+    #[error("an execution id must end in a hyphenated lower-case uuid")]
     InvalidUuid,
 }
 

@@ -20,13 +20,13 @@ fn check(word: &str, text: &str) -> Result<(), EngineError> {
     let is_hex = text.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit());
     let is_barred = |sign: char| sign == ',' || sign.is_whitespace() || sign.is_control();
     let remedy = if is_hex && text.len() >= 30 && text.matches('-').count() >= 3 && Uuid::try_parse(text).is_err() {
-        "it looks like a damaged UUID".to_owned()
+        "it looks like a mistyped or truncated UUID".to_owned()
     } else if !(1..=BYTES_MAX).contains(&text.len()) || text.contains(is_barred) {
         format!("give a UUID, or a name of 1 to {BYTES_MAX} bytes without comma or space")
     } else {
         return Ok(());
     };
-    Err(EngineError::invalid_input(format!("{:?} names no {word}; {remedy}", shown(text))))
+    Err(EngineError::invalid_input(format!("{:?} is not a valid {word} name or id; {remedy}", shown(text))))
 }
 
 macro_rules! named {

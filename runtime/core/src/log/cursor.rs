@@ -47,7 +47,7 @@ impl FromStr for EventKey {
             let entry = EventId { epoch: parts.next()?.parse().ok()?, number: parts.next()?.parse().ok()? };
             Some(Self { partition, entry, index: parts.next().map_or(Ok(WHOLE), str::parse).ok()? })
         };
-        read().ok_or_else(|| EngineError::invalid_input("not the id of an event"))
+        read().ok_or_else(|| EngineError::invalid_input("not a valid event id"))
     }
 }
 
@@ -82,7 +82,11 @@ impl EventCursor {
         match self.store.replace(store) {
             None => self.places = heads.iter().map(|(partition, head)| (*partition, (*head, WHOLE))).collect(),
             Some(own) if own.is_nil() || own == store => {}
-            Some(_) => return Err(EngineError::invalid_input("cursor: it belongs to another store")),
+            Some(_) => {
+                return Err(EngineError::invalid_input(
+                    "cursor: this cursor belongs to another store; subscribe from `start` or `now`",
+                ));
+            }
         }
         if self.places.iter().any(|(partition, (entry, _))| heads.get(partition) < Some(entry)) {
             return Err(CursorRolledBack.into());
@@ -177,7 +181,7 @@ impl FromStr for EventCursor {
             word if word.is_empty() || word.eq_ignore_ascii_case("now") => Ok(Self::NOW),
             word if word.eq_ignore_ascii_case("start") => Ok(Self::START),
             text => Self::decode(text).ok_or_else(|| {
-                EngineError::invalid_input("a cursor is now, start, or the whole text from a checkpoint")
+                EngineError::invalid_input("a cursor must be `now`, `start`, or the unchanged cursor of a checkpoint")
             }),
         }
     }

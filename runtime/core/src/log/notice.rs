@@ -81,7 +81,7 @@ pub enum Notice {
     LeaseAcquired(LeaseNotice),
     /// A later expiry was stored.
     LeaseRenewed(LeaseNotice),
-    /// The lease lapsed.
+    /// The lease expired.
     LeaseExpired(LeaseNotice),
     /// This lease replaced a lost one.
     LeaseReclaimed(LeaseNotice),
@@ -125,7 +125,7 @@ pub enum Notice {
     CreateRefused {
         /// The error's code.
         code: String,
-        /// The error in words.
+        /// The error message.
         message: String,
     },
     /// The execution got a tag, at its creation or later.
@@ -306,7 +306,7 @@ pub enum Notice {
         /// Its key.
         key: String,
     },
-    /// A mailbox is paused, or has had the same front for five minutes.
+    /// A mailbox is paused, or has had the same first message for five minutes.
     MailboxStuck {
         /// The namespace of the mailbox.
         namespace: Namespace,
@@ -328,11 +328,12 @@ pub enum Notice {
         /// Its size.
         bytes: u64,
     },
-    /// A tell was refused at its target, so the execution does not exist. Or it has refused the replay of its undo.
+    /// The target rejected a message sent with `tell`, so the execution does not exist. Also reported when an execution
+    /// rejects the replay of its undo.
     PostRefused {
         /// The error's code.
         code: String,
-        /// The error in words.
+        /// The error message.
         message: String,
     },
     /// The message was part of a cycle of waits. It has failed, or as an undo is no longer waited for.
@@ -340,7 +341,7 @@ pub enum Notice {
         /// The executions of the cycle, up to this one.
         cycle: String,
     },
-    /// Stands for a type of a newer server.
+    /// An unknown type, sent by a newer server.
     #[serde(other)]
     Unknown,
 }

@@ -100,7 +100,7 @@ impl fmt::Display for MailboxAddress {
     }
 }
 
-/// The effect of a front that fails or expires for good, unless it was rejected.
+/// What happens when a mailbox's first message permanently fails or expires. It does not apply to a rejection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]

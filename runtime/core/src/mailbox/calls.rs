@@ -19,7 +19,7 @@ pub struct ActorSnapshot {
     /// The state, a JSON object.
     #[schema(value_type = Option<Value>)]
     pub state: Option<JsonText>,
-    /// The number of its layout, as the actor's code declares it.
+    /// The schema version of the state, as declared by the actor's code.
     pub schema: Option<u32>,
     /// An id that is new with each change.
     pub version: Option<Uuid>,
@@ -43,12 +43,13 @@ pub struct ReminderChange {
     /// Like `after_ms`, but keeps an earlier date or a waiting message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub within_ms: Option<u64>,
-    /// Repeats with this period, at least 1,000. Its rhythm counts from `at`. Without that, the same period keeps it.
+    /// Repeats at this interval of at least 1,000 ms, counted from `at`. Without `at`, setting the same interval again
+    /// keeps the existing timing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub every_ms: Option<u64>,
 }
 
-/// A method's refusal of its message. The next message runs.
+/// A method's rejection of its message. The mailbox continues with the next message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct MessageRejection {
@@ -99,7 +100,7 @@ impl FinishedMessage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct FinishMessages {
-    /// The front.
+    /// The claimed message, which is the first in its mailbox.
     pub execution_id: ExecutionId,
     /// The proof of its lease.
     pub fence: LeaseFence,
@@ -110,7 +111,7 @@ pub struct FinishMessages {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Value>)]
     pub state: Option<JsonText>,
-    /// The schema of the new state. By default it stays, or is 1.
+    /// The schema version of the new state. By default it is unchanged, or 1 for a new actor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schema: Option<u32>,
     /// True to remove the state, instead of `state`.
@@ -119,7 +120,7 @@ pub struct FinishMessages {
     /// True if the methods were pure. The next task may then carry twice as many followers as this call has messages.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pure: bool,
-    /// The outcomes of the front and of its first followers, in order.
+    /// The outcomes of the claimed message and of the messages processed after it, in order.
     pub messages: Vec<FinishedMessage>,
 }
 

@@ -16,7 +16,7 @@ use utoipa::ToSchema;
 /// The most bytes of the followers of one task.
 const FOLLOWER_BYTES_MAX: usize = 1 << 20;
 
-/// A message behind the front. It has no lease, and may end together with the front.
+/// A message queued after the claimed one. It has no lease of its own, and can be finished in the same call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct Follower {
@@ -45,7 +45,7 @@ pub struct ActorTask {
     pub ordered: bool,
     /// The effect of its failure.
     pub on_failure: OnFailure,
-    /// The server's time at the message's first run. Only a failure that a worker reports before any step renews it.
+    /// The server's time when the message first ran. It changes only if a worker reports a failure before any step.
     pub now: TimestampMs,
     /// The time at which the message was stored. A server of 0.3.0 leaves it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -55,7 +55,7 @@ pub struct ActorTask {
     /// The next messages.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub followers: Vec<Follower>,
-    /// True if a further message waits behind these. A poll that travels with the finish then gets it.
+    /// True if another message is queued after these. A poll in the same batch as `finish_messages` receives it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_next: bool,
 }

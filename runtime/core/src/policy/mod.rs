@@ -350,7 +350,7 @@ impl ExecutionPolicy {
         match self.texts().find(|text| text.contains('\0')) {
             Some(text) => {
                 let shown: String = text.chars().take(64).collect();
-                Err(invalid(&format!("found {shown:?}, expected a text without NUL")))
+                Err(invalid(&format!("found {shown:?}, expected a string without NUL characters")))
             }
             None => Ok(()),
         }

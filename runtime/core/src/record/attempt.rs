@@ -81,7 +81,7 @@ pub struct Attempt {
     pub ended_at: Option<TimestampMs>,
     /// When it went on after an interruption.
     pub resumed_at: Option<TimestampMs>,
-    /// When it gave its lease back to go on later.
+    /// When the attempt released its lease in order to continue later.
     pub suspended_at: Option<TimestampMs>,
     /// The cause of the wait: a suspension's id, `worker_delay`, `waiting_children`, `budget_exceeded`, `given_back`,
     /// `parked` or `unclaimed`.

@@ -117,7 +117,7 @@ pub struct BulkJob {
     pub state: BulkState,
     /// The time of its start.
     pub created_at: TimestampMs,
-    /// The time of its end.
+    /// When the job finished.
     pub ended_at: Option<TimestampMs>,
     /// The turns so far. A turn counts only if it began at this number.
     pub turn: u64,

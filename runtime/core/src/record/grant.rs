@@ -29,7 +29,7 @@ pub struct Grant {
     pub admission_summary: Option<String>,
     /// When it was issued.
     pub created_at: TimestampMs,
-    /// When it is void.
+    /// When the grant expires.
     pub expires_at: TimestampMs,
 }
 

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 const AHEAD_MS: u64 = 2_000;
 
 wire_enum!(
-    /// The rule for a time at which the last run is open.
+    /// What to do if the previous run has not finished.
     #[derive(Default)]
     #[non_exhaustive]
     Overlap {
@@ -113,20 +113,20 @@ impl Address {
 pub struct Timing {
     /// The cron text.
     pub cron: Option<String>,
-    /// The zone of the cron text.
+    /// The zone of the cron expression.
     pub time_zone: Option<String>,
     /// The interval, instead of a cron text.
     pub every_ms: Option<u64>,
-    /// No time lies before it.
+    /// No runs are scheduled before this time.
     pub starts_at: Option<TimestampMs>,
-    /// No time lies after it.
+    /// No runs are scheduled after this time.
     pub ends_at: Option<TimestampMs>,
 }
 
 /// All that determines whether and when a nominal time gets its run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct RunPolicy {
-    /// The rule for a time at which the last run is open.
+    /// What to do if the previous run has not finished.
     pub overlap: Overlap,
     /// The rule for several due times.
     pub catch_up: CatchUp,
@@ -164,11 +164,13 @@ pub struct PastRun {
 pub struct ScheduleCounts {
     /// The times that got a run.
     pub started: u64,
-    /// The times at which the last run was open, or which already had a run. The times of a pause join them at its end.
+    /// The number of runs skipped because the previous run had not finished, or because that time already had a run.
+    /// Runs skipped during a pause are added when the pause ends.
     pub skipped: u64,
-    /// The times that `catch_up`, its window or a new timing dropped. One outage adds at most 10,000 times of a cron text.
+    /// The times that `catch_up`, its window or a new timing dropped. One outage adds at most 10,000 times of a cron
+    /// expression.
     pub missed: u64,
-    /// The times whose run was refused, as by a lane that takes no submissions.
+    /// The number of runs that were rejected, for example by a lane that does not accept submissions.
     pub refused: u64,
 }
 
@@ -199,7 +201,7 @@ pub struct Schedule {
     pub runs: Vec<PastRun>,
     /// The results of its times.
     pub counts: ScheduleCounts,
-    /// The cause of the last refusal, until a time gets a run.
+    /// Why the last run was rejected. It is cleared when a scheduled run starts.
     pub refusal: Option<String>,
     /// The time of its creation.
     pub created_at: TimestampMs,

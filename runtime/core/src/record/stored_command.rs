@@ -42,7 +42,7 @@ impl StoredCommand {
         };
         let bytes = bytes.map_err(|error| refused(error.to_string()))?;
         if bytes.len() > STORED_COMMAND_BYTES_MAX {
-            return Err(refused(format!("{} bytes, at most {STORED_COMMAND_BYTES_MAX}", bytes.len())));
+            return Err(refused(format!("{} bytes exceed the limit of {STORED_COMMAND_BYTES_MAX} bytes", bytes.len())));
         }
         Ok(Self { subject: command.subject(), bytes })
     }

@@ -12,7 +12,7 @@ use std::fmt;
 /// The most lanes with a rule of their own.
 pub const LANE_RULES_MAX: usize = 256;
 
-/// The limits of a history. An entry goes once it exceeds either. Without limits it stays for ever.
+/// Retention limits. An entry is removed once it exceeds either limit, and is kept forever if there are none.
 #[derive(
     Clone,
     Copy,
@@ -40,7 +40,7 @@ impl Keep {
     /// Refuses limits that would keep next to nothing.
     pub fn check(&self) -> Result<(), EngineError> {
         if self.max_count == Some(0) {
-            return Err(EngineError::invalid_input("max_count: at least 1; leave it out for no limit"));
+            return Err(EngineError::invalid_input("max_count: must be at least 1; leave it out for no limit"));
         }
         check_age("max_age_ms", self.max_age_ms)
     }

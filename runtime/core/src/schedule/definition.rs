@@ -41,17 +41,19 @@ impl Definition {
         let Timing { every_ms, starts_at, ends_at, .. } = *timing;
         let calendar = Calendar::new(timing.cron.as_deref(), timing.time_zone.as_deref(), every_ms, starts_at)?;
         if starts_at.zip(ends_at).is_some_and(|(start, end)| end < start) {
-            return refuse("ends_at: it lies before starts_at; give a later time, or none");
+            return refuse("ends_at: must not be before starts_at; give a later time, or leave it out");
         }
         if conduct.catch_up == CatchUp::All && !matches!(conduct.overlap, Overlap::Allow | Overlap::Queue) {
-            return refuse("catch_up: `all` starts several runs in a row; set overlap to `allow` or `queue`");
+            return refuse(
+                "catch_up: `all` starts several runs in a row, so it needs overlap to be `allow` or `queue`",
+            );
         }
         if conduct.catch_up_window_ms.is_some_and(|window| window < WINDOW_MS_MIN) {
-            return refuse(&format!("catch_up_window_ms: give at least {WINDOW_MS_MIN}, or none"));
+            return refuse(&format!("catch_up_window_ms: must be at least {WINDOW_MS_MIN}, or left out"));
         }
         let json = serde_json::to_string(target).map_err(|error| EngineError::invalid_input(error.to_string()))?;
         if json.len() > SCHEDULE_TARGET_BYTES_MAX {
-            return Err(too_large("the target takes", json.len(), SCHEDULE_TARGET_BYTES_MAX));
+            return Err(too_large("the schedule's task or flow has", json.len(), SCHEDULE_TARGET_BYTES_MAX));
         }
         target.check()?;
         let [cron, time_zone] = [calendar.text(), calendar.time_zone()].map(|text| text.map(str::to_owned));
@@ -67,7 +69,8 @@ impl Definition {
     pub fn replacing_unclaimed(mut self) -> Result<Self, EngineError> {
         if self.conduct.overlap == Overlap::Allow || self.conduct.catch_up == CatchUp::All {
             return Err(EngineError::invalid_input(
-                "replace_unclaimed: it cancels runs; set overlap to `skip` or `queue`, and catch_up to `latest`",
+                "replace_unclaimed: this option cancels runs, so it conflicts with overlap `allow` and catch_up \
+                 `all`; set overlap to `skip` or `queue`, and catch_up to `latest`",
             ));
         }
         self.extensions.set(&ReplaceUnclaimed)?;
@@ -76,7 +79,8 @@ impl Definition {
 }
 
 fn too_large(subject: &str, bytes: usize, max: usize) -> EngineError {
-    let detail = format!("{subject} {bytes} bytes, at most {max}; store large data elsewhere and pass a reference");
+    let detail =
+        format!("{subject} {bytes} bytes, but the limit is {max}; store large data elsewhere and pass a reference");
     EngineError::validation(ValidationKind::PayloadTooLarge, detail)
 }
 
@@ -97,9 +101,10 @@ pub fn check_full_name(field: &str, name: &str) -> Result<(), EngineError> {
 pub fn check_name(field: &str, name: &str) -> Result<(), EngineError> {
     check_full_name(field, name)?;
     let fault = match name {
-        "." | ".." => "a URL cannot carry it; choose another",
+        "." | ".." => "`.` and `..` cannot be used in a URL path; choose another name",
         _ if name.contains(':') => {
-            "a colon marks a schedule of a declared set; declare the set again, or drop the colon"
+            "names with a colon are reserved for declared schedules; \
+             change the declaration instead, or remove the colon"
         }
         _ => return Ok(()),
     };
@@ -114,7 +119,10 @@ pub fn check_name(field: &str, name: &str) -> Result<(), EngineError> {
 pub fn check_set(owner: &str, members: &BTreeMap<String, Definition>) -> Result<(), EngineError> {
     check_name("owner", owner)?;
     if members.len() > SCHEDULE_SET_MAX {
-        let detail = format!("schedules: {}, at most {SCHEDULE_SET_MAX}; split them among owners", members.len());
+        let detail = format!(
+            "schedules: got {}, but one owner can declare at most {SCHEDULE_SET_MAX}; split them among several owners",
+            members.len()
+        );
         return Err(EngineError::invalid_input(detail));
     }
     for name in members.keys() {
@@ -122,7 +130,9 @@ pub fn check_set(owner: &str, members: &BTreeMap<String, Definition>) -> Result<
         text::name("owner and name together", &format!("{owner}:{name}"))?;
     }
     match members.values().map(|member| member.target.len()).sum() {
-        bytes if bytes > SCHEDULE_SET_BYTES_MAX => Err(too_large("the targets take", bytes, SCHEDULE_SET_BYTES_MAX)),
+        bytes if bytes > SCHEDULE_SET_BYTES_MAX => {
+            Err(too_large("the tasks and flows of these schedules have", bytes, SCHEDULE_SET_BYTES_MAX))
+        }
         _ => Ok(()),
     }
 }

@@ -177,7 +177,7 @@ impl ScheduledExecution {
         let (input_payload, encoding) = match (&self.payload, &self.input_payload) {
             (Some(json), None) => (Bytes::from(json.get().to_owned()), Some("json")),
             (Some(json), Some(_)) if json.get() != "null" => {
-                return Err(refuse("payload and input_payload: give one of them"));
+                return Err(refuse("payload and input_payload: give only one of them"));
             }
             (_, base64) => {
                 let bytes = STANDARD.decode(base64.as_deref().unwrap_or_default());
@@ -185,7 +185,7 @@ impl ScheduledExecution {
             }
         };
         if !(0..=PRIORITY_MAX).contains(&self.priority) {
-            return Err(refuse(&format!("priority: give 0 to {PRIORITY_MAX}")));
+            return Err(refuse(&format!("priority: must be from 0 to {PRIORITY_MAX}")));
         }
         let mut tags = self.tags.clone();
         for (key, value) in marks(address, time) {
@@ -249,7 +249,12 @@ impl ScheduledMember {
         let policy = match (self.run, self.join.as_ref().map(PolicySpec::check).transpose()?) {
             (None, join) => join,
             (Some(MemberRun::Always), None | Some(EdgeGroupPolicy::AllOf)) => Some(EdgeGroupPolicy::Always),
-            _ => return Err(EngineError::invalid_input("run: `always` waits for all before it; leave out `join`")),
+            _ => {
+                return Err(EngineError::invalid_input(
+                    "run: `always` waits for all of the member's dependencies, so it conflicts with `join`; \
+                     leave out `join`",
+                ));
+            }
         };
         Ok(NewNode { name: self.name.clone(), create, policy })
     }
@@ -312,12 +317,13 @@ impl ScheduledFlow {
         text::label("flow_kind", &self.flow_kind)?;
         let dependencies = self.dependencies()?;
         match self.members.len() + dependencies.len() {
-            0 => return refuse("members: give at least one".to_owned()),
+            0 => return refuse("members: a flow needs at least one member".to_owned()),
             1..=SCHEDULE_FLOW_ITEMS_MAX => {}
             items => {
                 let remedy = "schedule a handler that submits the flow";
                 return refuse(format!(
-                    "{items} members and dependencies, at most {SCHEDULE_FLOW_ITEMS_MAX}; {remedy}"
+                    "the flow has {items} members and dependencies, \
+                     but a scheduled flow can have at most {SCHEDULE_FLOW_ITEMS_MAX}; {remedy}"
                 ));
             }
         }
@@ -350,7 +356,9 @@ fn check(create: &CreateExecution) -> Result<(), EngineError> {
         return Err(EngineError::invalid_input("policy: the schedule sets the time of each run; drop delay_until"));
     }
     if policy.start_by.is_some() {
-        return Err(EngineError::invalid_input("policy: all runs after start_by would expire; give start_within_ms"));
+        return Err(EngineError::invalid_input(
+            "policy: start_by is a fixed date, so all later runs would expire; use start_within_ms instead",
+        ));
     }
     Ok(())
 }

@@ -14,15 +14,16 @@ fn of_definition(name: &str, timing: &Timing) -> Vec<String> {
     let mut warnings = Vec::new();
     if name.split(':').any(|part| part != part.trim()) {
         warnings.push(format!(
-            "{} has white space at an end of its name or owner, so it runs beside the schedule without it; \
-             delete it, or declare the set of this owner without it",
+            "{} has leading or trailing white space in its name or owner, so it runs in addition to any schedule \
+             with the trimmed name; delete it, or remove it from this owner's declared schedules",
             quoted(name)
         ));
     }
     if let Some(text) = timing.cron.as_deref().filter(|text| calendar::differs_from_vixie(text)) {
         warnings.push(format!(
-            "{} runs when either the day or the weekday of `{text}` matches, where Vixie cron needs both; \
-             write a weekday like SUN#1 for the first Sunday, or a range in place of the step's * to keep these times",
+            "{} runs when either the day or the weekday of `{text}` matches, whereas Vixie cron needs both to \
+             match; write a weekday like SUN#1 for the first Sunday, or replace the * before the step with a range \
+             to keep the current behaviour",
             quoted(name)
         ));
     }
@@ -65,7 +66,7 @@ impl Schedule {
         };
         if let count @ TIMES_MIN.. = self.dropped_in_a_row()? {
             return Ok(Some(format!(
-                "has dropped {count} times in a row, because its last run was open; see `{command}`"
+                "has skipped {count} runs in a row, because its previous run had not finished; see `{command}`"
             )));
         }
         if self.queued_ms == 0 {
@@ -74,7 +75,10 @@ impl Schedule {
         let times = Times::of(self)?;
         let is_behind = times.after(self.cursor).nth(TIMES_MIN as usize - 1).is_some_and(|time| time <= now);
         Ok(times.next_after(self.cursor).filter(|_| is_behind).map(|oldest| {
-            format!("is behind: its times since {} wait for its last run; see `{command}`", Rfc3339(oldest))
+            format!(
+                "is behind: the runs due since {} are waiting for its previous run to finish; see `{command}`",
+                Rfc3339(oldest)
+            )
         }))
     }
 }

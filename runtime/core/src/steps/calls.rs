@@ -20,14 +20,14 @@ pub struct WriteSteps {
     pub execution_id: ExecutionId,
     /// The proof of the lease.
     pub fence: LeaseFence,
-    /// A number that grows with each write under this lease. A repeat of the last one appends nothing.
+    /// A number that increases with each write under this lease. A retry with the last number does not append again.
     pub sequence: u64,
     /// The `seq` up to which the worker knows the journal.
     pub seen: u64,
     /// At most 256 entries, 96 of them spawns. A restart must be the last one.
     #[serde(default)]
     pub entries: Vec<NewEntry>,
-    /// Gives the lease back until the journal has grown or a time has come.
+    /// Releases the lease until the journal grows or the wake time is reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub park: Option<StepPark>,
     /// Marks a write after a cancel or an expiry, and lets the unwinding wait so much longer, at most an hour.
@@ -53,7 +53,7 @@ impl WriteSteps {
     }
 }
 
-/// The conditions on which a parked execution runs again. The first one counts.
+/// The conditions that resume a parked execution, whichever is met first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, Encode, Decode)]
 #[non_exhaustive]
 pub struct StepPark {
@@ -218,7 +218,7 @@ pub struct SendMessage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub value_base64: Option<Binary>,
-    /// Makes a repeat safe. It counts once in the execution's life.
+    /// Makes the call safe to retry. The execution accepts only one message with this key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idempotency_key: Option<String>,
 }

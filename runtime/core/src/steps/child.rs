@@ -50,7 +50,7 @@ pub struct ChildRequest {
     /// The time at which it expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub execution_deadline_at: Option<TimestampMs>,
-    /// True if it runs on when its parent ends without success.
+    /// True if the child keeps running when its parent ends without success.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub detached: bool,
 }

@@ -214,7 +214,8 @@ impl Execution {
     /// Refuses a replay while it unwinds.
     pub(crate) fn check_unwound(&self) -> Result<(), EngineError> {
         if self.journal()?.is_some_and(|journal| journal.is_unwinding()) {
-            let context = format!("{} still cancels its children or runs its undos; replay it afterwards", self.id);
+            let context =
+                format!("{} is still cancelling its children or running its undos; replay it afterwards", self.id);
             return Err(EngineError::Contextual { source: Box::new(StateKind::ExecutionNotTerminal.into()), context });
         }
         Ok(())

@@ -116,8 +116,8 @@ impl Execution {
     /// Returns the refusal to replay the failed undo of a step that it has kept.
     pub(crate) fn relies_on(&self, step: &str, undo: ExecutionId) -> EngineError {
         EngineError::invalid_input(format!(
-            "{undo} would undo {step}, on which {} relies since its replay; \
-             submit the undo as a new execution if you want it regardless",
+            "{undo} would undo {step}, which {} has relied on since it was replayed; \
+             to run the undo anyway, submit it as a new execution",
             self.id
         ))
     }

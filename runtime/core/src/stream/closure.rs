@@ -22,7 +22,7 @@ wire_enum!(
         SuspensionTimeout = "suspension_timeout",
         /// The member was skipped.
         DependencyImpossible = "dependency_impossible",
-        /// The lease lapsed.
+        /// The lease expired.
         LeaseExpired = "lease_expired",
         /// The lease was revoked.
         LeaseRevoked = "lease_revoked",

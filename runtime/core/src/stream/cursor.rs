@@ -111,7 +111,7 @@ impl FromStr for StreamCursor {
             "start" => Ok(Self::Start),
             "end" => Ok(Self::End),
             "" => Err("the cursor is empty".to_owned()),
-            "-" | "+" => Err("a bare marker is no cursor: write start or end".to_owned()),
+            "-" | "+" => Err("`-` and `+` are not valid cursors; write start or end".to_owned()),
             _ => number(text).map_or_else(|| text.parse().map(Self::At), |ms| Ok(Self::Millisecond(ms))),
         }
     }
@@ -129,7 +129,7 @@ mod tests {
             assert_eq!(serde_json::to_value(text.parse::<StreamCursor>().unwrap()).unwrap(), text);
         }
         let malformed = ["abc", "-1", "1-", "-1-2", "1-2-3", "1.2", "1 2", "Start", "END", "٣", "+1", "1-+2"];
-        for (texts, word) in [(&malformed[..], "malformed"), (&[""], "empty"), (&["-", "+"], "bare marker")] {
+        for (texts, word) in [(&malformed[..], "malformed"), (&[""], "empty"), (&["-", "+"], "not valid cursors")] {
             for text in texts {
                 assert!(text.parse::<StreamCursor>().unwrap_err().contains(word), "{text}");
             }

@@ -72,7 +72,7 @@ impl StreamSummary {
         }
         let document = serde_json::to_string(&document).map_err(corrupt)?;
         if document.len() > DOCUMENT_BYTES_MAX {
-            let detail = format!("summary: {} bytes, at most {DOCUMENT_BYTES_MAX}", document.len());
+            let detail = format!("summary: {} bytes exceed the limit of {DOCUMENT_BYTES_MAX} bytes", document.len());
             return Err(EngineError::validation(ValidationKind::RetentionLimitExceeded, detail));
         }
         Ok(Self { document, version: self.version + patches.len() as u64, last_updated_at: now, ..*self })

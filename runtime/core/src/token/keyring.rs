@@ -45,7 +45,7 @@ pub struct Keyring {
     pub previous_expires_at: Option<TimestampMs>,
 }
 
-/// Answer of `seed_waitpoint_hmac_secret`.
+/// The response of `seed_waitpoint_hmac_secret`.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum Seeded {
     /// The key is the current one now.
@@ -62,7 +62,7 @@ pub enum Seeded {
     },
 }
 
-/// Answer of `rotate_waitpoint_hmac_secret_all`, for one partition.
+/// The response of `rotate_waitpoint_hmac_secret_all`, for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub enum Rotated {
@@ -91,7 +91,7 @@ pub struct VerifyingKid {
     pub expires_at_ms: TimestampMs,
 }
 
-/// Answer of `list_waitpoint_hmac_kids`.
+/// The response of `list_waitpoint_hmac_kids`.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Kids {
     /// The key that mints.
@@ -227,7 +227,11 @@ impl Keyring {
         }
         next.keys.insert(kid.clone(), RingKey { secret, expires_at: None });
         if next.keys.len() > KEYS_MAX {
-            return Err(EngineError::invalid_input(format!("keys: {}, at most {KEYS_MAX}", next.keys.len())));
+            return Err(EngineError::invalid_input(format!(
+                "keys: the rotation would leave {} signing keys, but the limit is {KEYS_MAX}; \
+                 wait for an old key's grace period to end",
+                next.keys.len()
+            )));
         }
         next.current_kid = Some(kid.clone());
         Ok((Some(next), Rotated::Rotated { previous_kid: self.current_kid.clone(), new_kid: kid, gc_count }))

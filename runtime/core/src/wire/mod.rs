@@ -72,11 +72,11 @@ fn decode<T: DeserializeOwned>(bytes: &[u8], refuses_unknown: bool) -> Result<T,
 }
 
 fn refused(error: &dyn std::fmt::Display) -> EngineError {
-    EngineError::invalid_input(fault("request of another node", error))
+    EngineError::invalid_input(fault("request from another node", error))
 }
 
 fn unreadable(error: &dyn std::fmt::Display) -> EngineError {
-    let message = fault("answer of another node", error);
+    let message = fault("response from another node", error);
     EngineError::Transport { backend: "peer", kind: BackendErrorKind::Protocol, message }
 }
 

@@ -88,7 +88,9 @@ fn each_role_has_these_scopes() {
 fn scopes_are_read_in_any_letter_case_and_an_unknown_one_is_named() {
     let read = |names| serde_json::from_value::<Scopes>(names);
     assert_eq!(json!(read(json!(["Work", " read", "work"])).unwrap()), json!(["read", "work"]));
-    assert!(read(json!(["any"])).unwrap_err().to_string().starts_with("`any` is no scope; use read, payloads"));
+    assert!(
+        read(json!(["any"])).unwrap_err().to_string().starts_with("`any` is not a known scope; use read, payloads")
+    );
 }
 
 #[test]

@@ -19,7 +19,10 @@ fn a_full_namespace_refreshes_its_tasks_and_takes_a_new_one_after_an_expiry() {
     w.pass(86_400_000);
     let full = w.run(declare(4095..4097)).unwrap();
     assert_eq!(full.written, 1);
-    assert_eq!(full.warnings, [r#"the task "4096" is not declared: a namespace has at most 4096"#]);
+    assert_eq!(
+        full.warnings,
+        [r#"the task "4096" was not declared, because a namespace can declare at most 4096 tasks"#]
+    );
     w.run(ExpireDeclaration { key: DeclaredTask::key_of("default", "0", lane().as_str()) }).unwrap();
     assert_eq!(w.run(declare(4096..4098)).unwrap().written, 1);
 }

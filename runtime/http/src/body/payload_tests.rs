@@ -72,7 +72,7 @@ async fn a_task_has_only_base64_on_request_or_if_its_json_could_break_a_parser()
 async fn both_forms_at_once_are_refused() {
     let api = Harness::new().await;
     let answer = api.try_create("mail", json!({"payload": 1, "input_payload": "YQ=="})).await;
-    assert_eq!(answer.error(), "invalid_input: payload and input_payload: give one of them");
+    assert_eq!(answer.error(), "invalid_input: payload and input_payload: give only one of them");
     let answer = api.try_create("mail", json!({"payload": null, "input_payload": "YQ=="})).await;
     assert_eq!(answer.status, StatusCode::CREATED);
 }

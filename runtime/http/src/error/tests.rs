@@ -92,7 +92,10 @@ fn the_message_is_only_the_cause() {
             "the worker lacks required capabilities: gpu",
         ),
         (StateKind::LeaseExpired.into(), "the lease has expired"),
-        (EngineError::Unavailable { op: "claim" }.with_context("polling"), "polling: claim is not offered here"),
+        (
+            EngineError::Unavailable { op: "claim" }.with_context("polling"),
+            "polling: claim is not supported by this server or configuration",
+        ),
     ] {
         assert_eq!(told(error).1["message"], message);
     }
@@ -154,7 +157,12 @@ fn contention_is_409_429_or_500_and_says_whether_to_come_back() {
             "concurrency_limit_exceeded: the concurrency limit is reached",
             true,
         ),
-        (ContentionKind::RetryExhausted, 500, "retry_exhausted: the store stayed busy or out of reach", true),
+        (
+            ContentionKind::RetryExhausted,
+            500,
+            "retry_exhausted: the store is still busy or unreachable after retries; try again later",
+            true,
+        ),
     ] {
         let (got, body) = told(kind);
         assert_eq!((got, body["error"].as_str()), (status, Some(error)));

@@ -97,7 +97,8 @@ pub(crate) async fn command(
         execution_deadline_at: request.execution_deadline_at.map(Into::into),
     };
     if request.refuse_different && command.changes_holder() {
-        let detail = "refuse_different: `replace` and `debounce` exist for requests that differ; leave it out";
+        let detail = "refuse_different: cannot be combined with `replace` or `debounce`, \
+                      which expect requests to differ; leave it out";
         return Err(Refusal::invalid_input(detail.to_owned()));
     }
     let kept = (command.idempotency_key.is_some() || request.execution_id.is_some()).then(|| command.clone());

@@ -37,7 +37,9 @@ pub(crate) async fn handle(
 ) -> Result<Json<CreateExecutionsAnswer>, Refusal> {
     if request.executions.len() > BULK_MAX {
         let count = request.executions.len();
-        return Err(Refusal::invalid_input(format!("executions: {count}, at most {BULK_MAX}")));
+        return Err(Refusal::invalid_input(format!(
+            "executions: got {count}, but the limit is {BULK_MAX}; split them over several requests"
+        )));
     }
     let are_new = request.executions.iter().all(|item| item.execution_id.is_none());
     let mut commands = Vec::with_capacity(request.executions.len());
@@ -125,7 +127,10 @@ mod tests {
         let items = vec![item("mail"); 1001];
         let answer = api.send(Method::POST, "/v1/executions/bulk", Some(json!({"executions": items}))).await;
         assert_eq!(answer.status, StatusCode::BAD_REQUEST);
-        assert_eq!(answer.error(), "invalid_input: executions: 1001, at most 1000");
+        assert_eq!(
+            answer.error(),
+            "invalid_input: executions: got 1001, but the limit is 1000; split them over several requests"
+        );
         assert!(api.all().await.is_empty());
     }
 

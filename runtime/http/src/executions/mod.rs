@@ -72,12 +72,13 @@ fn message(cause: Option<&str>, text: Option<String>) -> Result<Option<String>, 
         Some(ProgressRequest::CODEC_FAILING) => {
             Ok(Some(fitted(&format!("{WAITS}{}", text.unwrap_or_default()), REASON_BYTES_MAX)))
         }
-        Some(_) => Err(Refusal::invalid_input("cause: codec_failing, or none")),
+        Some(_) => Err(Refusal::invalid_input("cause: must be codec_failing, or left out")),
     }
 }
 
 fn phase(text: &str) -> Result<ExpirePhase, Refusal> {
-    ExpirePhase::parse(text).ok_or_else(|| Refusal::invalid_input("phase: attempt_timeout or execution_deadline"))
+    ExpirePhase::parse(text)
+        .ok_or_else(|| Refusal::invalid_input("phase: must be attempt_timeout or execution_deadline"))
 }
 
 fn no_tag() -> Refusal {

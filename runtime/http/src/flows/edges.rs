@@ -65,7 +65,12 @@ handlers! {
 /// Parses the outcome of an upstream. `failure` is an older word for `failed`.
 fn outcome(text: &str) -> Result<TerminalOutcome, Refusal> {
     let text = if text == "failure" { "failed" } else { text };
-    let unknown = || Refusal::invalid_input(format!("upstream_outcome: {} is none", text.escape_debug()));
+    let unknown = || {
+        Refusal::invalid_input(format!(
+            "upstream_outcome: {} is not a known outcome; use success, failed, cancelled, expired or skipped",
+            text.escape_debug()
+        ))
+    };
     TerminalOutcome::parse(text).ok_or_else(unknown)
 }
 
@@ -73,7 +78,7 @@ fn direction(query: &ListEdgesQuery) -> Result<EdgeDirection, Refusal> {
     match (&query.outgoing, &query.incoming) {
         (Some(id), None) => ids::parse("outgoing", id).map(EdgeDirection::Outgoing),
         (None, Some(id)) => ids::parse("incoming", id).map(EdgeDirection::Incoming),
-        _ => Err(Refusal::invalid_input("outgoing and incoming: give one of them")),
+        _ => Err(Refusal::invalid_input("outgoing and incoming: give exactly one of them")),
     }
 }
 

@@ -78,7 +78,7 @@ mod tests {
         for (field, value, error) in [
             ("lease_ttl_ms", json!(0), "invalid_input: lease_ttl_ms: 0"),
             ("lane_id", json!(""), "invalid_input: lane_id: lane id is empty"),
-            ("max_wait_ms", json!(60_001), "invalid_input: max_wait_ms: 60001, from 0 to 60000"),
+            ("max_wait_ms", json!(60_001), "invalid_input: max_wait_ms: must be from 0 to 60000, but is 60001"),
             ("request_id", json!("x"), "invalid_input: request_id: "),
             ("capabilities", json!(["a,b"]), "invalid_input: worker capabilities: comma_in_token"),
         ] {

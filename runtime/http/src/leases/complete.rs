@@ -20,8 +20,8 @@ use leasehold_core::error::{EngineError, ValidationKind};
 use leasehold_wire::{CompleteAnswer, CompleteRequest};
 
 impl Requested for CompleteRequest {
-    const WHEN_TOO_LARGE: &str = "store the result elsewhere and complete with a reference to it, \
-        or fail with the class `permanent`; otherwise the lease lapses and the work runs again";
+    const WHEN_TOO_LARGE: &str = "store the result elsewhere and complete with a reference to it, or fail with the \
+                                  class `permanent`; otherwise the lease expires and the task runs again";
 
     fn limit(limits: &BodyLimits) -> usize {
         limits.complete
@@ -117,7 +117,7 @@ mod tests {
         let other_lease = api.lease(&other).await;
         let over = base64(&vec![0; (1 << 20) + 1]);
         for (body, status, error) in [
-            (json!({"handle": other_lease["handle"]}), 400, "invalid_input: handle: it is for"),
+            (json!({"handle": other_lease["handle"]}), 400, "invalid_input: handle: this handle is for"),
             (json!({"fence": other_lease["fence"]}), 409, "already_satisfied"),
             (json!({"fence": {"lease_id": lease["lease_id"]}}), 400, "partial_fence_triple: "),
             (json!({"fence": lease["fence"], "attempt_index": 7}), 409, "already_satisfied"),

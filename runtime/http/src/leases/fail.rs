@@ -29,8 +29,9 @@ impl Requested for FailRequest {
 }
 
 fn class(text: &str) -> Result<FailureClass, Refusal> {
-    FailureClass::parse(text)
-        .ok_or_else(|| Refusal::invalid_input("failure_class: transient, permanent, infra_crash, timeout or cancelled"))
+    FailureClass::parse(text).ok_or_else(|| {
+        Refusal::invalid_input("failure_class: must be transient, permanent, infra_crash, timeout or cancelled")
+    })
 }
 
 async fn by_handle(

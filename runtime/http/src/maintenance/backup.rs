@@ -31,7 +31,9 @@ impl Download {
     /// Reads a chunk. Drops the copy with the last one, so a caller that has it all can start the next backup.
     fn next(mut self) -> io::Result<(Vec<u8>, Option<Self>)> {
         let mut chunk = vec![0; self.left.min(CHUNK_BYTES) as usize];
-        self.file.read_exact(&mut chunk).inspect_err(|error| tracing::warn!(%error, "a backup broke off"))?;
+        self.file
+            .read_exact(&mut chunk)
+            .inspect_err(|error| tracing::warn!(%error, "a backup failed before it was complete"))?;
         self.left -= chunk.len() as u64;
         Ok((chunk, (self.left > 0).then_some(self)))
     }
@@ -42,7 +44,7 @@ fn failed(error: impl Display) -> Refusal {
 }
 
 pub(crate) async fn handle(State(api): State<Api>, _: NoBody) -> Result<Response, Refusal> {
-    let message = "this server makes no backups; use the store's own tools, see docs/backup.md";
+    let message = "this server cannot make backups; use the store's own tools, see docs/backup.md";
     let source = api.extras.backup.as_ref();
     let source = source.ok_or_else(|| Refusal::coded(StatusCode::NOT_IMPLEMENTED, "backup_not_offered", message))?;
     let busy = |_| EngineError::ResourceExhausted { pool: "backups", max: 1, retry_after_ms: Some(1000) };

@@ -70,6 +70,6 @@ mod shutdown_prepare {
         let api = Harness::new().await;
         let answer = api.send(Method::POST, "/v1/admin/shutdown-prepare", Some(json!({"grace_ms": 60_001}))).await;
         assert_eq!(answer.status, StatusCode::BAD_REQUEST);
-        assert_eq!(answer.error(), "invalid_input: grace_ms: 60001, from 0 to 60000");
+        assert_eq!(answer.error(), "invalid_input: grace_ms: must be from 0 to 60000, but is 60001");
     }
 }

@@ -23,7 +23,7 @@ pub(crate) async fn handle(
         (Some(Instant(at)), None) => Some(at),
         (None, Some(0)) => None,
         (None, Some(ms)) => Some(api.engine.server_time_ms().await?.plus(ms)),
-        _ => return Err(Refusal::invalid_input("delay_until and delay_ms: give one of them")),
+        _ => return Err(Refusal::invalid_input("delay_until and delay_ms: give exactly one of them")),
     };
     let moved = api.engine.reschedule_execution(RescheduleExecution { execution_id, delay_until }).await?;
     Ok(Json(RescheduleExecutionAnswer {

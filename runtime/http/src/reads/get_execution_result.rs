@@ -117,6 +117,6 @@ mod tests {
         let path = format!("/v1/executions/{}/result?wait_ms=", Harness::UNKNOWN);
         assert_eq!(api.send(Method::GET, &format!("{path}1"), None).await.error(), "execution_not_found");
         let answer = api.send(Method::GET, &format!("{path}60001"), None).await;
-        assert_eq!(answer.error(), "invalid_input: wait_ms: 60001, from 0 to 60000");
+        assert_eq!(answer.error(), "invalid_input: wait_ms: must be from 0 to 60000, but is 60001");
     }
 }

@@ -296,7 +296,7 @@ mod read_execution_info {
             assert_eq!(api.info(&id).await["progress"]["message"], "page 4");
         }
         let refused = api.post(&id, "progress", json!({"handle": handle, "cause": "tired"})).await;
-        assert_eq!(refused.error(), "invalid_input: cause: codec_failing, or none");
+        assert_eq!(refused.error(), "invalid_input: cause: must be codec_failing, or left out");
     }
 
     #[tokio::test]

@@ -62,8 +62,8 @@ async fn a_handle_must_agree_with_the_rest_of_its_request() {
     let lease = api.lease(&id).await;
     let (handle, frames) = (&lease["handle"], json!([{"payload": "a"}]));
     for (target, body, message) in [
-        (&other, json!({"handle": handle, "frames": frames}), "handle: it is for "),
-        (&id, json!({"handle": handle, "fence": lease["fence"], "frames": frames}), "handle and fence: give one"),
+        (&other, json!({"handle": handle, "frames": frames}), "handle: this handle is for "),
+        (&id, json!({"handle": handle, "fence": lease["fence"], "frames": frames}), "handle and fence: give only one"),
         (&id, json!({"handle": 7, "frames": frames}), "handle: "),
     ] {
         let answer = api.post(target, "frames", body).await;
@@ -71,7 +71,7 @@ async fn a_handle_must_agree_with_the_rest_of_its_request() {
         assert!(answer.body["message"].as_str().unwrap().starts_with(message), "{}", answer.body);
     }
     let refused = on_budget(&api, "spend", json!({"handle": handle, "execution_id": other, "dimensions": {}})).await;
-    assert!(refused["message"].as_str().unwrap().starts_with("handle: it is for "), "{refused}");
+    assert!(refused["message"].as_str().unwrap().starts_with("handle: this handle is for "), "{refused}");
     api.post(&id, "revoke-lease", json!({})).await;
     let late = api.post(&id, "frames", json!({"handle": handle, "frames": frames})).await;
     assert_eq!(late.status, StatusCode::CONFLICT, "{}", late.body);

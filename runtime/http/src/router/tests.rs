@@ -78,7 +78,7 @@ async fn a_server_without_a_token_issues_no_key() {
     let api = Harness::new().await;
     for path in ["/v1/api-keys", "/v1/api-keys/shop/rotate"] {
         let answer = api.send(Method::POST, &format!("{path}?colour=red"), None).await;
-        assert!(answer.error().contains("issues no key"), "{path}: {}", answer.body);
+        assert!(answer.error().contains("cannot issue API keys"), "{path}: {}", answer.body);
         assert_eq!(answer.header("cache-control"), Some("no-store"));
     }
 }

@@ -56,7 +56,7 @@ async fn displaced(shared: &Shared, exchange: &Exchange) {
 async fn converse(stream: TcpStream, shared: &Shared, exchange: &Arc<Exchange>, is_spare: bool) {
     // An item of a feed must not wait for the acknowledgement of the one before.
     if let Err(error) = stream.set_nodelay(true) {
-        tracing::debug!(%error, "a connection keeps delaying small writes");
+        tracing::debug!(%error, "failed to set TCP_NODELAY on a connection");
     }
     // A connection without a peer has already been reset.
     let Ok(peer) = stream.peer_addr() else { return };
@@ -77,7 +77,7 @@ async fn converse(stream: TcpStream, shared: &Shared, exchange: &Arc<Exchange>, 
                 secured = match select(Box::pin(tls.accept(&mut socket)), closed.as_mut()).await {
                     Either::Left((Ok(secured), _)) => Box::new(secured),
                     Either::Left((Err(error), _)) => {
-                        tracing::debug!(%error, %peer, "a handshake failed");
+                        tracing::debug!(%error, %peer, "TLS handshake failed");
                         break 'talk error.kind() == ErrorKind::InvalidInput;
                     }
                     Either::Right(_) => return,

@@ -28,7 +28,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(10);
 const LAST_ID: &str = "end";
 
 const NO_SEAT: &str =
-    "no connection is free for a feed; raise the limit of open files (ulimit -n) or http.max_connections";
+    "no connection is free for an event stream; raise the limit of open files (ulimit -n) or http.max_connections";
 
 /// The permission to hold a connection for a feed.
 pub(crate) struct Seat {

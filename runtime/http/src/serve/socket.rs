@@ -63,7 +63,10 @@ impl AsyncWrite for Socket {
             return written;
         }
         let timer = blocked.get_or_insert_with(|| Box::pin(sleep_until(Instant::now() + *patience)));
-        timer.as_mut().poll(context).map(|()| Err(io::Error::new(ErrorKind::TimedOut, "the client does not read")))
+        timer
+            .as_mut()
+            .poll(context)
+            .map(|()| Err(io::Error::new(ErrorKind::TimedOut, "the client is not reading the response")))
     }
 
     fn is_write_vectored(&self) -> bool {

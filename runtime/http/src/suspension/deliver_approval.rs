@@ -14,7 +14,7 @@ use leasehold_contract::{DeliverApproval, WaitpointName};
 use leasehold_core::error::EngineError;
 use leasehold_wire::{DeliverApprovalRequest, DeliverSignalAnswer};
 
-const ONE_NAME: &str = "waitpoint_id and waitpoint_key: give one of them";
+const ONE_NAME: &str = "waitpoint_id and waitpoint_key: give exactly one of them";
 
 impl Requested for DeliverApprovalRequest {}
 
@@ -81,8 +81,8 @@ mod tests {
         };
         for (body, expected) in [
             (vote(None, &json!("other")), "no such waitpoint"),
-            (vote(None, &Value::Null), "waitpoint_id and waitpoint_key: give one of them"),
-            (vote(Some(&waiting.waitpoint_id), key), "waitpoint_id and waitpoint_key: give one of them"),
+            (vote(None, &Value::Null), "waitpoint_id and waitpoint_key: give exactly one of them"),
+            (vote(Some(&waiting.waitpoint_id), key), "waitpoint_id and waitpoint_key: give exactly one of them"),
         ] {
             assert_eq!(api.post(&waiting.id, "approval-signal", body).await.body["message"], expected);
         }

@@ -116,7 +116,12 @@ fn no_suspension() -> Refusal {
 }
 
 fn trigger(text: &str) -> Result<ResumeTrigger, Refusal> {
-    let unknown = || Refusal::invalid_input(format!("trigger_type: {} is none", text.escape_debug()));
+    let unknown = || {
+        Refusal::invalid_input(format!(
+            "trigger_type: {} is not a known trigger; use signal, operator or auto_resume",
+            text.escape_debug()
+        ))
+    };
     ResumeTrigger::parse(text).ok_or_else(unknown)
 }
 

@@ -39,7 +39,7 @@ pub(crate) async fn handle(
         new_secret_hex: request.new_secret_hex,
         grace_ms: request.grace_ms.unwrap_or(api.hmac_grace_ms),
     };
-    let late = |_| Refusal::late("the rotation took longer than 120 s; repeating it is safe");
+    let late = |_| Refusal::late("the rotation took longer than 120 s; it is safe to retry");
     let rotated = tokio::time::timeout(LONGEST, api.engine.rotate_waitpoint_hmac_secret_all(rotate));
     let outcomes = rotated.await.map_err(late)??;
     let partitions = if request.per_partition { outcomes.iter().cloned().map(view).collect() } else { Vec::new() };
@@ -56,7 +56,7 @@ pub(crate) async fn handle(
     }
     // A key that no partition takes is the caller's mistake, and the answer says so.
     if let Some(error) = first.as_ref().filter(|error| answer.rotated > 0 || error.is_retryable()) {
-        tracing::warn!(partitions = ?answer.failed, %error, "some partitions did not rotate their key");
+        tracing::warn!(partitions = ?answer.failed, %error, "some partitions failed to rotate the signing key");
     }
     match first.filter(|_| !request.per_partition) {
         Some(error) if answer.rotated == 0 && error.is_retryable() => Err(error.into()),

@@ -49,7 +49,11 @@ fn word<T: Copy + Display>(
 ) -> Result<T, Refusal> {
     let unknown = |text: &str| {
         let words: Vec<String> = all.iter().map(T::to_string).collect();
-        Refusal::invalid_input(format!("{field}: {} is none of {}", text.escape_debug(), words.join(", ")))
+        Refusal::invalid_input(format!(
+            "{field}: {} is not a known value; use one of {}",
+            text.escape_debug(),
+            words.join(", ")
+        ))
     };
     given.map_or(Ok(default), |text| read(text).ok_or_else(|| unknown(text)))
 }

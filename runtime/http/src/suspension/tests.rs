@@ -210,7 +210,10 @@ mod resume_execution {
         let api = Harness::new().await;
         let waiting = api.suspended("mail").await;
         let answer = api.post(&waiting.id, "resume", json!({"trigger_type": "magic"})).await;
-        assert_eq!(answer.error(), "invalid_input: trigger_type: magic is none");
+        assert_eq!(
+            answer.error(),
+            "invalid_input: trigger_type: magic is not a known trigger; use signal, operator or auto_resume"
+        );
         let body = json!({"trigger_type": "operator", "resume_delay_ms": 500});
         let answer = api.post(&waiting.id, "resume", body).await;
         assert_eq!(answer.body, json!({"Resumed": {"public_state": "delayed"}}));

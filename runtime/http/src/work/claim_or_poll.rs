@@ -22,13 +22,13 @@ use utoipa::ToSchema;
 
 impl Requested for ClaimOrPollRequest {}
 
-/// The answer of the operation that the request selects.
+/// The response of the operation that the request selects.
 #[derive(Serialize, ToSchema)]
 #[serde(untagged)]
 pub(crate) enum ClaimOrPollAnswer {
-    /// The answer to a request with `credits`.
+    /// The response to a request with `credits`.
     Tasks(AssignmentsAnswer),
-    /// The answer to a request with `grant_ttl_ms`.
+    /// The response to a request with `grant_ttl_ms`.
     Grant(ClaimForWorkerAnswer),
 }
 
@@ -61,7 +61,9 @@ pub(crate) async fn handle(
             let Maybe(grant) = claim_for_worker::handle(State(api), Segments(worker_id), Body(claim)).await?;
             Ok(Maybe(grant.map(ClaimOrPollAnswer::Grant)))
         }
-        _ => Err(Refusal::invalid_input("give either credits, to be given tasks, or grant_ttl_ms, for a grant")),
+        _ => Err(Refusal::invalid_input(
+            "set exactly one of credits (to receive tasks) and grant_ttl_ms (to receive a claim grant)",
+        )),
     }
 }
 
@@ -79,7 +81,7 @@ mod tests {
         ] {
             let answer = api.send(Method::POST, "/v1/workers/w/claim", Some(body)).await;
             assert_eq!(answer.status, StatusCode::BAD_REQUEST);
-            assert!(answer.error().starts_with("invalid_input: give either credits"), "{}", answer.body);
+            assert!(answer.error().starts_with("invalid_input: set exactly one of credits"), "{}", answer.body);
         }
     }
 }

@@ -66,6 +66,6 @@ mod tests {
         let path = format!("/v1/executions/{}/wait?timeout_ms=60001", Harness::UNKNOWN);
         let answer = api.send(Method::GET, &path, None).await;
         assert_eq!(answer.status, StatusCode::BAD_REQUEST);
-        assert_eq!(answer.error(), "invalid_input: timeout_ms: 60001, from 0 to 60000");
+        assert_eq!(answer.error(), "invalid_input: timeout_ms: must be from 0 to 60000, but is 60001");
     }
 }

@@ -13,18 +13,18 @@ macro_rules! rows_of_controls {
                 /// Its deadline still applies. A running, suspended or ended execution is refused.
                 command hold_execution(HoldExecution) -> HoldOutcome:
                     POST "/v1/executions/{execution_id}/hold" [needs(Operate, Execution), repeatable, cli("hold")];
-                /// Let a held execution go on.
+                /// Release the hold on an execution.
                 command release_hold(ReleaseHold) -> ReleaseOutcome:
                     POST "/v1/executions/{execution_id}/release-hold" [
                         needs(Operate, Execution), repeatable, cli("release-hold")
                     ];
                 /// Return a claimed task to its queue.
                 ///
-                /// Unless it has `started`, it is as if it had not been claimed.
-                /// After a cancel or an expiry, it reports that the handler has stopped, so that undos may start.
+                /// Unless `started` is set, the claim does not count. If the execution was cancelled or has expired,
+                /// this call reports that the handler has stopped, so that undos can start.
                 command give_back(GiveBack) -> GivenBack:
                     POST "/v1/executions/{execution_id}/give-back" [needs(Work, Lease), added, by_fence, holder];
-                /// Show a lane's state, its open and its ready work, and which capabilities that needs.
+                /// Show a lane's state, its backlog, and the capabilities that the backlog needs.
                 ///
                 /// Counts up to 10,000 ready executions. With `wait_ms` it first waits until no work is open.
                 call watch_lane(WatchLane) -> LaneDescription:
@@ -35,12 +35,12 @@ macro_rules! rows_of_controls {
                 call describe_lane(DescribeLane) -> LaneDescription: GET "/v1/lanes/{lane_id}" [needs(Read, Lane)];
                 /// Pause, drain, disable or resume a lane.
                 ///
-                /// Returns once every partition has stored the state. Running attempts go on.
+                /// Returns once every partition has stored the state. Running attempts continue.
                 call set_lane_state(SetLaneState) -> LaneChange:
                     PUT "/v1/lanes/{lane_id}/state" [
                         needs(Operate, Lane), everyday, holder, repeatable, cli("lane pause")
                     ];
-                /// Let the keys of a lane take turns, set their weights, or end the turns.
+                /// Turn a lane's fair scheduling on or off, or set the weights of its keys.
                 ///
                 /// An execution's key is its policy's `fair_key`, or else its namespace.
                 call set_lane_shares(SetLaneShares) -> LaneSharesSet:
@@ -49,7 +49,8 @@ macro_rules! rows_of_controls {
                     ];
                 /// Create a schedule, or replace its definition.
                 ///
-                /// A pause stays. A new timing keeps those due times that it has too.
+                /// A paused schedule stays paused. Runs that are already due are kept if they also match the new
+                /// timing.
                 call put_schedule(PutSchedule) -> ScheduleAnswer:
                     PUT "/v1/schedules/{name}" [
                         needs(Submit, New), declares, redacts, topic(schedules), added, in_namespace, verbatim,
@@ -66,21 +67,21 @@ macro_rules! rows_of_controls {
                     GET "/v1/schedules" [needs(Read, Filter), topic(schedules), added, cli("schedule list")];
                 /// Delete a schedule.
                 ///
-                /// Its runs go on. A declared schedule must be retired first.
+                /// Existing runs continue. A declared schedule must first be removed from its owner's declaration.
                 call delete_schedule(DeleteSchedule) -> ScheduleAnswer:
                     DELETE "/v1/schedules/{name}" [
                         needs(Submit, Filter), audited, redacts, topic(schedules), added, repeatable,
                         cli("schedule delete")
                     ];
-                /// Drop the times of a schedule until it is resumed.
+                /// Pause a schedule, and skip its runs until it is resumed.
                 ///
-                /// Its runs go on.
+                /// Existing runs continue.
                 call pause_schedule(PauseSchedule) -> ScheduleAnswer:
                     POST "/v1/schedules/{name}/pause" [
                         needs(Submit, Filter), audited, redacts, topic(schedules), added, in_namespace, repeatable,
                         cli("schedule pause")
                     ];
-                /// Let a schedule run again, after a pause or a step of the clock backwards.
+                /// Resume a schedule after a pause, or after the clock has moved backwards.
                 call resume_schedule(ResumeSchedule) -> ScheduleAnswer:
                     POST "/v1/schedules/{name}/resume" [
                         needs(Submit, Filter), audited, redacts, topic(schedules), added, in_namespace, repeatable,
@@ -88,24 +89,26 @@ macro_rules! rows_of_controls {
                     ];
                 /// Create one run of a schedule now.
                 ///
-                /// It ignores a pause and an open run.
+                /// The run is created even if the schedule is paused or the previous run has not finished.
                 call trigger_schedule(TriggerSchedule) -> ScheduleTriggered:
                     POST "/v1/schedules/{name}/trigger" [
                         needs(Submit, Filter), audited, topic(schedules), added, in_namespace, grows, touches_flow,
                         cli("schedule trigger")
                     ];
-                /// Create the runs of a schedule's past times that have none.
+                /// Create the missing runs of a schedule for a past period.
                 ///
-                /// It ignores a pause and an open run. A call deals with 1,000 times; repeat it from `next`.
+                /// Runs are created even if the schedule is paused or the previous run has not finished. One call
+                /// covers 1,000 scheduled times; call again from `next` for more.
                 call backfill_schedule(BackfillSchedule) -> ScheduleBackfilled:
                     POST "/v1/schedules/{name}/backfill" [
                         needs(Submit, Filter), audited, topic(schedules), added, in_namespace, grows, touches_flow,
                         repeatable,
                         cli("schedule backfill")
                     ];
-                /// Declare all schedules of an owner, and retire its others.
+                /// Declare all schedules of an owner, and retire those that are not listed.
                 ///
-                /// One of the last eight sets wins only once nobody has declared the present set for three minutes.
+                /// Going back to one of the last eight sets takes effect only after nobody has declared the current set
+                /// for three minutes.
                 call declare_schedules(DeclareSchedules) -> SchedulesDeclared:
                     PUT "/v1/schedule-sets/{owner}" [
                         needs(Submit, New), declares, topic(schedules), added, in_namespace, verbatim, body_kib(2048),

@@ -28,12 +28,12 @@ macro_rules! rows_of_limits {
                 /// Change the limits of a budget.
                 call update_budget(UpdateBudget) -> BudgetStatus:
                     POST "/v1/budgets/{budget_id}/update" [needs(Operate, Server), repeatable];
-                /// Start no execution of a budget, and refuse its reservations.
+                /// Stop a budget, so that its executions cannot start or make reservations.
                 ///
-                /// Running executions go on, and their reports count.
+                /// Running executions continue, and their usage is still counted.
                 call stop_budget(StopBudget) -> BudgetStatus:
                     POST "/v1/budgets/{budget_id}/stop" [needs(Operate, Server), added, repeatable, cli("budget stop")];
-                /// End the stop of a budget.
+                /// Resume a stopped budget.
                 call resume_budget(ResumeBudget) -> BudgetStatus:
                     POST "/v1/budgets/{budget_id}/resume" [
                         needs(Operate, Server), added, repeatable, cli("budget resume")
@@ -55,28 +55,28 @@ macro_rules! rows_of_limits {
                 /// Set the usage of a budget to zero and start its next interval.
                 call reset_budget(ResetBudget) -> BudgetStatus:
                     POST "/v1/budgets/{budget_id}/reset" [needs(Operate, Server), cli("budget reset")];
-                /// Count the usage of a lease holder.
+                /// Record the usage of a running execution.
                 ///
-                /// A hard breach counts nothing, and closes the budget to new claims.
+                /// Usage that would exceed a hard limit is not counted, and closes the budget to new claims.
                 call report_usage_with_warnings(ReportUsageWithWarnings) -> UsageAnswer:
                     POST "/v1/executions/{execution_id}/usage" [
                         needs(Work, Limit), extends(report_usage), by_epoch, holder
                     ];
-                /// Count the usage of a lease holder.
+                /// Record the usage of a running execution.
                 ///
-                /// A hard breach counts nothing, and closes the budget to new claims.
+                /// Usage that would exceed a hard limit is not counted, and closes the budget to new claims.
                 call report_usage(ReportUsage) -> UsageOutcome:
                     POST "/v1/executions/{execution_id}/usage" [needs(Work, Limit), by_epoch, holder];
-                /// Count usage that belongs to no execution.
+                /// Record usage that does not belong to an execution.
                 ///
-                /// A hard breach counts nothing, and closes the budget to new claims.
+                /// Usage that would exceed a hard limit is not counted, and closes the budget to new claims.
                 call report_usage_admin_with_warnings(ReportUsageAdminWithWarnings) -> UsageAnswer:
                     POST "/v1/budgets/{budget_id}/usage" [
                         needs(Work, Limit), extends(report_usage_admin), holder, cli("budget report")
                     ];
-                /// Count usage that belongs to no execution.
+                /// Record usage that does not belong to an execution.
                 ///
-                /// A hard breach counts nothing, and closes the budget to new claims.
+                /// Usage that would exceed a hard limit is not counted, and closes the budget to new claims.
                 call report_usage_admin(ReportUsageAdmin) -> UsageOutcome:
                     POST "/v1/budgets/{budget_id}/usage" [needs(Work, Limit), holder];
                 /// Count the usage of an execution so that it can be released later.
@@ -89,10 +89,10 @@ macro_rules! rows_of_limits {
                     POST "/v1/budgets/{budget_id}/spend" [needs(Work, Limit), by_epoch, holder];
                 /// Subtract the recorded spending of an execution from a budget.
                 ///
-                /// Spending from before the last reset stays out. The reservations of the execution end.
+                /// Spending from before the last reset is not subtracted. The execution's reservations are released.
                 call release_budget(ReleaseBudget) -> LimitOutcome:
                     POST "/v1/budgets/{budget_id}/release" [needs(Work, Server), repeatable, cli("budget release")];
-                /// Set amounts aside for spending that is known only afterwards.
+                /// Reserve part of a budget before the exact cost is known.
                 ///
                 /// A reservation under a lease ends with that lease.
                 call reserve_budget_with_warnings(ReserveBudgetWithWarnings) -> UsageAnswer:
@@ -100,21 +100,23 @@ macro_rules! rows_of_limits {
                         needs(Work, Limit), extends(reserve_budget), by_epoch, holder, repeatable,
                         cli("budget reserve")
                     ];
-                /// Set amounts aside for spending that is known only afterwards.
+                /// Reserve part of a budget before the exact cost is known.
                 ///
                 /// A reservation under a lease ends with that lease.
                 call reserve_budget(ReserveBudget) -> UsageOutcome:
                     POST "/v1/budgets/{budget_id}/reserve" [needs(Work, Limit), by_epoch, holder, repeatable];
                 /// Replace a reservation with the amounts that were spent.
                 ///
-                /// A hard breach counts them up to the limit. They count even if the reservation has ended.
+                /// Amounts that exceed a hard limit are counted up to that limit. They count even if the reservation
+                /// has ended.
                 call settle_budget_with_warnings(SettleBudgetWithWarnings) -> UsageAnswer:
                     POST "/v1/budgets/{budget_id}/settle" [
                         needs(Work, Limit), extends(settle_budget), by_epoch, holder, repeatable, cli("budget settle")
                     ];
                 /// Replace a reservation with the amounts that were spent.
                 ///
-                /// A hard breach counts them up to the limit. They count even if the reservation has ended.
+                /// Amounts that exceed a hard limit are counted up to that limit. They count even if the reservation
+                /// has ended.
                 call settle_budget(SettleBudget) -> UsageOutcome:
                     POST "/v1/budgets/{budget_id}/settle" [needs(Work, Limit), by_epoch, holder, repeatable];
                 /// Recount the reservations and waiters of a page of budgets.
@@ -137,24 +139,24 @@ macro_rules! rows_of_limits {
                     POST "/v1/quotas" [needs(Operate, Server), grows, repeatable];
                 /// Change the limits of a quota policy.
                 ///
-                /// Running executions go on.
+                /// Running executions continue.
                 call update_quota_policy_with_total(UpdateQuotaPolicyWithTotal) -> QuotaStatus:
                     POST "/v1/quotas/{quota_policy_id}/update" [
                         needs(Operate, Server), extends(update_quota_policy), repeatable, cli("quota update")
                     ];
                 /// Change the limits of a quota policy.
                 ///
-                /// Running executions go on.
+                /// Running executions continue.
                 call update_quota_policy(UpdateQuotaPolicy) -> QuotaStatus:
                     POST "/v1/quotas/{quota_policy_id}/update" [needs(Operate, Server), repeatable];
-                /// Start no execution of a quota policy.
+                /// Stop a quota policy, so that its executions cannot start.
                 ///
-                /// Running executions go on.
+                /// Running executions continue.
                 call stop_quota_policy(StopQuotaPolicy) -> QuotaStatus:
                     POST "/v1/quotas/{quota_policy_id}/stop" [
                         needs(Operate, Server), added, repeatable, cli("quota stop")
                     ];
-                /// End the stop of a quota policy.
+                /// Resume a stopped quota policy.
                 call resume_quota_policy(ResumeQuotaPolicy) -> QuotaStatus:
                     POST "/v1/quotas/{quota_policy_id}/resume" [
                         needs(Operate, Server), added, repeatable, cli("quota resume")
@@ -179,7 +181,7 @@ macro_rules! rows_of_limits {
                     GET "/v1/quotas/{quota_policy_id}/keys/{key}" [needs(Read, Server), added, cli("quota key show")];
                 /// Give one key limits of its own.
                 ///
-                /// Its other limits stay as they are. Running executions go on.
+                /// The key's other limits are unchanged. Running executions continue.
                 call set_quota_key(SetQuotaKey) -> QuotaKeyStatus:
                     PUT "/v1/quotas/{quota_policy_id}/keys/{key}" [
                         needs(Operate, Server), added, repeatable, cli("quota key set")

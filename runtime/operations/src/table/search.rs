@@ -16,7 +16,7 @@ macro_rules! rows_of_search {
                     GET "/v1/search" [needs(Read, Filter), extends(search_executions), everyday, cli("search")];
                 /// Find executions by the conditions that a bulk job also takes.
                 call search_executions(SearchExecutions) -> SearchPage: GET "/v1/search" [needs(Read, Filter)];
-                /// Show all that keeps an execution from running, and the commands that help.
+                /// Explain why an execution is not running, and suggest commands that help.
                 call explain_execution(ExplainExecution) -> Explanation:
                     GET "/v1/executions/{execution_id}/explain" [
                         needs(Read, Execution), redacts, everyday, cli("explain")
@@ -47,15 +47,15 @@ macro_rules! rows_of_search {
                 /// Show the progress or the report of a job.
                 call describe_bulk(DescribeBulk) -> BulkReport:
                     GET "/v1/bulk/{bulk_id}" [needs(Read, Bulk), cli("bulk show")];
-                /// Stop a job after the batch of executions that it has in hand.
+                /// Stop a bulk job after its current batch of executions.
                 call cancel_bulk(CancelBulk) -> BulkReport:
                     POST "/v1/bulk/{bulk_id}/cancel" [needs(Operate, Bulk), repeatable, cli("bulk stop")];
                 /// List the last 100 jobs, newest first.
                 call list_bulks(ListBulks) -> BulkReports: GET "/v1/bulk" [needs(Read, Bulk), cli("bulk list")];
                 /// Cancel all open work of a group, with all its descendants.
                 ///
-                /// Work that is submitted after the first call goes on, and so do undos and hooks.
-                /// Repeat with `next` until it is null. From then on no cancelled member runs.
+                /// Undos, hooks and work submitted after the first call are not cancelled. Call again with `next` until
+                /// it is null. From then on no cancelled member runs.
                 call cancel_group(CancelGroup) -> GroupCancelled:
                     POST "/v1/groups/cancel" [
                         needs(Submit, Filter), audited, topic(groups), added, in_namespace, repeatable,
@@ -74,7 +74,7 @@ macro_rules! rows_of_search {
                 /// A restart empties the counts.
                 call read_throughput(ReadThroughput) -> ThroughputSeries:
                     GET "/v1/stats/throughput" [needs(Read, Filter), added, cli("throughput")];
-                /// List recent failures, with equal ones in a group.
+                /// List recent failures, grouped by error.
                 ///
                 /// A node keeps 200 groups for a day. A restart empties them.
                 call list_errors(ListErrors) -> ErrorPage:
@@ -85,7 +85,7 @@ macro_rules! rows_of_search {
                 call list_kinds(ListKinds) -> KindPage: GET "/v1/stats/kinds" [
                     needs(Read, Filter), added, cli("kinds")
                 ];
-                /// List all that needs a person, each with its remedy.
+                /// List the problems that need attention, each with its fix.
                 ///
                 /// The overview, `doctor` and the alerts show the same list. It reads every partition.
                 call list_findings(ListFindings) -> FindingPage:
@@ -93,7 +93,7 @@ macro_rules! rows_of_search {
                 /// Show the nodes with their states and their partitions, as the answering node knows them.
                 call describe_cluster(DescribeCluster) -> ClusterDescription:
                     GET "/v1/cluster" [needs(Read, Server), added, cli("nodes")];
-                /// Show the supervision tree of all nodes, folded by kind, with restarts and the last failure.
+                /// Show the supervision tree of all nodes, grouped by kind, with restarts and the last failure.
                 call describe_supervision(DescribeSupervision) -> SupervisionTree:
                     GET "/v1/supervision" [needs(Read, Server), added, cli("supervision")];
             }
@@ -102,10 +102,10 @@ macro_rules! rows_of_search {
                 /// Follow the events of all partitions, in order for each execution.
                 feed subscribe_events(Subscribe) -> EventFeed:
                     GET "/v1/events" [needs(Read, Filter), or(Admin), cli("tail")];
-                /// Follow the life of leases.
+                /// Follow lease events.
                 feed subscribe_lease_history(SubscribeLeaseHistory) -> EventFeed:
                     GET "/v1/events/leases" [needs(Read, Filter)];
-                /// Follow the ends of executions.
+                /// Follow executions as they finish.
                 feed subscribe_completion(SubscribeCompletion) -> EventFeed:
                     GET "/v1/events/completions" [needs(Read, Filter)];
                 /// Follow the signals that reach suspensions.

@@ -22,7 +22,7 @@ macro_rules! rows_of_streams {
                     GET "/v1/executions/{execution_id}/attempts/{attempt_index}/stream" [
                         needs(Payloads, Execution), cli("stream read")
                     ];
-                /// Wait for an attempt's next frames, or for its end.
+                /// Wait for an attempt's next frames, or for the attempt to end.
                 call tail_stream(TailStream) -> StreamFrames:
                     GET "/v1/executions/{execution_id}/attempts/{attempt_index}/stream/tail" [
                         needs(Payloads, Execution)
@@ -35,9 +35,9 @@ macro_rules! rows_of_streams {
                 /// Follow the frames of all attempts of an execution, and then its result.
                 feed follow_execution(FollowExecution) -> FollowFeed:
                     GET "/v1/executions/{execution_id}/follow" [needs(Payloads, Execution), everyday];
-                /// Append entries to the journal of a running execution, and maybe park it.
+                /// Append entries to the journal of a running execution, and optionally park it.
                 ///
-                /// A repeat with the same `sequence` appends nothing.
+                /// A retry with the same `sequence` does not append again.
                 call write_steps(WriteSteps) -> StepsWritten:
                     POST "/v1/executions/{execution_id}/steps" [
                         needs(Work, Lease), and(Payloads), topic(steps), added, by_fence, verbatim, body_kib(32_768),
@@ -58,7 +58,7 @@ macro_rules! rows_of_streams {
                         needs(Signal, Execution), topic(steps), added, verbatim, body_kib(256), grows, touches_flow,
                         cli("send")
                     ];
-                /// Run an ended execution again from one of its steps.
+                /// Run a finished execution again from one of its steps.
                 ///
                 /// Earlier steps keep their results.
                 call replay_steps_with_warnings(ReplayStepsWithWarnings) -> ReplayAnswer:
@@ -70,7 +70,7 @@ macro_rules! rows_of_streams {
                     POST "/v1/executions/{execution_id}/steps/replay" [
                         needs(Operate, Execution), topic(steps), added, touches_flow
                     ];
-                /// Send messages to an actor, in order, and maybe wait for their results.
+                /// Send messages to an actor, in order, and optionally wait for their results.
                 ///
                 /// Each is stored or refused by itself. The results of asks need the scope `payloads`.
                 call send_to_actor(SendToActor) -> SentToActor:
@@ -81,15 +81,15 @@ macro_rules! rows_of_streams {
                     ];
                 /// Show the stored state of an actor.
                 ///
-                /// It needs no worker, and waits for no message.
+                /// This does not need a worker, and does not wait for queued messages.
                 call read_actor(ReadActor) -> ActorSnapshot:
                     GET "/v1/actors/{name}/state" [needs(Payloads, Filter), topic(actors), added, cli("actor state")];
-                /// Follow the state of an actor, from the present one on.
+                /// Show the current state of an actor, and follow its changes.
                 ///
                 /// It may skip versions, but never the last.
                 feed watch_actor(WatchActor) -> ActorFeed:
                     GET "/v1/actors/{name}/watch" [needs(Payloads, Filter), topic(actors), added, cli("actor watch")];
-                /// Replace the state of an actor, if it still has a version.
+                /// Replace the state of an actor, if its version has not changed.
                 call put_actor_with_warnings(PutActorWithWarnings) -> ActorStored:
                     PUT "/v1/actors/{name}/state" [
                         needs(Operate, Filter), released_name, topic(actors), extends(put_actor), at_address, verbatim,
@@ -107,7 +107,8 @@ macro_rules! rows_of_streams {
                     ];
                 /// Delete the actors of a name whose keys have a prefix, or all of them.
                 ///
-                /// One with open messages stays. A call deals with 1,000 keys; repeat with `next` until it is absent.
+                /// Actors with unfinished messages are kept. One call covers 1,000 keys; call again with `next` until
+                /// it is absent.
                 call delete_actors(DeleteActors) -> KeysChanged:
                     POST "/v1/actors/{name}/delete" [
                         needs(Operate, Filter), topic(actors), added, in_namespace, repeatable
@@ -121,7 +122,7 @@ macro_rules! rows_of_streams {
                     ];
                 /// List the states of actors with their schemas.
                 ///
-                /// A page ends after 1,000 mailboxes or about 4 MiB. The pages are no snapshot of one moment.
+                /// A page ends after 1,000 mailboxes or about 4 MiB. The pages are not a consistent snapshot.
                 call export_actors(ExportActors) -> ActorExport:
                     GET "/v1/actor-states" [needs(Payloads, Filter), topic(actors), added, cli("actor export")];
                 /// Store many states with their schemas, each in a commit of its own.
@@ -137,14 +138,15 @@ macro_rules! rows_of_streams {
                 /// An unknown mailbox is empty.
                 call describe_mailbox(DescribeMailbox) -> MailboxView:
                     GET "/v1/actors/{name}/mailbox" [needs(Read, Filter), topic(actors), added, cli("actor show")];
-                /// Start no further message of a mailbox.
+                /// Pause a mailbox, so that no more of its messages start.
                 ///
-                /// It still accepts messages. A front that is already free goes on.
+                /// The mailbox still accepts messages. If the first message is already available to workers, it still
+                /// runs.
                 call pause_mailbox(PauseMailbox) -> MailboxView:
                     POST "/v1/actors/{name}/pause" [
                         needs(Operate, Filter), topic(actors), added, at_address, repeatable, cli("actor pause")
                     ];
-                /// End the pause of a mailbox.
+                /// Resume a paused mailbox.
                 ///
                 /// If a failed message has paused it, `poison` must say whether to retry or to skip that message.
                 call resume_mailbox(ResumeMailbox) -> MailboxView:
@@ -165,7 +167,7 @@ macro_rules! rows_of_streams {
                         needs(Work, Lease), and(Payloads), topic(actors), added, by_fence, verbatim, body_kib(8192),
                         holder, repeatable, touches_flow
                     ];
-                /// Run an ended execution again with its finished steps, although an actor's state has changed.
+                /// Replay an execution and keep its finished steps, even if an actor's state has changed.
                 call replay_keeping_steps(ReplayKeepingSteps) -> ReplayAnswer:
                     POST "/v1/executions/{execution_id}/replay-keeping-steps" [
                         needs(Operate, Execution), topic(actors), added, touches_flow

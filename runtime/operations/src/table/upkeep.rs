@@ -6,12 +6,12 @@ macro_rules! rows_of_upkeep {
     ($then:ident $($earlier:tt)*) => {
         $crate::rows_of_search! {
             $then $($earlier)*
-            /// The removal of what has ended.
+            /// Retention of finished executions, flows and events.
             retention: Retention {
                 /// Show how long ended executions and events are kept.
                 call get_retention(GetRetention) -> RetentionSettings:
                     GET "/v1/retention" [needs(Read, Server), cli("retention show")];
-                /// Replace the rule of the store, of a lane or of the event log.
+                /// Set the retention rule of the store, a lane or the event log.
                 ///
                 /// A limit that is left out no longer applies. Removal begins at once and cannot be undone.
                 /// A dry run counts what would go.
@@ -22,36 +22,37 @@ macro_rules! rows_of_upkeep {
                 /// Replace a rule by one with only an age and a count.
                 call set_retention(SetRetention) -> RetentionSettings:
                     PUT "/v1/retention" [needs(Admin, Server), repeatable];
-                /// Give a flow its own time, in place of the rules of its members' lanes.
+                /// Set a flow's retention period, overriding the rules of its members' lanes.
                 call set_flow_retention(SetFlowRetention) -> FlowRetentionSet:
                     PUT "/v1/flows/{flow_id}/retention" [needs(Admin, Flow), repeatable, cli("retention flow")];
-                /// Remove now what the rules no longer keep.
+                /// Apply the retention rules now.
                 call trim_retention(TrimRetention) -> RetentionTrimmed:
                     POST "/v1/retention/trim" [needs(Admin, Server), repeatable, cli("retention trim")];
                 /// Erase the arguments, results, steps and errors of settled executions.
                 ///
-                /// Ids, outcomes and keys stay until retention removes them. The answer lists the copies elsewhere.
+                /// Ids, outcomes and keys are kept until retention removes them. The response lists other executions
+                /// that may have copies of the data.
                 call erase_executions(EraseExecutions) -> ExecutionsErased:
                     POST "/v1/erasures" [
                         needs(Operate, Filter), topic(erase), added, in_namespace, repeatable, cli("erase")
                     ];
-                /// Show the time up to which the partition of an id has removed.
+                /// Show up to what time retention has removed work from an id's partition.
                 call read_removal_horizon(ReadRemovalHorizon) -> RemovalHorizon:
                     GET "/v1/retention/horizon" [needs(Read, Server), cli("retention horizon")];
             }
             /// The registry of live workers and the catalogue of their tasks. Neither affects a claim.
             workers: Workers {
-                /// List an instance of a worker, or replace its description.
+                /// Register a worker instance, or update its registration.
                 call register_worker(RegisterWorker) -> RegisterOutcome:
                     POST "/v1/workers" [needs(Work, Worker), grows, repeatable, cli("worker register")];
-                /// Keep an instance listed.
+                /// Send a heartbeat to keep a worker instance registered.
                 call heartbeat_worker(HeartbeatWorker) -> HeartbeatOutcome:
                     POST "/v1/worker-instances/{worker_instance_id}/heartbeat" [
                         needs(Work, Worker), repeatable, cli("worker heartbeat")
                     ];
-                /// Remove an instance from the list.
+                /// Remove a worker instance from the registry.
                 ///
-                /// Its leases stay until they lapse.
+                /// Its leases remain valid until they expire.
                 call mark_worker_dead(MarkWorkerDead) -> MarkDeadOutcome:
                     POST "/v1/worker-instances/{worker_instance_id}/dead" [
                         needs(Work, Worker), holder, repeatable, cli("worker mark-dead")
@@ -80,13 +81,13 @@ macro_rules! rows_of_upkeep {
             }
             /// Checks and repairs of the store, API keys and the audit.
             upkeep: Upkeep {
-                /// Compare a share of the store's indexes with the records, and mend them.
+                /// Check a page of the store's indexes against the records, and repair them.
                 ///
                 /// Also deletes payloads, results and attempts that have no execution.
                 /// Repeat with `next` until it is absent.
                 call reconcile_execution_index(ReconcileIndex) -> IndexReconciled:
                     POST "/v1/admin/reconcile-execution-index" [needs(Admin, Server), repeatable];
-                /// Count the members of a page of flows by state again, and mend their counts.
+                /// Recount the members of a page of flows by state, and repair wrong counts.
                 call reconcile_flow_counters(ReconcileFlowCounters) -> CountersReconciled:
                     POST "/v1/admin/reconcile-flows" [needs(Admin, Server), repeatable];
                 /// Check that each active schedule of a page has its timer, and set the missing ones.
@@ -112,7 +113,7 @@ macro_rules! rows_of_upkeep {
                     GET "/v1/api-keys/{key}" [needs(Admin, Server), topic(access), added, cli("api-key show")];
                 /// Change the lanes, limits, ceilings, groups or expiry of an API key.
                 ///
-                /// Every node obeys within five seconds. Existing work and schedules keep their limits.
+                /// The change reaches every node within five seconds. Existing work and schedules keep their limits.
                 call update_api_key(UpdateApiKey) -> ApiKeyView:
                     POST "/v1/api-keys/{key}/update" [
                         needs(Admin, Server), topic(access), added, repeatable, cli("api-key update")
@@ -126,7 +127,7 @@ macro_rules! rows_of_upkeep {
                     ];
                 /// Delete an API key.
                 ///
-                /// Every node refuses it within five seconds. Its work and its schedules go on.
+                /// Every node rejects the key within five seconds. The work and schedules created with it continue.
                 call revoke_api_key(RevokeApiKey) -> ApiKeyView:
                     DELETE "/v1/api-keys/{key}" [needs(Admin, Server), topic(access), added, cli("api-key revoke")];
                 /// List the audited calls, newest first.

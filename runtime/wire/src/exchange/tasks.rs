@@ -182,7 +182,7 @@ pub fn unpack(rows: Vec<Row>, mut tail: &[u8]) -> EngineResult<(Vec<Assignment>,
             (task.trace, task.actor) = (own.trace_context?, own.actor?);
             Some(task)
         };
-        tasks.push(read(last.clone()).ok_or_else(|| unreadable("a task lacks a member or its payload"))?);
+        tasks.push(read(last.clone()).ok_or_else(|| unreadable("a task is missing a field or its payload"))?);
     }
     Ok((tasks, tag))
 }

@@ -11,7 +11,7 @@ const MANUAL: &str = "manual_steps";
 /// The routes without a row in the table of operations, as name, scope and summary. A probe needs no key.
 const OTHERS: [(&str, Option<Scope>, &str); 14] = [
     ("batch", Some(Scope::Work), "Complete, fail, renew and poll in one request."),
-    ("exchange", Some(Scope::Work), "Run a batch in its compact form: a head in JSON, then raw results or payloads."),
+    ("exchange", Some(Scope::Work), "Run a batch in compact form: a JSON header followed by raw results or payloads."),
     ("placement", Some(Scope::Any), "List the partitions in which this node would create executions."),
     ("claim_or_poll", Some(Scope::Work), "Poll for tasks with `credits`, or ask for a grant with `grant_ttl_ms`."),
     ("read_waitpoint_token_of_execution", Some(Scope::Operate), "Show the token of an execution's waitpoint."),
@@ -21,8 +21,8 @@ const OTHERS: [(&str, Option<Scope>, &str); 14] = [
     ("backup", Some(Scope::Admin), "Return a copy of a SQLite store."),
     ("openapi", Some(Scope::Any), "Return this document."),
     ("health", None, "Check that the node and its store work."),
-    ("liveness", None, "Check that the process needs no restart."),
-    ("readiness", None, "Check that the node takes requests."),
+    ("liveness", None, "Check that the process is alive (liveness probe)."),
+    ("readiness", None, "Check that the node accepts requests (readiness probe)."),
     ("metrics", Some(Scope::Read), "Return the metrics for Prometheus."),
 ];
 
@@ -46,13 +46,15 @@ impl Endpoint {
     fn needs(&self) -> Option<String> {
         let scopes = self.scopes();
         if *scopes.first()? == Scope::Any {
-            return Some("Any key may call it.".to_owned());
+            return Some("Any API key may call it.".to_owned());
         }
         let names: Vec<_> = scopes.iter().map(|scope| format!("`{scope}`")).collect();
         let rest = match self.row() {
             _ if names.len() > 1 => ", depending on the request.".to_owned(),
             Some(Operation { and_scope: Some(other), .. }) => format!(", and also `{other}`."),
-            Some(Operation { redacts: true, .. }) => ". Without `payloads` the users' values are left out.".to_owned(),
+            Some(Operation { redacts: true, .. }) => {
+                ". Without the scope `payloads`, user data is left out of the response.".to_owned()
+            }
             _ => ".".to_owned(),
         };
         Some(format!("Needs the scope {}{rest}", names.join(" or ")))
@@ -94,14 +96,15 @@ pub(super) fn describe(endpoint: &Endpoint, operation: &mut Value) {
 
 /// Returns the tags in the order in which a viewer shows them.
 pub(super) fn tags(endpoints: &[Endpoint]) -> Vec<Value> {
-    let mut tags = vec![json!({"name": EVERYDAY, "description": "All that most applications and workers need."})];
+    let mut tags =
+        vec![json!({"name": EVERYDAY, "description": "The operations that most applications and workers need."})];
     for name in endpoints.iter().flat_map(Endpoint::headings) {
         let tag = json!({"name": name});
         if !tags.contains(&tag) {
             tags.push(tag);
         }
     }
-    let manual = "Single steps of claims, flows and timers. The engine takes them by itself.";
+    let manual = "Low-level operations on claims, flows and timers. The engine normally performs them automatically.";
     tags.push(json!({"name": MANUAL, "description": manual}));
     tags
 }

@@ -67,7 +67,7 @@ pub(super) fn add_aliases(schemas: &mut Map<String, Value>) {
         for name in types {
             let Some(schema) = schemas.get_mut(*name) else { continue };
             schema["properties"][alias] = schema["properties"][member].clone();
-            schema["properties"][alias]["description"] = format!("Another name of `{member}`.").into();
+            schema["properties"][alias]["description"] = format!("An alias of `{member}`.").into();
             require_either(schemas, name, member, alias);
         }
     }

@@ -24,7 +24,7 @@ pub struct AddExecutionToFlow {
     pub execution_id: ExecutionId,
 }
 
-/// Answer of `add_execution_to_flow`.
+/// The response of `add_execution_to_flow`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum AddOutcome {
     /// It is a member now.

@@ -40,7 +40,7 @@ pub struct ApplyDependencyToChild {
     pub data_passing_ref: Option<String>,
 }
 
-/// Answer of `apply_dependency_to_child`.
+/// The response of `apply_dependency_to_child`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum ApplyOutcome {
     /// It waits.

@@ -127,7 +127,7 @@ impl BuildFlow {
             return Ok(PartStatus::Duplicate(repeated));
         }
         if self.part > build.next_part {
-            let detail = format!("part: {} is to follow, not {}", build.next_part, self.part);
+            let detail = format!("part: expected part {} next, got {}", build.next_part, self.part);
             return Err(EngineError::invalid_input(detail).into());
         }
         Ok(PartStatus::New(Box::new((*flow).clone()), (*build).clone()))

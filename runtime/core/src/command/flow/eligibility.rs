@@ -16,7 +16,7 @@ pub struct EvaluateFlowEligibility {
     pub execution_id: ExecutionId,
 }
 
-/// Answer of `evaluate_flow_eligibility`: the first that holds.
+/// The response of `evaluate_flow_eligibility`: the first value that applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FlowEligibility {

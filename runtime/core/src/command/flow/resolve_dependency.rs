@@ -75,7 +75,7 @@ pub struct CascadeCompletion {
     pub execution_id: ExecutionId,
 }
 
-/// Answer of `cascade_completion`.
+/// The response of `cascade_completion`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct CascadeOutcome {
     /// Dependencies acted on by this call.

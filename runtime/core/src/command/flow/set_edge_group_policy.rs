@@ -21,7 +21,7 @@ pub struct SetEdgeGroupPolicy {
     pub policy: PolicySpec,
 }
 
-/// Answer of `set_edge_group_policy`.
+/// The response of `set_edge_group_policy`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum SetPolicyOutcome {
     /// It is in force.

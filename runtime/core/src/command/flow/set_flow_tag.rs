@@ -21,7 +21,7 @@ pub struct SetFlowTag {
     pub value: String,
 }
 
-/// Answer of `set_flow_tag`.
+/// The response of `set_flow_tag`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct FlowTagSet {
     /// The flow.

@@ -19,7 +19,7 @@ pub struct DrainSiblingCancelGroup {
     pub downstream_execution_id: ExecutionId,
 }
 
-/// Answer of `drain_sibling_cancel_group`.
+/// The response of `drain_sibling_cancel_group`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum DrainOutcome {
@@ -70,7 +70,7 @@ pub struct ReconcileSiblingCancelGroup {
     pub downstream_execution_id: ExecutionId,
 }
 
-/// Answer of `reconcile_sibling_cancel_group`.
+/// The response of `reconcile_sibling_cancel_group`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ReconcileOutcome {

@@ -39,7 +39,7 @@ pub struct StageDependencyEdge {
     pub expected_graph_revision: u64,
 }
 
-/// Answer of `stage_dependency_edge`.
+/// The response of `stage_dependency_edge`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Staged {
     /// The dependency.

@@ -41,7 +41,7 @@ pub struct IssueClaimGrant {
     pub grant_ttl_ms: u64,
 }
 
-/// Answer of `issue_claim_grant`.
+/// The response of `issue_claim_grant`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct GrantIssued {
     /// The execution.

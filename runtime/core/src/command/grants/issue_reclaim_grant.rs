@@ -36,7 +36,7 @@ pub struct IssueReclaimGrant {
     pub grant_ttl_ms: u64,
 }
 
-/// Answer of `issue_reclaim_grant`.
+/// The response of `issue_reclaim_grant`.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum IssueReclaimOutcome {
     /// The worker may reclaim it.

@@ -50,7 +50,10 @@ impl SetResetCalendar {
             BudgetChange::Adjust(adjust) => adjust.reset_interval_ms.unwrap_or(0),
         };
         let Some(text) = self.cron.as_ref().or(present.map(|present| &present.cron)) else {
-            return Err(EngineError::invalid_input("reset_time_zone: give reset_cron too; an interval has no zone"));
+            return Err(EngineError::invalid_input(
+                "reset_time_zone: a time zone only applies to a cron expression; \
+                 give reset_cron too, or leave the time zone out",
+            ));
         };
         if interval > 0 {
             return Err(EngineError::invalid_input("reset_cron and reset_interval_ms: give only one of them"));

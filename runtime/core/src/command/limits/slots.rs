@@ -247,7 +247,7 @@ pub enum AdmissionOutcome {
     AlreadyAdmitted,
     /// The window is full.
     RateExceeded {
-        /// The time until it has room, plus jitter.
+        /// The time until capacity is available, plus jitter.
         retry_after_ms: u64,
     },
     /// All slots are in use.

@@ -57,11 +57,12 @@ impl SetTotal {
         let window_seconds = self.terms.window_seconds.unwrap_or(if rate == 0 { 0 } else { present.window_seconds });
 
         let detail = if cap > SLOTS_MAX {
-            format!("total_max_concurrent: {cap}, at most {SLOTS_MAX}")
+            format!("total_max_concurrent: must be at most {SLOTS_MAX}, but is {cap}")
         } else if window_seconds > WINDOW_SECONDS_MAX {
-            format!("total_window_seconds: {window_seconds}, at most {WINDOW_SECONDS_MAX}")
+            format!("total_window_seconds: must be at most {WINDOW_SECONDS_MAX}, but is {window_seconds}")
         } else if window_seconds > 0 && rate == 0 {
-            "total_window_seconds: the total has no rate; give total_max_requests_per_window too".to_owned()
+            "total_window_seconds: a window only applies to a rate limit; give total_max_requests_per_window too"
+                .to_owned()
         } else {
             return Ok(QuotaTerms { window_seconds, rate, cap, jitter_ms: 0 });
         };

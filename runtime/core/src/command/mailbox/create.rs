@@ -40,7 +40,8 @@ impl CreateExecution {
         match self.mailbox()? {
             None => Ok(()),
             Some(_) => Err(EngineError::invalid_input(format!(
-                "policy.mailbox: not possible in {place}; let a task there send the message"
+                "policy.mailbox: {place} cannot contain an actor message or a task with an ordered key; \
+                 use an ordinary task whose handler sends the message"
             ))),
         }
     }
@@ -83,7 +84,9 @@ impl CreateExecution {
     ) -> Result<Self, EngineError> {
         let priority = request.priority.unwrap_or_default();
         if !(0..=PRIORITY_MAX).contains(&priority) {
-            return Err(EngineError::invalid_input(format!("priority: {priority}, give 0 to {PRIORITY_MAX}")));
+            return Err(EngineError::invalid_input(format!(
+                "priority: must be from 0 to {PRIORITY_MAX}, but is {priority}"
+            )));
         }
         if request.payload.is_some() && request.input_payload.is_some() {
             return Err(EngineError::invalid_input("payload and input_payload: give only one"));

@@ -18,7 +18,10 @@ pub(super) fn check_size(what: &str, bytes: usize) -> Result<(), EngineError> {
     if bytes <= MESSAGE_BYTES_MAX {
         return Ok(());
     }
-    let detail = format!("an actor's {what} of {bytes} bytes, at most {MESSAGE_BYTES_MAX}; pass a reference instead");
+    let detail = format!(
+        "an actor's {what} of {bytes} bytes exceeds the limit of {MESSAGE_BYTES_MAX} bytes; \
+         store the data elsewhere and pass a reference instead"
+    );
     Err(EngineError::validation(ValidationKind::PayloadTooLarge, detail))
 }
 
@@ -33,7 +36,8 @@ pub(in crate::command) fn enrol(
 ) -> Result<(), EngineError> {
     // Where this field is allowed, `CreateExecution::requested` has already moved it to the command's own key.
     if mailbox.idempotency_key.is_some() {
-        let detail = "mailbox.idempotency_key: only a step's or a method's message to an actor has it there";
+        let detail = "mailbox.idempotency_key: only allowed when a step or a method sends a message to an actor; \
+                      use the request's own idempotency_key instead";
         return Err(EngineError::invalid_input(detail));
     }
 
@@ -74,16 +78,17 @@ pub(in crate::command) fn enrol(
 pub(in crate::command) fn check_room(view: &mut View<'_>, new: &Execution, is_client: bool) -> Result<(), EngineError> {
     let Some(Message { address, .. }) = new.message()? else { return Ok(()) };
     if address.place(new.id.uuid(), &view.partitions()) != new.id {
-        let detail = format!("execution_id: {} lies in another partition than {address}; leave the id out", new.id);
+        let detail =
+            format!("execution_id: {} is not in the partition of the mailbox {address}; leave the id out", new.id);
         return Err(EngineError::invalid_input(detail));
     }
 
     if is_client && open(view, &address).count >= OPEN_MESSAGES_MAX {
         let full =
             EngineError::ResourceExhausted { pool: "mailbox", max: OPEN_MESSAGES_MAX, retry_after_ms: Some(1000) };
-        return Err(
-            full.with_context(format!("the mailbox {address} is full; `leasehold actor show` says what holds it up"))
-        );
+        return Err(full.with_context(format!(
+            "the mailbox {address} is full; run `leasehold actor show` to see what is blocking it"
+        )));
     }
     Ok(())
 }

@@ -49,22 +49,29 @@ impl FinishMessages {
 
         let changes_state = self.state.is_some() || self.delete;
         let detail = if self.messages.first().is_none_or(|first| first.execution_id != self.execution_id) {
-            "messages: the first must be the front".to_owned()
+            "messages: the first entry must be the claimed message, whose id is in execution_id".to_owned()
         } else if self.messages.len() > FOLLOWERS_MAX + 1 {
-            format!("messages: {}, at most the front and {FOLLOWERS_MAX} followers", self.messages.len())
+            format!(
+                "messages: got {}, but one call can finish only the claimed message and {FOLLOWERS_MAX} more",
+                self.messages.len()
+            )
         } else if rejection_has_effects
             || (changes_state && self.messages.iter().all(|message| message.rejected.is_some()))
         {
-            "messages: a rejected one changes nothing; leave out its result, tells, reminders and state".to_owned()
+            "messages: a rejected message cannot change anything; leave out its result, tells, reminders and state"
+                .to_owned()
         } else if self.state.is_some() && self.delete {
             "state and delete: give only one".to_owned()
         } else if reminder_changes > FINISH_ITEMS_MAX {
             format!(
-                "{reminder_changes} changes of reminders, at most {FINISH_ITEMS_MAX}; \
-                 let a further message make the rest"
+                "{reminder_changes} reminder changes exceed the limit of {FINISH_ITEMS_MAX} per commit; \
+                 make the remaining changes in a later message"
             )
         } else if bytes > FINISH_BYTES_MAX {
-            format!("a finish of {bytes} bytes, at most {FINISH_BYTES_MAX}; let a further message send the rest")
+            format!(
+                "the output of these messages has {bytes} bytes, but the limit is {FINISH_BYTES_MAX} per commit; \
+                 send the rest from a later message"
+            )
         } else {
             return Ok(());
         };
@@ -155,7 +162,10 @@ impl Decide for FinishMessages {
         let front = view.execution(id)?;
         let mut finished = MessagesFinished { outcome: FinishOutcome::Finished, stored: None, warnings: Vec::new() };
         let Some(Message { address, .. }) = front.message()?.filter(|message| message.is_actor) else {
-            return Err(EngineError::invalid_input(format!("{id} is no actor's message; complete it instead")).into());
+            return Err(EngineError::invalid_input(format!(
+                "{id} is not a message to an actor; call `complete` instead of `finish_messages`"
+            ))
+            .into());
         };
 
         // A retry of a call that was already stored succeeds without changes.

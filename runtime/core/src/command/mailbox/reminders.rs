@@ -53,7 +53,7 @@ pub(super) fn change(
         text::name("reminder", &change.name)?;
         let Some(request) = &change.message else {
             if *change != (ReminderChange { name: change.name.clone(), ..ReminderChange::default() }) {
-                return Err(invalid(change, "it has a time but no message").into());
+                return Err(invalid(change, "it has a time but no message; add the message to send").into());
             }
             mailbox.forget(view, context, Some(&change.name))?;
             continue;
@@ -62,14 +62,21 @@ pub(super) fn change(
         let default = if change.every_ms.is_some() { OnFailure::Skip } else { OnFailure::Pause };
         let create = CreateExecution::requested(request, Sender::Execution(sender), default, uuid, &view.partitions())?;
         if !create.mailbox()?.is_some_and(|to| to.actor && (&to.name, &to.key) == (&address.name, &address.key)) {
-            return Err(invalid(change, "its message must go to the actor itself; tell others from that method").into());
+            return Err(invalid(
+                change,
+                "its message must go to the actor itself; \
+                 to reach another actor, call `tell` from the reminder's method",
+            )
+            .into());
         }
         mailbox.remind(view, context, sender, change, create)?;
     }
 
     if mailbox.due_reminders() > REMINDERS_MAX {
-        let detail =
-            format!("an actor has at most {REMINDERS_MAX} reminders; keep the dates in its state, and set the next");
+        let detail = format!(
+            "an actor can have at most {REMINDERS_MAX} reminders; \
+             keep the dates in the actor's state, and set a reminder only for the next one"
+        );
         return Err(EngineError::invalid_input(detail).into());
     }
     Ok(mailbox.close(view, context.now)?)
@@ -88,8 +95,8 @@ impl Mailbox {
     pub(super) fn reminder_warning(&self) -> Option<String> {
         (2 * self.due_reminders() >= REMINDERS_MAX).then(|| {
             format!(
-                "an actor {} has {} or more reminders, and its method fails beyond {REMINDERS_MAX}; \
-                 keep the dates in its state, and set only the next",
+                "an actor {} has {} or more reminders, and a method that exceeds {REMINDERS_MAX} will fail; \
+                 keep the dates in the actor's state, and set a reminder only for the next one",
                 self.address.name,
                 REMINDERS_MAX / 2
             )
@@ -134,7 +141,8 @@ impl Mailbox {
             (Some(at), None, None, Some(EVERY_MS_MIN..)) if at > context.now => at,
             (Some(at), None, None, Some(every @ EVERY_MS_MIN..)) => next_period(at, every, context.now),
             _ => {
-                let fault = "give one of after, at, within and every, or at with every; every is at least 1 s";
+                let fault = "set exactly one of `after`, `at`, `within` and `every`, or combine `at` with `every`; \
+                             `every` must be at least 1 s";
                 return Err(invalid(change, fault).into());
             }
         };

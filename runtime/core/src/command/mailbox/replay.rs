@@ -22,13 +22,18 @@ pub(in crate::command) fn check_replay(
     // No caller received this deadlock error, so it counts as lost work and not as a rejection.
     let is_dropped = ended.is_stopped_by_cycle() && on_failure == OnFailure::Pause;
     let detail = if is_actor && !ended.is_lost() {
-        format!("has completed, and would change {address} a second time; send a new message instead")
+        format!("has completed, and a replay would change {address} a second time; send a new message instead")
     } else if ended.is_rejected() && !is_dropped && selection == Selection::Included {
-        format!("was rejected by {address}, which is an answer; replay it by its id if you want it regardless")
+        format!(
+            "was rejected by {address}, which does not count as a failure; to run it again anyway, replay it by its id"
+        )
     } else if let Some(link) = ended.parent()?.filter(|link| is_actor && link.role == ChildRole::Attached)
         && !is_poison(view, ended)?
     {
-        format!("is an ask, and nothing would undo it; replay its parent {} instead", link.id)
+        format!(
+            "was sent with `ask`, and nothing could undo it if it were replayed alone; replay its parent {} instead",
+            link.id
+        )
     } else {
         return Ok(());
     };

@@ -35,7 +35,8 @@ pub(in crate::command) fn keep_ahead_of_poison(
     let position = replayed_ahead(view, &mailbox, &poison);
     if must_run_first(&poison) || position >= AHEAD_MAX {
         return Err(EngineError::invalid_input(format!(
-            "it would run after the newer message {}, which has paused the mailbox; replay it again to accept that",
+            "this message would run after the newer message {}, which has paused the mailbox; \
+             replay it again to accept that order",
             poison.id
         )));
     }

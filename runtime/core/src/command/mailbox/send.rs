@@ -30,7 +30,10 @@ impl Step for SendMessages {
         let mut outcomes = Vec::new();
         for create in &self.creates {
             if create.execution_id != self.address.place(create.execution_id.uuid(), &view.view.partitions()) {
-                let detail = format!("execution_id: it lies in another partition than {}; leave it out", self.address);
+                let detail = format!(
+                    "execution_id: this id is not in the partition of the mailbox {}; leave it out",
+                    self.address
+                );
                 outcomes.push(Err(EngineError::invalid_input(detail)));
                 continue;
             }

@@ -93,7 +93,7 @@ pub(in crate::command) fn follow(view: &mut View<'_>, now: TimestampMs) -> Resul
     for execution in staged.filter(|new| new.is_message()).cloned().collect::<Vec<_>>() {
         if execution.flow_id.is_some() {
             return Err(EngineError::invalid_input(format!(
-                "{} has a mailbox, so it cannot join a flow",
+                "{} is queued in a mailbox, so it cannot join a flow",
                 execution.id
             )));
         }

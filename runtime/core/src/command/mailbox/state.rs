@@ -35,13 +35,15 @@ impl Mailbox {
         let bytes = json.bytes().len();
         if bytes > STATE_BYTES_MAX {
             let detail = format!(
-                "the state of {address} would have {bytes} bytes, at most {STATE_BYTES_MAX}; the old state stays. \
-                 Drop old entries, or spread it over more keys"
+                "the state of {address} would have {bytes} bytes, but the limit is {STATE_BYTES_MAX}, \
+                 so the old state was kept; remove old entries, or spread the state over more actor keys"
             );
             return Err(EngineError::validation(ValidationKind::PayloadTooLarge, detail));
         }
         if json.bytes().first() != Some(&b'{') || schema == Some(0) {
-            return Err(EngineError::invalid_input("state: expected a JSON object, with a schema from 1"));
+            return Err(EngineError::invalid_input(
+                "state: expected a JSON object, and a schema version of 1 or higher",
+            ));
         }
 
         let old = view.named::<ActorState>(&address.record_key(RecordKind::ActorState));
@@ -146,12 +148,16 @@ impl Step for EditActor {
         if let Some(front) = mailbox.front().filter(|_| !self.force).and_then(|id| view.find_execution(id))
             && (front.lease.is_some() || front.journal()?.is_some_and(|journal| journal.has_steps))
         {
-            let detail = format!("{} has begun on this state; pause {address} and let it end, or use force", front.id);
+            let detail = format!(
+                "the message {} has already started with the current state; \
+                 pause {address} and let the message finish, or use force",
+                front.id
+            );
             return Err(EngineError::invalid_input(detail).into());
         }
         if read(view, address).state.is_some_and(|old| differs_only_beside(old.bytes(), self.state.bytes())) {
-            let detail = "state: the members beside `$leasehold` are only copies, which no method reads; \
-                          give the whole decoded state, through a client or a profile that has the codec";
+            let detail = "state: the fields next to `$leasehold` are only copies, so editing them has no effect; \
+                          send the whole decoded state through a client or a profile that has the codec";
             return Err(EngineError::invalid_input(detail).into());
         }
 
@@ -181,7 +187,10 @@ impl Step for RemoveActor {
         let mut mailbox = open(view, address);
         check_version(view, address, self.if_version)?;
         if mailbox.count > 0 {
-            let detail = format!("{address} has open messages ({}); let them end, or cancel them first", mailbox.count);
+            let detail = format!(
+                "{address} has open messages ({}); wait for them to finish, or cancel them first",
+                mailbox.count
+            );
             return Err(EngineError::invalid_input(detail).into());
         }
 

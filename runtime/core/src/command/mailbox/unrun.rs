@@ -44,7 +44,7 @@ impl Mailbox {
 /// The timer command that finishes a message without running it.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct EndUnrun {
-    /// The front.
+    /// The first message in the mailbox.
     pub execution_id: ExecutionId,
 }
 

@@ -50,7 +50,10 @@ impl ChangeRetention {
 
         new.classes().chain([&new.events]).try_for_each(Keep::check)?;
         if new.lanes.len() > LANE_RULES_MAX {
-            let detail = format!("lane_id: at most {LANE_RULES_MAX} lanes may have a rule; let another one inherit");
+            let detail = format!(
+                "lane_id: at most {LANE_RULES_MAX} lanes can have their own retention rule; \
+                 make another lane inherit the store's rule first"
+            );
             return Err(EngineError::invalid_input(detail));
         }
 

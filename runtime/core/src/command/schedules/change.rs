@@ -165,7 +165,10 @@ impl Step for StoreSchedule {
 fn delete(view: &mut View<'_>, mut schedule: Schedule, now: TimestampMs) -> Result<ScheduleKept, Halt> {
     let address = schedule.address.clone();
     if let Some(owner) = address.owner().filter(|_| !schedule.is_retired) {
-        let detail = format!("name: the set of {owner} declares it; pause it, or declare the set without it first");
+        let detail = format!(
+            "name: this schedule is declared by {owner} and cannot be deleted; \
+             pause it, or remove it from the declared schedules first"
+        );
         return Err(EngineError::invalid_input(detail).into());
     }
 

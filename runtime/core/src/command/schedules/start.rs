@@ -130,8 +130,11 @@ impl Step for BackfillRuns {
             if let Some(horizon) = horizon.as_ref().filter(|horizon| run.time <= horizon.up_to) {
                 let time = Rfc3339(run.time);
                 let up_to = Rfc3339(horizon.up_to);
-                let remedy = format!("begin after {up_to}, or set `again`");
-                let detail = format!("from_at: {time} may have had a run that retention has removed; {remedy}");
+                let remedy = format!("begin after {up_to}, or set `again` to run it anyway");
+                let detail = format!(
+                    "from_at: the schedule may already have run at {time}, and retention may have removed that run; \
+                     {remedy}"
+                );
                 return Err(EngineError::invalid_input(detail).into());
             }
 

@@ -12,20 +12,22 @@ fn invalid<T>(detail: impl Into<String>) -> Result<T, EngineError> {
 }
 
 fn at_most(what: &str, count: usize, max: usize) -> Result<(), EngineError> {
-    if count > max { invalid(format!("{what}: {count}, at most {max} in one write")) } else { Ok(()) }
+    if count > max { invalid(format!("{what}: got {count}, but the limit is {max} in one write")) } else { Ok(()) }
 }
 
 pub(in crate::command) fn size(what: &str, bytes: usize, max: usize) -> Result<(), EngineError> {
     if bytes <= max {
         return Ok(());
     }
-    let detail = format!("{what}: {bytes} bytes, at most {max}; store large data elsewhere and pass its key");
+    let detail = format!(
+        "{what}: {bytes} bytes exceed the limit of {max} bytes; store large data elsewhere and pass a reference to it"
+    );
     Err(EngineError::validation(ValidationKind::PayloadTooLarge, detail))
 }
 
 /// Refuses two fields that exclude each other.
 pub(super) fn not_both(names: &str, first: bool, second: bool) -> Result<(), EngineError> {
-    if first && second { invalid(format!("{names}: give one of them")) } else { Ok(()) }
+    if first && second { invalid(format!("{names}: give only one of them")) } else { Ok(()) }
 }
 
 /// Names the entry that an error is about.
@@ -47,7 +49,8 @@ pub(super) fn write(write: &WriteSteps) -> Result<(), EngineError> {
         let is_outcome = |new: &NewEntry| matches!(new.kind, EntryKind::Result | EntryKind::Error | EntryKind::GaveUp);
         if ms > LINGER_MS_MAX || write.park.is_some() || !write.entries.iter().all(is_outcome) {
             return invalid(format!(
-                "linger_ms: give at most {LINGER_MS_MAX}, no park, and only result, error or gave_up"
+                "linger_ms: must be at most {LINGER_MS_MAX}, \
+                 and is only allowed without `park` and with entries of kind result, error or gave_up"
             ));
         }
     }
@@ -89,7 +92,7 @@ fn fields(new: &NewEntry) -> Result<(), EngineError> {
         EntryKind::Forget => (&["names"], &[]),
         EntryKind::Woke => (&[], &[]),
         EntryKind::Ended | EntryKind::Message | EntryKind::Kept | EntryKind::Unknown => {
-            return invalid("kind: a worker writes result, error, sleep, spawn, forget, woke, gave_up or close");
+            return invalid("kind: must be result, error, sleep, spawn, forget, woke, gave_up or close");
         }
     };
 
@@ -112,8 +115,8 @@ fn fields(new: &NewEntry) -> Result<(), EngineError> {
     for (field, is_given) in given {
         // Unless a field is optional, it must be given if it is required, and absent otherwise.
         if is_given != required.contains(&field) && !optional.contains(&field) {
-            let verb = if is_given { "takes no" } else { "needs" };
-            return invalid(format!("this `{}` {verb} {field}", new.kind.as_str()));
+            let verb = if is_given { "does not accept" } else { "needs" };
+            return invalid(format!("this `{}` entry {verb} {field}", new.kind.as_str()));
         }
     }
     Ok(())
@@ -134,26 +137,33 @@ fn entry(new: &NewEntry, seen: u64, is_last: bool) -> Result<(), EngineError> {
     if let (Some(child), Some(_)) = (&new.child, &new.undo)
         && (child.detached || !child.routing()?.is_posted())
     {
-        return invalid("this `spawn` takes no undo; only an attached child with `mailbox` or `spread` has one");
+        return invalid(
+            "this `spawn` entry cannot have an undo; only an attached child with `mailbox` or `spread` can have one",
+        );
     }
 
     let names = new.names.as_deref().unwrap_or_default();
     if names.len() > FORGET_NAMES_MAX {
-        return invalid(format!("names: {}, at most {FORGET_NAMES_MAX} in one entry", names.len()));
+        return invalid(format!("names: got {}, but the limit is {FORGET_NAMES_MAX} in one entry", names.len()));
     }
     names.iter().try_for_each(|name| text::name("names", name))?;
 
     for (field, seq, max) in [("of", new.of, seen), ("from", new.from, seen.saturating_add(1))] {
         if let Some(seq) = seq.filter(|seq| !(1..=max).contains(seq)) {
-            return invalid(format!("{field}: {seq}, but the write has seen the entries 1 to {seen}"));
+            return invalid(format!(
+                "{field}: {seq} is out of range, because `seen` covers only the entries 1 to {seen}"
+            ));
         }
     }
     match new.floor {
-        Some(floor) if floor.saturating_sub(1) > seen => {
-            invalid(format!("floor: {floor} would delete entries after {seen}, which the write has not seen"))
-        }
+        Some(floor) if floor.saturating_sub(1) > seen => invalid(format!(
+            "floor: {floor} would delete entries after {seen}, which the worker has not read; \
+             read the journal first"
+        )),
         // `from: 1` means all steps, so it is redundant but not wrong.
-        Some(_) if new.from.is_some_and(|from| from != 1) => invalid("from: a restart forgets all steps; leave it out"),
+        Some(_) if new.from.is_some_and(|from| from != 1) => {
+            invalid("from: not allowed in a restart, which discards all steps; leave it out")
+        }
         Some(_) if !is_last => invalid("a restart must be the last entry of its write"),
         _ => Ok(()),
     }

@@ -50,18 +50,21 @@ impl Decide for SendMessage {
         let max = policy.map_or(DEFAULT_MAX_SIGNALS_PER_EXECUTION, |policy| policy.max_signals_per_execution.into());
         let mut writer = JournalWriter::open(execution)?;
         if writer.marks.closed.iter().any(|(_, topic)| *topic == self.topic) {
-            let context = format!("its handler has closed the topic {:?}; send to the next execution", self.topic);
+            let context = format!(
+                "the execution's handler has closed the topic {:?}; send the message to the next execution",
+                self.topic
+            );
             let source = Box::new(fencing::not_active(&writer.execution));
             return Err(EngineError::Contextual { source, context }.into());
         }
 
         let (held, remedy) = if view.format() >= Format::FIVE {
-            (writer.marks.untaken, "untaken messages; receive them")
+            (writer.marks.untaken, "unread messages; make the workflow receive them")
         } else {
-            (writer.journal.messages, "messages; restart it")
+            (writer.journal.messages, "messages; restart the workflow")
         };
         if max > 0 && held >= max {
-            let detail = format!("the journal holds at most {max} {remedy}, or raise max_signals_per_execution");
+            let detail = format!("the journal is limited to {max} {remedy}, or raise max_signals_per_execution");
             return Err(EngineError::validation(ValidationKind::SignalLimitExceeded, detail).into());
         }
 

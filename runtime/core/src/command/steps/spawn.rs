@@ -87,7 +87,9 @@ fn create(
     check::not_both("payload and input_payload", child.payload.is_some(), child.input_payload.is_some())?;
     let priority = child.priority.unwrap_or(parent.priority);
     if !(0..=PRIORITY_MAX).contains(&priority) {
-        return Err(EngineError::invalid_input(format!("priority: {priority}, give 0 to {PRIORITY_MAX}")));
+        return Err(EngineError::invalid_input(format!(
+            "priority: must be from 0 to {PRIORITY_MAX}, but is {priority}"
+        )));
     }
 
     let payload_encoding = child.payload_encoding.as_deref().or(child.payload.as_ref().map(|_| "json"));
@@ -177,7 +179,8 @@ impl JournalWriter {
         check_undo(view, &self.execution, entry.undo.as_deref())?;
         let (mut wanted, is_posted) = create(view, &self.execution, (child, uuid), role)?;
         if wanted.idempotency_key.is_some() && entry.undo.is_some() {
-            let detail = "idempotency_key: other askers may rely on this ask, so it can have no undo; give only one";
+            let detail = "idempotency_key: an `ask` cannot have both an idempotency key and an undo, \
+                          because other callers may rely on the same message; give only one";
             return Err(EngineError::invalid_input(detail).into());
         }
 
@@ -244,7 +247,10 @@ impl JournalWriter {
             ChildRole::Undo => own_depth,
         };
         if depth > DEPTH_MAX {
-            let detail = format!("children nest at most {DEPTH_MAX} deep; loop with a restart, or detach the child");
+            let detail = format!(
+                "children can be nested at most {DEPTH_MAX} levels deep; \
+                 restart the workflow instead of recursing, or detach the child"
+            );
             return Err(EngineError::invalid_input(detail));
         }
 

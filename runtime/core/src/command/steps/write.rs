@@ -77,7 +77,10 @@ impl AppendSteps {
         let source = &Source::LeaseHolder;
         fencing::validate(view, context, execution_id, &fence.into(), source, Override::Nobody, OnExpiry::Report)?;
         if linger_ms.is_some() {
-            return Err(EngineError::invalid_input("linger_ms: the execution still runs; leave it out").into());
+            return Err(EngineError::invalid_input(
+                "linger_ms: not allowed while the execution is still running; leave it out",
+            )
+            .into());
         }
         Ok(false)
     }
@@ -88,11 +91,20 @@ impl AppendSteps {
         let detail = match journal.last_write.filter(|last| last.lease_epoch == fence.lease_epoch) {
             Some(last) if sequence == last.sequence && self.digest() == last.digest => return Ok(true),
             Some(last) if sequence == last.sequence => return Err(RefusalCause::SequenceUsed.error(&[&sequence])),
-            Some(last) if sequence < last.sequence => format!("sequence: {sequence} is behind {}", last.sequence),
+            Some(last) if sequence < last.sequence => format!(
+                "sequence: {sequence} is lower than the previous number, {}; give each write a higher number",
+                last.sequence
+            ),
             _ if self.write.linger_ms.is_some() => return Ok(false),
-            _ if seen > journal.length => format!("seen: {seen}, but the journal ends at {}", journal.length),
+            _ if seen > journal.length => {
+                format!("seen: {seen} is too high, because the journal ends at entry {}", journal.length)
+            }
             _ if seen < journal.last_step => {
-                format!("seen: {seen}, but entry {} is a step; read the journal before writing", journal.last_step)
+                format!(
+                    "seen: {seen} is too low, because a later step is stored at entry {}; \
+                     read the journal before writing",
+                    journal.last_step
+                )
             }
             _ => return Ok(false),
         };
@@ -110,7 +122,9 @@ impl AppendSteps {
         for (index, new) in self.write.entries.iter().enumerate() {
             let appended = match &new.child {
                 Some(child) => {
-                    let uuid = child_ids.next().ok_or_else(|| EngineError::invalid_input("child_ids: too few"))?;
+                    let uuid = child_ids
+                        .next()
+                        .ok_or_else(|| EngineError::invalid_input("child_ids: too few ids; each child needs one"))?;
                     let name = new.name.clone();
                     let undo = new.undo.clone();
                     let entry = StepEntry { name, undo, of: new.of, ..StepEntry::new(new.kind) };
@@ -174,7 +188,9 @@ fn append(
         writer.require(STEPS_2_CAPABILITY)?;
     }
     if kind == EntryKind::Close && writer.marks.closed.len() >= CLOSED_MAX {
-        return Err(EngineError::invalid_input(format!("at most {CLOSED_MAX} topics are closed between two restarts")));
+        return Err(EngineError::invalid_input(format!(
+            "a workflow can close at most {CLOSED_MAX} topics; restart the workflow before closing more"
+        )));
     }
 
     // A finished step is progress, so earlier lost leases no longer count toward the reclaim limit.

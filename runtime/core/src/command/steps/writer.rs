@@ -69,8 +69,8 @@ impl JournalWriter {
             return Ok(());
         }
         let detail = format!(
-            "the journal holds at most {JOURNAL_ENTRIES_MAX} entries and {JOURNAL_BYTES_MAX} bytes; \
-             restart it earlier, or move steps into children"
+            "the journal is limited to {JOURNAL_ENTRIES_MAX} entries and {JOURNAL_BYTES_MAX} bytes; \
+             restart the workflow before it grows that large, or move steps into children"
         );
         Err(EngineError::validation(ValidationKind::RetentionLimitExceeded, detail))
     }

@@ -133,7 +133,7 @@ impl Extras {
     /// `invalid_input` for a malformed key, or without a policy.
     pub fn set_quota_key(&mut self, name: Arc<str>) -> Result<(), EngineError> {
         let policy_id = self.quota_policy_id.ok_or_else(|| {
-            EngineError::invalid_input("quota_key: it needs a quota policy; attach one as quota_policy_id")
+            EngineError::invalid_input("quota_key: this option needs a quota policy; set quota_policy_id too")
         })?;
         let key = QuotaKey::new(policy_id, "quota_key", name)?;
         self.extensions.set(&Keyed(key.id(), key.name))

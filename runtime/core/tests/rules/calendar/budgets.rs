@@ -96,7 +96,12 @@ fn a_wrong_calendar_or_format_3_creates_no_budget() {
         (5000, Some("@daily"), None, "only one"),
         (0, None, Some("UTC"), "give reset_cron too"),
         (0, Some("@daily"), Some("Berlin"), "reset_time_zone: `Berlin`"),
-        (0, Some("@every 1h"), None, "reset_cron: @every is not read; for a fixed interval give reset_interval_ms"),
+        (
+            0,
+            Some("@every 1h"),
+            None,
+            "reset_cron: @every is not supported; for a fixed interval give reset_interval_ms",
+        ),
     ] {
         let error = refused(set(&mut w, BudgetChange::Define(define(interval)), cron, zone), "invalid_input");
         assert!(detail(&error).contains(words), "{error}");

@@ -32,10 +32,10 @@ fn an_interval_counts_from_its_anchor_or_from_1970_and_ignores_zones() {
 
 #[test]
 fn a_timing_has_one_text_or_one_interval_of_at_least_a_second() {
-    assert!(refusal(Calendar::new(None, None, None, None)).contains("give cron"));
+    assert!(refusal(Calendar::new(None, None, None, None)).contains("set either cron"));
     assert!(refusal(Calendar::new(Some("@daily"), None, Some(1000), None)).contains("only one"));
     assert!(refusal(Calendar::every(999, None)).contains("at least 1000"));
-    assert!(refusal(Calendar::new(None, Some("Mars"), Some(1000), None)).contains("no known zone"));
+    assert!(refusal(Calendar::new(None, Some("Mars"), Some(1000), None)).contains("not a known time zone"));
     assert!(Calendar::every(1000, None).is_ok());
 }
 

@@ -80,7 +80,7 @@ const REFUSED: &[(&str, &str, &str)] = &[
     ("17 *\t* * *\troot\tcd / && run-parts /etc/cron.hourly", "`root` follows", "only the timing"),
     ("*/5 * * * * /usr/bin/backup", "`/usr/bin/backup` follows", "only the timing"),
     ("@daily ./report.sh", "`./report.sh` follows", "only the timing"),
-    ("@reboot", "names no time", "when your program starts"),
+    ("@reboot", "is not supported", "when your program starts"),
     ("@fortnightly", "is unknown", "@weekly"),
     ("", "empty", "`30 2 * * *`"),
     ("# 0 5 * * *", "empty", "`30 2 * * *`"),
@@ -92,7 +92,7 @@ const REFUSED: &[(&str, &str, &str)] = &[
     ("0 0 0 * *", "the day `0`", "1 to 31"),
     ("0 0 1 13 *", "the month `13`", "1 to 12"),
     ("0 0 * * 8", "the weekday `8`", "0 to 7"),
-    ("0 22-2 * * *", "the hour `22-2`", "rising range"),
+    ("0 22-2 * * *", "the hour `22-2`", "ascending range"),
     ("0 0 * * Monday", "the weekday `MONDAY`", "SUN to SAT"),
     ("0 0 * MON *", "the month `MON`", "JAN to DEC"),
     ("0 0 * * MAR", "the weekday `MAR`", "SUN to SAT"),
@@ -100,7 +100,7 @@ const REFUSED: &[(&str, &str, &str)] = &[
     ("*/90 * * * *", "above 60", "every_ms"),
     ("0 */48 * * *", "above 24", "every_ms"),
     (", * * * *", "the minute `,`", "0 to 59"),
-    ("0, 30 * * * *", "the second `0,`", "a list with commas"),
+    ("0, 30 * * * *", "the second `0,`", "a comma-separated list"),
     ("0~30 * * * *", "the minute `0~30`", "0 to 59"),
     ("0 0 30 2 *", "never matches", "L for a month's last day"),
     ("0 0 31 4,6,9,11 *", "never matches", "L for a month's last day"),
@@ -108,8 +108,8 @@ const REFUSED: &[(&str, &str, &str)] = &[
     // Kubernetes and GitHub Actions
     ("schedule: \"0 3 * * *\"", "name of a setting", "only its value"),
     ("- cron: '0 3 * * *'", "name of a setting", "only its value"),
-    ("@every 1h30m", "@every is not read", "every_ms"),
-    ("CRON_TZ=Europe/Berln 0 3 * * *", "`Europe/Berln` is no known zone", "IANA name"),
+    ("@every 1h30m", "@every is not supported", "every_ms"),
+    ("CRON_TZ=Europe/Berln 0 3 * * *", "`Europe/Berln` is not a known time zone", "IANA name"),
     // Spring and Quartz
     ("@Scheduled(cron = \"0 0 * * * *\")", "is unknown", "@hourly"),
     ("0 15 10 * * ? 2027", "seven fields", "remove the year"),
@@ -120,15 +120,15 @@ const REFUSED: &[(&str, &str, &str)] = &[
     ("0 0 0 1 * L", "the weekday `L`", "FRIL"),
     ("0 0 0 L,LW * *", "the day `L,LW`", "1 to 31, L"),
     // AWS
-    ("cron(0 12 * * ? *)", "form of AWS", "first five fields"),
-    ("rate(5 minutes)", "form of AWS", "every_ms"),
+    ("cron(0 12 * * ? *)", "AWS syntax", "first five fields"),
+    ("rate(5 minutes)", "AWS syntax", "every_ms"),
     ("0 12 * * ? *", "sixth field is a year", "remove the year"),
     ("0 18 ? * MON-FRI *", "sixth field is a year", "remove the year"),
     ("0 12 * * * 2027-2028", "sixth field is a year", "remove the year"),
     ("0 18 ? * 2-6", "Sunday as 1", "write names"),
     // Jenkins
-    ("H/15 * * * *", "form of Jenkins", "jitter_ms"),
-    ("0 H(0-7) * * *", "form of Jenkins", "jitter_ms"),
+    ("H/15 * * * *", "Jenkins syntax", "jitter_ms"),
+    ("0 H(0-7) * * *", "Jenkins syntax", "jitter_ms"),
 ];
 
 #[test]
@@ -152,5 +152,5 @@ fn pasted_texts_are_refused_with_cause_and_remedy() {
         let message = refusal(Err(error));
         assert!(message.contains(cause) && message.contains(remedy), "{text:?}: {message}");
     }
-    assert!(refusal(Calendar::cron(&"1,".repeat(600), None)).contains("1200 bytes, at most 1024"));
+    assert!(refusal(Calendar::cron(&"1,".repeat(600), None)).contains("1200 bytes, but the limit is 1024"));
 }

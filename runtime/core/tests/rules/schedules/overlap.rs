@@ -20,7 +20,7 @@ fn a_queued_time_starts_when_the_last_run_ends_so_that_a_backlog_shrinks() {
     for (target, members) in [(job(), 1), (chain(), 2)] {
         let mut w = world(&every(60), conduct(Overlap::Queue, CatchUp::All), &target);
         leap(&mut w, second(600));
-        assert!(warnings(&w).contains(&format!("a is behind: its times since {}", Rfc3339(second(80)))));
+        assert!(warnings(&w).contains(&format!("a is behind: the runs due since {}", Rfc3339(second(80)))));
         for run in 1..=20 {
             pass_until(&mut w, second(600 + 35 * run));
             for _ in 0..members {
@@ -43,7 +43,7 @@ fn three_dropped_times_in_a_row_cause_a_warning_until_a_time_runs() {
         assert_eq!((warnings(&w).as_str(), stored(&w).keeps_skipping()), ("", false));
         pass_until(&mut w, second(quiet_until + 70));
         let text = warnings(&w);
-        assert!(text.contains("3 times in a row") && text.contains(&last_run(&w).plain()), "{text}");
+        assert!(text.contains("3 runs in a row") && text.contains(&last_run(&w).plain()), "{text}");
         assert!(stored(&w).keeps_skipping());
         w.cancel(last_run(&w));
         pass_until(&mut w, second(quiet_until + 101));

@@ -105,7 +105,7 @@ fn a_repeat_appends_nothing_and_an_older_write_is_refused() {
     repeat.child_ids = vec![world.mint()];
     assert_eq!(world.run(repeat), Ok(written));
     assert!(world.last.is_empty());
-    assert!(detail(&refused(world.run(older), "invalid_input")).contains("is behind"));
+    assert!(detail(&refused(world.run(older), "invalid_input")).contains("is lower than"));
     let mut other = first;
     other.write.entries.pop();
     assert!(detail(&refused(world.run(other), "invalid_input")).contains("used for another write"));
@@ -215,19 +215,19 @@ fn a_malformed_entry_is_named_and_nothing_is_stored() {
         (json!({"kind": "result"}), "invalid_input", "needs name"),
         (json!({"kind": "result", "name": ""}), "invalid_input", "name: empty"),
         (json!({"kind": "result", "name": "n".repeat(257)}), "invalid_input", "at most 256"),
-        (json!({"kind": "result", "name": "a", "sleep_ms": 1}), "invalid_input", "takes no sleep_ms"),
+        (json!({"kind": "result", "name": "a", "sleep_ms": 1}), "invalid_input", "does not accept sleep_ms"),
         (json!({"kind": "result", "name": "a", "value": 1, "value_base64": "MQ"}), "invalid_input", "one of them"),
         (json!({"kind": "result", "name": "a", "of": 1}), "invalid_input", "of: 1"),
         (json!({"kind": "sleep", "name": "a"}), "invalid_input", "needs sleep_ms or wake_at"),
         (json!({"kind": "sleep", "name": "a", "sleep_ms": 1, "wake_at": 1}), "invalid_input", "one of them"),
         (json!({"kind": "error", "name": "a"}), "invalid_input", "needs reason"),
         (json!({"kind": "forget"}), "invalid_input", "needs names"),
-        (json!({"kind": "forget", "from": 1, "names": ["a"]}), "invalid_input", "takes no names"),
+        (json!({"kind": "forget", "from": 1, "names": ["a"]}), "invalid_input", "does not accept names"),
         (json!({"kind": "forget", "from": 0}), "invalid_input", "from: 0"),
-        (json!({"kind": "forget", "floor": 2}), "invalid_input", "has not seen"),
+        (json!({"kind": "forget", "floor": 2}), "invalid_input", "has not read"),
         (json!({"kind": "forget", "floor": 1}), "invalid_input", "must be the last"),
-        (json!({"kind": "message"}), "invalid_input", "a worker writes"),
-        (json!({"kind": "reslut", "name": "a"}), "invalid_input", "a worker writes"),
+        (json!({"kind": "message"}), "invalid_input", "kind: must be"),
+        (json!({"kind": "reslut", "name": "a"}), "invalid_input", "kind: must be"),
         (child(json!({"kind": ""})), "invalid_input", "execution_kind: empty"),
         (child(json!({"kind": "k", "priority": 9001})), "invalid_input", "priority"),
         (child(json!({"kind": "k", "policy": []})), "invalid_policy_json", "expected an object"),

@@ -125,7 +125,11 @@ async fn bad_arguments_give_their_typed_error_and_create_nothing() {
     let strangers = json!({"execution_id": "{fp:1}:00000000-0000-0000-0000-0000000000aa", "partition_id": 2});
     let answer = api.try_create("mail", strangers).await;
     assert_eq!(answer.status, StatusCode::BAD_REQUEST);
-    assert!(answer.error().starts_with("invalid_input: partition_id: not the partition of"), "{}", answer.body);
+    assert!(
+        answer.error().starts_with("invalid_input: partition_id: does not match the partition of"),
+        "{}",
+        answer.body
+    );
     assert!(api.all().await.is_empty());
 }
 

@@ -102,7 +102,10 @@ fn node(
     let policy = match (member.run, member.join) {
         (None, join) => join,
         (Some(Run::Always), Some(join)) if join.kind != "all_of" => {
-            return Err(Refusal::invalid_input("run: `always` waits for all members before it; leave out `join`"));
+            return Err(Refusal::invalid_input(
+                "run: `always` waits for all of the member's dependencies, so it conflicts with `join`; \
+                 leave out `join`",
+            ));
         }
         (Some(Run::Always), _) => Some(EdgeGroupPolicy::Always.spec()),
     };

@@ -88,8 +88,8 @@ mod claim_for_worker {
         api.create("mail").await;
         let good = json!({"lane_id": "mail", "worker_instance_id": "worker-1", "grant_ttl_ms": 5000});
         for (field, value, error) in [
-            ("grant_ttl_ms", json!(0), "invalid_input: grant_ttl_ms: 0, from 1 to 60000"),
-            ("grant_ttl_ms", json!(60_001), "invalid_input: grant_ttl_ms: 60001, from 1 to 60000"),
+            ("grant_ttl_ms", json!(0), "invalid_input: grant_ttl_ms: must be from 1 to 60000, but is 0"),
+            ("grant_ttl_ms", json!(60_001), "invalid_input: grant_ttl_ms: must be from 1 to 60000, but is 60001"),
             ("lane_id", json!(null), "invalid_input: lane_id: missing"),
             ("lane_id", json!("x".repeat(65)), "invalid_input: lane_id: lane id has 65 bytes, at most 64 are allowed"),
             (
@@ -149,8 +149,8 @@ mod issue_claim_grant {
         let policy = json!({"routing_requirements": {"required_capabilities": ["gpu", "cuda"]}});
         let id = api.create_with("mail", json!({"policy": policy})).await;
         for (field, value, status, error) in [
-            ("grant_ttl_ms", json!(0), 400, "invalid_input: grant_ttl_ms: 0, from 1 to 60000"),
-            ("grant_ttl_ms", json!(60_001), 400, "invalid_input: grant_ttl_ms: 60001, from 1 to 60000"),
+            ("grant_ttl_ms", json!(0), 400, "invalid_input: grant_ttl_ms: must be from 1 to 60000, but is 0"),
+            ("grant_ttl_ms", json!(60_001), 400, "invalid_input: grant_ttl_ms: must be from 1 to 60000, but is 60001"),
             ("lane_id", json!(""), 400, "invalid_input: lane_id: lane id is empty"),
             ("lane_id", json!("post"), 409, "execution_not_in_eligible_set"),
             ("worker_id", json!("a b"), 400, "invalid_input: worker_id: whitespace or a control character"),

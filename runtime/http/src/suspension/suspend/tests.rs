@@ -92,11 +92,11 @@ async fn what_contradicts_itself_is_refused_in_the_words_of_the_contract() {
         (with(json!({"resume_condition": deep})), "invalid_input: depth 5 exceeds cap 4 at path members[0]"),
         (
             with(json!({"timeout_behavior": "explode"})),
-            "invalid_input: timeout_behavior: explode is none of fail, cancel, expire, ",
+            "invalid_input: timeout_behavior: explode is not a known value; use one of fail, cancel, expire, ",
         ),
         (
             with(json!({"requested_by": "nobody"})),
-            "invalid_input: requested_by: nobody is none of worker, operator, policy, ",
+            "invalid_input: requested_by: nobody is not a known value; use one of worker, operator, policy, ",
         ),
         (with(json!({"suspension_id": "x"})), "invalid_input: suspension_id: "),
     ] {

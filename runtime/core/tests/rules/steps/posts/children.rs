@@ -57,7 +57,9 @@ fn a_child_and_its_undo_are_checked_when_they_are_stored() {
     told["child"]["detached"] = true.into();
     misnamed["undo"]["kind"] = "cart.credit".into();
     vague["child"]["policy"]["spread"] = "yes".into();
-    for (entry, says) in [(near, "no undo"), (told, "no undo"), (misnamed, "wallet.METHOD"), (vague, "spread")] {
+    for (entry, says) in
+        [(near, "cannot have an undo"), (told, "cannot have an undo"), (misnamed, "wallet.METHOD"), (vague, "spread")]
+    {
         let error = world.try_write(id, json!({"entries": [entry]})).unwrap_err();
         assert!(detail(&error).contains(says), "{error}");
     }

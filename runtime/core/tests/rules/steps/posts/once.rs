@@ -110,5 +110,5 @@ fn a_tell_that_its_partition_refuses_is_noted_as_a_loss() {
     // The sender has made all other checks, so the receiver's address must move.
     world.partitions.num_flow_partitions += 1;
     world.land_at(world.posts[0].to);
-    assert!(world.noted_loss().is_some_and(|reason| reason.contains("another partition")));
+    assert!(world.noted_loss().is_some_and(|reason| reason.contains("not in the partition")));
 }

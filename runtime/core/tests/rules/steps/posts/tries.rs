@@ -213,7 +213,7 @@ fn an_ask_with_a_key_has_no_undo() {
     let mut spawn = ask("ann");
     spawn["child"]["policy"]["mailbox"]["idempotency_key"] = "order-1".into();
     let refusal = world.try_write(parent, json!({"entries": [spawn]})).unwrap_err();
-    assert!(refusal.to_string().contains("it can have no undo"), "{refusal}");
+    assert!(refusal.to_string().contains("both an idempotency key and an undo"), "{refusal}");
 }
 
 #[test]
@@ -222,7 +222,7 @@ fn tells_are_bounded_by_their_bytes_and_many_to_the_own_address_keep_their_order
     world.hot = true;
     world.take_call(id);
     let refusal = world.end_call(id, None, json!({"tells": vec![call("bob", "mail"); 16_385]})).unwrap_err();
-    assert!(refusal.to_string().contains("at most 4194304"), "{refusal}");
+    assert!(refusal.to_string().contains("the limit is 4194304"), "{refusal}");
     let own = (0..100).map(|number| call("ann", &number.to_string()));
     world.end_call(id, None, json!({"tells": own.chain(vec![call("bob", "mail"); 97]).collect::<Value>()})).unwrap();
     assert_eq!(world.posts.len(), 4 + 97);

@@ -24,7 +24,7 @@ fn an_ask_that_completes_while_its_cancel_is_on_the_way_is_undone_and_then_asked
     world.answer_call(undo);
     world.land_all();
     assert_eq!(world.kinds(id), "spawn spawn spawn ended ended ended spawn ended");
-    assert!(refused(world.rerun(failed), "invalid_input").to_string().contains("nothing would undo it"));
+    assert!(refused(world.rerun(failed), "invalid_input").to_string().contains("nothing could undo it"));
     world.take_again(id);
     assert_ne!(world.landed(id, adopting(ask("ann"), 1)), done);
     assert_eq!(world.landed(id, adopting(ask("bob"), 2)), failed);
@@ -66,7 +66,10 @@ fn the_replay_of_a_parent_wins_over_that_of_its_undo_which_is_on_the_way() {
     refused(world.execution(id).check_replay_of(&world.execution(undo)), "invalid_input");
     world.land_all();
     let notices = &world.last.events[0].notices;
-    assert!(matches!(&notices[..], [Notice::PostRefused { message, .. }] if message.contains("relies")), "{notices:?}");
+    assert!(
+        matches!(&notices[..], [Notice::PostRefused { message, .. }] if message.contains("has relied on")),
+        "{notices:?}"
+    );
     assert_eq!(world.public_state(undo), Failed);
     world.give_up(id);
     world.land_all();
