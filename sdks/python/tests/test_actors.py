@@ -66,10 +66,10 @@ def failure(call, *arguments):
 def test_a_wrong_definition_or_call_is_refused_with_its_remedy():
     for members, remedy in [
         ({"two": lambda self, a, b: 0}, "at most one argument"),
-        ({"late": lambda self, steps, a: 0}, "and then steps"),
-        ({"delete": lambda self: 0}, "another name"),
-        ({"then": lambda self: 0}, "another name"),
-        ({"a": method(pure=True)(lambda self, steps: 0)}, "takes no steps"),
+        ({"late": lambda self, steps, a: 0}, "followed by steps"),
+        ({"delete": lambda self: 0}, "rename the method"),
+        ({"then": lambda self: 0}, "rename the method"),
+        ({"a": method(pure=True)(lambda self, steps: 0)}, "cannot use steps"),
         ({"migrate": lambda self, schema, state: 0}, "@classmethod"),
         ({"__annotations__": {"count": int}}, "needs a default"),
     ]:
@@ -77,13 +77,13 @@ def test_a_wrong_definition_or_call_is_refused_with_its_remedy():
             type(Actor)("Wrong", (Actor,), {"__module__": __name__, **members}, name="wrong")
     log = Client().actor(Log, 7)
     for call, remedy in [
-        (lambda: log.ask("check"), "it has add, own_id"),
+        (lambda: log.ask("check"), "its methods are add, own_id"),
         (lambda: log.ask(Log.own_id, 1), "takes no argument"),
-        (lambda: log.tell(Log.add, "x"), "does not fit 'log.add'"),
-        (lambda: log.tell(Log.add, delay=1), "no option"),
-        (lambda: Log.at(None), "not NoneType"),
+        (lambda: log.tell(Log.add, "x"), "invalid payload for 'log.add'"),
+        (lambda: log.tell(Log.add, delay=1), "unknown option"),
+        (lambda: Log.at(None), "got NoneType"),
         (lambda: Log.at(""), "1 to 256"),
-        (lambda: Log().delete(), "only a state"),
+        (lambda: Log().delete(), "only a copy of the state"),
     ]:
         with pytest.raises((TypeError, ValueError, RuntimeError), match=remedy):
             call()
@@ -111,7 +111,7 @@ def test_a_state_is_migrated_keeps_unknown_members_and_is_deleted(leasehold, log
     assert (log.ask(Log.add), "values" in plain.state()) == (2, False)
     leasehold.set_state(log.address, {"newer": {"value": 2**63 + 1}})
     assert [log.ask(Log.add), log.ask(Log.add), plain.state()["newer"]] == [1, 2, {"value": 2**63 + 1}]
-    assert caplog.text.count("this code lacks: newer") == 1
+    assert caplog.text.count("does not declare, which are preserved: newer") == 1
     leasehold.stub(Log.blocking, lambda self: self.delete())
     log.ask(Log.blocking)
     assert next(one for one in states if one.version is None).state == Log()
@@ -132,7 +132,11 @@ def test_a_default_is_stored_only_if_it_varies(leasehold, log):
 
 
 def test_a_state_that_cannot_be_used_parks_until_it_is_mended(leasehold):
-    cases = {"schema 3": ({}, 3), "lose lines.0.more": ({"lines": [{"more": 1}]}, 2), "lines: ": ({"lines": 1}, 2)}
+    cases = {
+        "schema version 3": ({}, 3),
+        "lose lines.0.more": ({"lines": [{"more": 1}]}, 2),
+        "lines: ": ({"lines": 1}, 2),
+    }
     with working(serving(Log)):
         for cause, (state, schema) in cases.items():
             leasehold.set_state(Log.at(cause), state, schema=schema)
@@ -186,8 +190,8 @@ def test_a_misuse_fails_the_message_with_its_line_and_stores_the_undo_first(leas
         "tells in the body": lambda me, steps: steps.run("a", lambda _: me.tell(Log.add)),
         "holds_key": lambda me, steps: steps.wait("a", Wait.approval()),
         "another method": lambda me, steps: steps.receive("a", "topic"),
-        "a restart": lambda me, steps: steps.restart(),
-        "would outlive": lambda me, steps: steps.tell("a", Log.at(2), Log.add),
+        "restart would block": lambda me, steps: steps.restart(),
+        "would send the message": lambda me, steps: steps.tell("a", Log.at(2), Log.add),
         "steps.ask": lambda me, steps: client.actor(Log, 2).tell(Log.add),
         "directly": lambda me, steps: steps.run("a", lambda _: client.actor(Log, 1).ask(Log.add)),
     }.items():
@@ -219,7 +223,7 @@ def test_a_rejection_passes_through_steps_and_asks_and_poison_fails_the_test(lea
         leasehold.stub(Log.blocking, code)
         assert failure(leasehold.client.execution(log.tell(Log.blocking)).result).category == "sign"
     leasehold.client.actor("log", log.address.key).tell("add", "unreadable", retries=1)
-    with pytest.raises(AssertionError, match=r"has paused the mailbox log/a/b.*does not fit"):
+    with pytest.raises(AssertionError, match=r"has paused the mailbox log/a/b.*invalid payload"):
         log.ask(Log.add)
 
 

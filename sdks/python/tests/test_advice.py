@@ -13,9 +13,9 @@ from leasehold.testing import Engine
 @pytest.mark.parametrize(
     ("options", "warning"),
     [
-        ({"any_of": ["a", "b"]}, "give cancel_rest"),
-        ({"takes": ["a", "b", "c"], "quorum": 2}, "give cancel_rest"),
-        ({"takes": ["a", "b", "c"]}, "give results=True"),
+        ({"any_of": ["a", "b"]}, "set cancel_rest"),
+        ({"takes": ["a", "b", "c"], "quorum": 2}, "set cancel_rest"),
+        ({"takes": ["a", "b", "c"]}, "set results=True"),
         ({"any_of": ["a", "b"], "cancel_rest": True}, ""),
         ({"takes": ["a", "b"], "quorum": 2}, ""),
         ({"takes": ["a", "b"], "results": True}, ""),
@@ -39,7 +39,7 @@ def test_retries_that_skip_the_steps_of_a_task_are_named(caplog: pytest.LogCaptu
     assert caplog.messages == []
     for retries in 0, 10:
         Worker().on(Task("order", retries=retries))(lambda steps: None)
-        assert f"retries={retries} of 'order' do not apply to its steps" in caplog.messages[-1]
+        assert f"retries={retries} on the task 'order' does not apply to its steps" in caplog.messages[-1]
 
 
 def test_put_quota_creates_a_policy_or_replaces_its_limits(leasehold: Engine, caplog: pytest.LogCaptureFixture) -> None:
@@ -98,7 +98,7 @@ def test_a_found_handle_refuses_a_vote_that_may_be_meant_for_its_predecessor(lea
     leasehold.advance(2)
     found = leasehold.client.find("publish", singleton="page")
     assert found
-    with pytest.raises(Refused, match="also waits at 'editor'"):
+    with pytest.raises(Refused, match="also waiting at 'editor'"):
         found.approve("editor")
     first.approve("editor")
     found.reject("editor")
@@ -109,5 +109,5 @@ def test_a_task_that_waits_for_its_codec_returns_ever_more_rarely(caplog: pytest
     with Engine(codec=Codec(Encryption({"k": "1" * 64}, current="k"))) as engine:
         start(engine, lambda payload: None, 1)
         engine.advance(700)
-    pauses = [record.args[1] for record in caplog.records if "is given back" in record.msg and record.args]
+    pauses = [record.args[1] for record in caplog.records if "to the queue for" in record.msg and record.args]
     assert pauses == [5, 10, 20, 40, 80, 160, 300, 300]

@@ -147,7 +147,7 @@ def test_a_new_run_takes_only_a_sample_from_a_blocked_branch(leasehold, hidden):
 
         return asyncio.gather(*map(branch, "ab"))
 
-    with pytest.raises(AssertionError, match="a branch that has not arrived") if hidden else nullcontext():
+    with pytest.raises(AssertionError, match="a branch that has not reached the agent") if hidden else nullcontext():
         resumed(leasehold, work)
     assert answers == (["b1"] if hidden else ["b1", "b1", "b2"])
 
@@ -193,7 +193,7 @@ def test_the_tools_of_inner_agents_keep_their_keys_in_a_child(leasehold, caplog,
         start(leasehold, handler, worker=worker).result()
     assert sorted(name for name, *_ in keys) == (["a"] if is_unsure else ["a", "b"])
     assert len({key for _, *pair in keys for key in pair}) == 2 * len(keys)
-    assert "passed over" not in caplog.text
+    assert "skipped the stored step" not in caplog.text
 
 
 def test_a_deploy_that_renames_the_branches_keeps_their_order(leasehold):

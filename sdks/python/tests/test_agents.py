@@ -229,7 +229,7 @@ def test_it_runs_outside_a_handler_but_not_in_one_without_steps(leasehold, agent
 
     assert asyncio.run(agent()([])) == "Done"
     assert category(start(leasehold, handler)) == "step_refused"
-    with pytest.raises(TypeError, match="'buget' is no option"):
+    with pytest.raises(TypeError, match="has no option 'buget'"):
         agent(buget=BUDGET)
 
 
@@ -242,8 +242,8 @@ def test_a_missing_usage_and_a_changed_prompt_are_logged(leasehold, agent, model
 
     run = start(leasehold, handler, rerun=True)
     assert (run.result(), text(run)) == ("Done", "")
-    assert "reports no usage" in caplog.text
-    assert "responses to another prompt" in caplog.text
+    assert "does not report token usage" in caplog.text
+    assert "responses to a different prompt" in caplog.text
 
 
 def test_a_branch_that_had_not_started_takes_no_answer_of_another(leasehold, agent, model):
@@ -279,7 +279,7 @@ def test_branches_whose_prompts_all_change_keep_their_order_and_repeat_nothing(l
         return answers
 
     assert (start(leasehold, handler).result(), model.calls, effects()) == (["Done tea", "Done"], 3, ["tea"])
-    assert "responses to another prompt" in caplog.text
+    assert "responses to a different prompt" in caplog.text
 
 
 def test_output_functions_in_parallel_branches_run_once(leasehold):

@@ -137,7 +137,7 @@ def test_the_grace_bounds_a_shield(leasehold, caplog):
         await steps.run("book", lambda _: asyncio.Event().wait(), undo=undo, timeout=0.01, retries=1)
 
     assert start(leasehold, handler, worker=Worker(grace=0.01)).wait() == "failed"
-    assert caplog.text.count("has outlasted the grace") == 2
+    assert caplog.text.count("did not finish within the grace period") == 2
 
 
 @pytest.mark.parametrize(

@@ -211,7 +211,7 @@ def test_a_limit_that_cancels_nothing_is_noticed(leasehold, caplog):
         await steps.sleep("day", 86_400)
 
     start(leasehold, handler).result()
-    assert "has passed over its stored step 'fallback'" in caplog.text
+    assert "skipped the stored step 'fallback'" in caplog.text
 
 
 def test_a_replay_repeats_all_failures_of_a_group_and_the_steps_that_it_has_cancelled(leasehold):
@@ -320,7 +320,7 @@ def test_a_branch_that_a_park_cuts_off_is_logged_once_with_its_line(leasehold, c
 
     start(leasehold, handler).result()
     (warning,) = caplog.messages
-    assert f"cuts off an await or a time limit at {__file__}:{line};" in warning
+    assert f"interrupts an await or a timeout at {__file__}:{line};" in warning
 
 
 @pytest.mark.parametrize("semaphore", [asyncio.Semaphore, anyio.Semaphore])
@@ -384,9 +384,9 @@ def test_a_thread_has_its_hooks_and_a_stalled_run_is_logged(leasehold, caplog, m
 
     with lock:
         run = start(leasehold, handler)
-        eventually(lambda: f"{run.id} has had no body and no wait" in caplog.text)
+        eventually(lambda: f"{run.id} has spent a minute outside any step or wait" in caplog.text)
     run.result()
-    assert (lock.acquire(blocking=False), caplog.text.count("a hook at the end")) == (True, 2)
+    assert (lock.acquire(blocking=False), caplog.text.count("an on_run_end hook")) == (True, 2)
 
 
 def test_the_driver_rests_while_a_gather_takes_its_stored_results(leasehold, monkeypatch):

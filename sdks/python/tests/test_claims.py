@@ -27,7 +27,7 @@ def test_a_worker_declares_its_tasks_and_names_limits_that_an_execution_lacks(le
     assert (task["payload_schema"], task["policy"]["retry_policy"]) == ({"type": "integer"}, {"max_retries": 3})
     for _ in range(2):
         leasehold.client.submit("fetch", 1, lane="web").result()
-    assert caplog.text.count("runs without the retries, quota of its task 'fetch'") == 1
+    assert caplog.text.count("runs without the retries, quota that the task 'fetch' declares") == 1
 
 
 @pytest.mark.parametrize("is_old", [False, True])
@@ -42,7 +42,7 @@ def test_an_unknown_kind_has_ten_minutes_from_its_first_give_back(leasehold, moc
     with working(worker):
         eventually(lambda: state(run) in ("delayed", "failed"))
         assert state(run) == "delayed"
-        eventually(lambda: re.search("is given back.*in the lane .default", caplog.text))
+        eventually(lambda: re.search("to the queue.*in the lane .default", caplog.text))
         leasehold.client.call("reschedule_execution", execution_id=run.id, delay_ms=601_000)
         leasehold.advance(601)
         assert Client().execution(run.id).wait(PATIENCE) == "failed"

@@ -46,24 +46,24 @@ def test_a_wrong_address_is_one_sentence(mock_server):
         unused.bind(("127.0.0.1", 0))
         url = f"http://127.0.0.1:{unused.getsockname()[1]}"
         for submit in lambda: Client(url).submit("t"), lambda: asyncio.run(AsyncClient(url).submit("t")):
-            with pytest.raises(Unreachable, match=f"^no server answers at {url} .*LEASEHOLD_URL$") as raised:
+            with pytest.raises(Unreachable, match=f"^no response from {url} .*LEASEHOLD_URL$") as raised:
                 submit()
             assert raised.value.__cause__ is None
     for status in 200, 404:
-        with pytest.raises(Refused, match="not as a Leasehold server; check LEASEHOLD_URL"):
+        with pytest.raises(Refused, match="not from a Leasehold server; check LEASEHOLD_URL"):
             Client(mock_server(lambda *_, status=status: (status, b"<html>"))).submit("t")
-    with pytest.raises(Unreachable, match="speaks TLS"):
+    with pytest.raises(Unreachable, match="uses TLS"):
         Client(mock_server(lambda *_: (200, {})).replace("http", "https")).submit("t")
 
 
 def test_a_wrong_token_is_one_sentence_and_ends_a_worker(tmp_path):
     with serve(tmp_path, http__token="0123456789abcdef0123", store__kind="memory") as url:
         assert Client(url, token="0123456789abcdef0123\r\n").submit("t").id
-        with pytest.raises(Refused, match="refuses the token; set LEASEHOLD_TOKEN"):
+        with pytest.raises(Refused, match="rejected the token; set LEASEHOLD_TOKEN"):
             Client(url, token="wrong").submit("t")
         refused = Worker(url=url, token="wrong")
         refused.on("t")(lambda: None)
-        with pytest.raises(SystemExit, match="refuses the token; set LEASEHOLD_TOKEN"):
+        with pytest.raises(SystemExit, match="rejected the token; set LEASEHOLD_TOKEN"):
             refused.run()
 
 
@@ -90,7 +90,7 @@ def test_an_older_server_is_one_sentence(mock_server):
 
 def test_a_missing_binary_is_one_sentence_and_nothing_is_downloaded(monkeypatch, tmp_path):
     monkeypatch.setenv("LEASEHOLD_BINARY", str(tmp_path / "none"))
-    with pytest.raises(LeaseholdError, match=r"LEASEHOLD_BINARY is .*none, which is no program"):
+    with pytest.raises(LeaseholdError, match=r"LEASEHOLD_BINARY is .*none, which is not an executable"):
         Engine()
     monkeypatch.delenv("LEASEHOLD_BINARY")
     monkeypatch.setenv("PATH", str(tmp_path))
@@ -130,7 +130,7 @@ def test_concurrent_submits_share_requests(mock_server):
 def test_a_refusal_of_all_is_not_repeated_for_each_submit_and_an_unsendable_one_fails_alone(mock_server):
     paths = []
     refusing = mock_server(lambda path, _: paths.append(path) or (401, {"code": "unauthorized", "error": ""}))
-    with pytest.raises(Refused, match="refuses the token"):
+    with pytest.raises(Refused, match="rejected the token"):
         Client(refusing).submit_many("t", range(2000))
     assert paths == ["/v1/executions/bulk"]
 
@@ -200,7 +200,7 @@ def test_flows_schedules_and_limits_work_on_asyncio(leasehold):
 
         assert (await client.put_schedule(Schedule("daily", flow, cron="@daily")))["outcome"] == "created"
         assert (await client.call("describe_flow", flow_id=await client.trigger_schedule("daily")))["node_count"] == 5
-        with pytest.raises(LookupError, match="no schedule is named 'dayly'"):
+        with pytest.raises(LookupError, match="schedule 'dayly' not found"):
             await client.pause_schedule("dayly")
 
         await client.create_quota(quota := uuid4(), rate=1, per=timedelta(minutes=1))
@@ -228,7 +228,7 @@ def test_a_key_that_swallows_other_work_is_logged_or_refused(leasehold, mock_ser
     with pytest.raises(Refused) as refused:
         submit("refund", 1, idempotency_key="A-1", refuse_different=True)
     assert refused.value.code == "idempotency_conflict"
-    with pytest.raises(ValueError, match="refuse_different cannot hold"):
+    with pytest.raises(ValueError, match="cannot be combined with refuse_different"):
         submit("refund", 1, idempotency_key="A-1", refuse_different=True, within=object())
 
 
@@ -319,5 +319,5 @@ def test_clients_workers_and_their_keepers_use_a_given_proxy(leasehold, mock_ser
         assert Client(proxy=proxy).submit("t").result(PATIENCE)
         eventually(lambda: f"{leasehold.url}/v1/tasks" in targets)
     assert {f"{leasehold.url}/v1/{path}" for path in ("executions", "batch", "tasks")} <= set(targets)
-    with pytest.raises(ValueError, match=r"^proxy: give it the form"):
+    with pytest.raises(ValueError, match=r"^the proxy option must have the form"):
         Client(proxy="socks5://127.0.0.1:1")

@@ -123,7 +123,7 @@ def test_a_replay_charges_again_only_for_another_large_payload(before, after, ch
         engine._running[0][0]._codec, payload = codecs[after], SPELLINGS[change]
         run.replay()
         assert (run.wait(), len(set(charges))) == ("failed", count)
-    assert ("keeps its payload from before the encryption" in caplog.text) == (before != after == "both")
+    assert ("payload predates encryption" in caplog.text) == (before != after == "both")
 
 
 @pytest.mark.parametrize(
@@ -181,7 +181,7 @@ def test_a_replayed_parent_keeps_its_child_when_encryption_is_switched(first, se
         engine._running[0][0]._codec, call = coded if second[2] else plain, second
         run.replay()
         assert (run.wait(), len(set(charges))) == ("failed", count)
-    assert ("keeps its payload from before the encryption" in caplog.text) == (count == 1 and not first[2])
+    assert ("payload predates encryption" in caplog.text) == (count == 1 and not first[2])
 
 
 @pytest.mark.parametrize("spread", [False, True])
@@ -248,7 +248,7 @@ def test_mistakes_are_named_and_no_key_is_shown(tmp_path):
             Encryption(keys, current=current)
         assert "hunter2" not in str(raised.value)
     for wrong in lambda: Codec(Folder(tmp_path)), lambda: Client(codec=ENCRYPTION), lambda: Worker(codec=ENCRYPTION):
-        with pytest.raises(TypeError, match="codec"):
+        with pytest.raises(TypeError, match=r"(?i)codec"):
             wrong()
     with pytest.raises(CodecError, match="damaged"):
         Codec(store=Folder(tmp_path)).decode(b'{"$leasehold":{"codec":"stored","name":"a/b"}}')
@@ -264,7 +264,7 @@ def test_a_parked_execution_waits_longer_each_time_and_goes_on_with_the_codec():
         run = start(engine, lambda given, steps: given, "a")
         engine.advance(10)
         assert [one["wake_at"] - one["at"] for one in run.steps() if one["kind"] == "error"][:3] == [1000, 2000, 4000]
-        assert "give this program the codec of its writer" in run.steps()[0]["reason"]
+        assert "the same codec as the program that wrote the value" in run.steps()[0]["reason"]
         engine._running[0][0]._codec = codec
         assert run.result() == "a"
         with Client(engine.url) as plain, pytest.raises(CodecError):
@@ -300,7 +300,7 @@ def test_equal_frames_differ_and_fit_into_their_appends(caplog):
         assert [item.data for item in run.follow()][:4] == [b"\xff" * 40_000] * 4
         stored = urllib3.request("GET", f"{engine.url}/v1/executions/{run.id}/attempts/0/stream").json()["frames"]
         assert len({frame["payload"] for frame in stored}) == 5
-        assert "summary, which stays readable" in caplog.text
+        assert "summary, which is stored unencrypted" in caplog.text
 
 
 def test_a_transaction_and_a_repeated_flow_with_bytes(tmp_path):
@@ -329,4 +329,4 @@ def test_a_client_creates_nothing_without_its_store(tmp_path):
 def test_only_encryption_needs_its_extra(python):
     code = "import sys; sys.modules.update(cryptography=None, boto3=None); "
     code += "import leasehold.codec as c; c.Encryption({}, current='')"
-    assert python("-c", code).line("ImportError: Encryption needs an extra")
+    assert python("-c", code).line("ImportError: Encryption needs the cryptography package")

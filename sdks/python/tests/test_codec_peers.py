@@ -212,8 +212,8 @@ def test_an_absent_store_holds_reads_and_writes_up_and_fails_nothing(rig, langua
     away = rig.folder.rename(rig.folder.with_name("away"))
     try:
         reads.promote()
-        waits_for(rig, writes := rig.client.submit("grow", "a" * 40, lane=language), "store does not take a value")
-        waits_for(rig, reads, "store does not return")
+        waits_for(rig, writes := rig.client.submit("grow", "a" * 40, lane=language), "store failed to write a value")
+        waits_for(rig, reads, "store failed to read")
         eventually(lambda: reads.status()["public_state"] == "delayed")
     finally:
         away.rename(rig.folder)

@@ -195,8 +195,8 @@ def test_an_older_server_gets_large_values_and_loses_none(engine, shelf, mock_se
         client.submit("t", LARGE)
         Codec(store=shelf).encode(b"1" * 40_000)
         assert month_later(shelf, client) == month_later(shelf, client) == []
-        assert (len(shelf.objects), "upgrade it" in caplog.text) == (2, True)
-        with pytest.raises(ValueError, match="upgrade it"):
+        assert (len(shelf.objects), "upgrade the server" in caplog.text) == (2, True)
+        with pytest.raises(ValueError, match="upgrade the server"):
             month_later(shelf, client, adopt=True)
 
 

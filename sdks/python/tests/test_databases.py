@@ -64,7 +64,7 @@ def test_a_submit_exists_exactly_if_its_transaction_commits_on_postgres(postgres
     with serve(tmp_path, store__kind="postgres", store__postgres__url=postgres) as url:
         engine = sqlalchemy.create_engine(alchemy(postgres, "psycopg"), poolclass=sqlalchemy.NullPool)
         with psycopg.connect(postgres) as first, engine.connect() as second, sessionmaker(engine)() as session:
-            with pytest.raises(ValueError, match=r"holds no store .*on_commit"), first.transaction():
+            with pytest.raises(ValueError, match=r"cannot find Leasehold's tables .*on_commit"), first.transaction():
                 Client(url).submit("t", within=first, schema="other")
             ways = {
                 "psycopg": (first, first.transaction),
@@ -176,7 +176,7 @@ def test_transact_commits_once_through_every_library(leasehold, postgres, tmp_pa
         leasehold.start(Worker())
         with pool.connection() as shared:
             shared.execute("DROP TABLE IF EXISTS leasehold_steps, leasehold_fences")
-        with pytest.raises(AssertionError, match="lacks the tables of transact"):
+        with pytest.raises(AssertionError, match="tables that transact needs are missing"):
             leasehold.client.submit("thread").result()
         asyncio.run(acreate_tables(partial(asyncpg.connect, postgres)))
         results = leasehold.client.submit("thread").result() + leasehold.client.submit("loop").result()

@@ -88,22 +88,22 @@ class Order(BaseModel):
     ("mistake", "message"),
     [
         (lambda: Task("t", retrys=3), "did you mean 'retries'"),
-        (lambda: Task("t", retries=-1), "retries: -1"),
-        (lambda: Task("t", timeout="5s"), "give seconds or a timedelta"),
-        (lambda: Task("t", budgets=["my tokens"]), "names no budget"),
+        (lambda: Task("t", retries=-1), "retries must be a non-negative integer, got -1"),
+        (lambda: Task("t", timeout="5s"), "in seconds or as a timedelta"),
+        (lambda: Task("t", budgets=["my tokens"]), "is not a valid budget name"),
         (lambda: Client().submit(Task("t", Order), {"cents": "many"}), "cents: Input should be a valid integer"),
-        (lambda: Client().submit("t", float("nan")), "does not fit"),
-        (lambda: Client().submit("t", delay=datetime(2030, 1, 1)), "has no zone"),
-        (lambda: Client().submit("t", singleton="a", replacing="a"), "give one of them"),
+        (lambda: Client().submit("t", float("nan")), "invalid payload"),
+        (lambda: Client().submit("t", delay=datetime(2030, 1, 1)), "has no time zone"),
+        (lambda: Client().submit("t", singleton="a", replacing="a"), "pass only one"),
         (lambda: Client().call("read_stat"), "did you mean 'read_stats'"),
         (lambda: Client().execution("").status(), "needs execution_id"),
         (lambda: Client("localhost:7420"), "http://host:port"),
-        (lambda: Client("http://ann:secret@localhost"), "^the address holds a user"),
-        (lambda: Client("http://localhost", token="a\nb"), "no header can carry"),
-        (lambda: Schedule("s", "t"), "give cron or every"),
-        (lambda: Schedule("s", "t", every=5, debounce=Debounce("k", 1)), "'debounce' is no option here"),
-        (lambda: Worker(prefetch=-1), "prefetch: -1; give 0 to 65536"),
-        (lambda: Worker(prefetch=65_537), "prefetch: 65537"),
+        (lambda: Client("http://ann:secret@localhost"), "^the server URL must not contain a user"),
+        (lambda: Client("http://localhost", token="a\nb"), "not allowed in an HTTP header"),
+        (lambda: Schedule("s", "t"), "needs either cron or every"),
+        (lambda: Schedule("s", "t", every=5, debounce=Debounce("k", 1)), "unknown option 'debounce'"),
+        (lambda: Worker(prefetch=-1), "prefetch must be an integer from 0 to 65536, got -1"),
+        (lambda: Worker(prefetch=65_537), "prefetch must be .*, got 65537"),
         (lambda: Worker().on(print), "write @worker.on"),
         (lambda: Worker().on("t")(lambda order, context: None), "named steps and ctx"),
     ],
@@ -116,4 +116,4 @@ def test_a_mistake_is_named_before_anything_is_sent(mistake, message, monkeypatc
 
 def test_an_error_crosses_a_process_pool():
     error = pickle.loads(pickle.dumps(ExecutionFailed("e", "failed", "KeyError", "no key")))
-    assert (str(error), error.category) == ("e has ended as failed: no key", "KeyError")
+    assert (str(error), error.category) == ("e finished in the state failed: no key", "KeyError")

@@ -99,7 +99,7 @@ def test_a_shielded_body_keeps_its_text_if_its_late_result_counts(leasehold, cap
         async def body(step):
             await ctx.emit(str(step.retry_count))
             if step.retry_count == 0:
-                while "it has taken over" not in caplog.text:
+                while "the step timed out after" not in caplog.text:
                     await asyncio.sleep(0.01)
                 await ctx.emit(" late")
                 if fails:

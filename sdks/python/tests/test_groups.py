@@ -87,7 +87,7 @@ def test_a_child_starts_at_the_end_of_its_delay(leasehold):
     def handler(steps):
         for name, delay in ("past", -5), ("duration", 3600), ("time", due):
             steps.spawn(name, "child", name, delay=delay, spread=name == "duration")
-        with pytest.raises(StepFailed, match="ordered_by takes no delay"):
+        with pytest.raises(StepFailed, match="ordered_by cannot be combined with delay"):
             steps.call("ordered", "child", delay=1, ordered_by="k")
 
     start(leasehold, handler, worker=worker).result()
@@ -119,12 +119,12 @@ def test_wrong_options_name_their_remedy(leasehold):
         (lambda: client.cancel_all(group=None), "1 to 256 bytes"),
         (lambda: client.submit("t", group="ü" * 129), "1 to 256 bytes"),
         (lambda: client.submit("t", start_within=0), "None for no limit"),
-        (lambda: client.submit("t", start_by=60), "a duration as start_within"),
-        (lambda: client.actor("cart", "k").tell("add", group="g"), "leave group out"),
-        (lambda: Task("t", start_by=LATER), "give start_within"),
-        (lambda: Schedule("s", "t", every=60, start_by=LATER), "give start_within"),
-        (lambda: Child("t", group="g"), "leave group out"),
-        (lambda: Child("t", delay=1), "begin with steps.sleep"),
+        (lambda: client.submit("t", start_by=60), "for a duration, use start_within"),
+        (lambda: client.actor("cart", "k").tell("add", group="g"), "does not accept group"),
+        (lambda: Task("t", start_by=LATER), "use start_within"),
+        (lambda: Schedule("s", "t", every=60, start_by=LATER), "use start_within"),
+        (lambda: Child("t", group="g"), "does not accept group"),
+        (lambda: Child("t", delay=1), "start its handler with steps.sleep"),
     ]:
         with pytest.raises((TypeError, ValueError), match=remedy):
             wrong()

@@ -17,7 +17,7 @@ def test_names_have_the_ids_of_every_sdk(of):
         if case[of]:
             assert limit_id(case["name"], of) == case[of]
         else:
-            with pytest.raises(ValueError, match=f"names no {of}"):
+            with pytest.raises(ValueError, match=f"is not a valid {of} name"):
                 limit_id(case["name"], of)
 
 

@@ -246,4 +246,4 @@ def test_an_ask_that_overtakes_a_tell_is_named_once(leasehold: Engine, caplog: p
     start(leasehold, Wallet)
     for to, count in ("c", 0), ("b", 1):
         leasehold.client.actor(Wallet, "a").ask(Wallet.reserve, to)
-        assert caplog.text.count("after a tell, which the ask overtakes") == count
+        assert caplog.text.count("after a tell, but the ask arrives first") == count

@@ -210,7 +210,7 @@ def test_a_session_may_change_while_a_vote_is_open(leasehold, provider, tmp_path
     run.approve("shop/refund/c0/approval")
     assert run.result() == "Done"
     assert [message["content"] for message in play.bodies[-1]["messages"] if message["role"] == "user"] == expected
-    assert ("earlier items have changed" in caplog.text) == ("Old" not in expected)
+    assert ("session history has changed" in caplog.text) == ("Old" not in expected)
 
 
 def test_a_repeated_try_adds_no_item_twice(leasehold, tmp_path):
@@ -248,7 +248,7 @@ def test_a_rate_limit_holds_no_slot_under_a_time_limit_in_an_agent_as_a_tool(lea
     assert len(play.bodies) == 2
     assert (run.result(), len(play.bodies)) == ("Done", 4)
     assert "result shop/inner/c0/model" in journal(run)
-    assert "cuts off" not in caplog.text
+    assert "interrupts an await" not in caplog.text
 
 
 def test_a_model_that_may_not_stream_is_asked_without(leasehold, mock_server):

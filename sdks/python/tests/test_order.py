@@ -98,4 +98,4 @@ def test_a_fair_lane_cuts_the_prefetch_to_the_slots(leasehold, caplog):
     eventually(lambda: [run.status()["public_state"] for run in runs].count("active") == 4)
     gate.set()
     assert all(run.result() for run in runs)
-    assert caplog.text.count("is fair") == 1
+    assert caplog.text.count("uses fair scheduling") == 1

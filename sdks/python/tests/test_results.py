@@ -57,7 +57,7 @@ def test_a_failure_and_a_timeout_keep_their_causes(leasehold, run_with):
     with pytest.raises(ExecutionFailed, match="sold out") as failure:
         run_with(lambda client: client.execution(failed.id).result(PATIENCE), leasehold.url)
     assert failure.value.category == "stock"
-    with pytest.raises(StillRunning, match=r"has not ended in time \(.+\)") as late:
+    with pytest.raises(StillRunning, match=r"did not finish in time \(.+\)") as late:
         run_with(lambda client: client.execution(unserved.id).result(0), leasehold.url)
     assert late.value.execution.id == unserved.id
 

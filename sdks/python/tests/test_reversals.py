@@ -75,7 +75,7 @@ def test_a_wrong_undoes_is_refused_before_the_body_runs(leasehold: Engine) -> No
     calls: list[Step] = []
     leasehold.stub("t", order)
     leasehold.start(Worker())
-    for undone, fault in ("reserv", "no result"), ("broken", "no result"), ("reserve", "give only one"):
+    for undone, fault in ("reserv", "no result"), ("broken", "no result"), ("reserve", "pass only one"):
         with pytest.raises(AssertionError, match=fault):
             leasehold.client.submit("t", {"undoes": undone}).result()
     assert calls == []
@@ -117,10 +117,10 @@ def test_on_error_maps_the_errors_of_all_bodies(leasehold: Engine) -> None:
 
 
 def test_a_wrong_on_error_is_named(leasehold: Engine) -> None:
-    with pytest.raises(TypeError, match="give a function"):
+    with pytest.raises(TypeError, match="must be a function"):
         Task("t", step_defaults={"on_error": 5})
     run = start(leasehold, lambda steps: steps.run("a", Api(OSError()).call, on_error=lambda _: 60, retries=0))
-    with pytest.raises(ExecutionFailed, match="on_error has returned 60"):
+    with pytest.raises(ExecutionFailed, match="on_error must return Delay, Permanent or None, got 60"):
         run.result()
 
 

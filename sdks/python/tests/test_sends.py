@@ -48,8 +48,8 @@ def test_a_repeat_that_differs_is_named_or_refused(codec: Codec | None, caplog: 
         assert [counter.ask(Counter.add, 5, idempotency_key="k", refuse_different=True) for _ in range(2)] == [5, 5]
         assert not caplog.text
         assert counter.submit(Counter.add, 6, idempotency_key="k").differs == ["payload"]
-        assert "the send of 'counter.add' has created nothing" in caplog.text
-        with pytest.raises(Refused, match="another payload") as refused:
+        assert "the send of 'counter.add' was ignored as a duplicate" in caplog.text
+        with pytest.raises(Refused, match="differs in payload") as refused:
             asyncio.run(
                 engine.async_client.actor(Counter, 1).ask(Counter.add, idempotency_key="k", refuse_different=True)
             )
@@ -63,7 +63,7 @@ def test_the_error_of_a_repeated_ask_says_that_it_is_stored(leasehold: Engine) -
         with pytest.raises(ExecutionFailed, match="it is down") as failed:
             leasehold.client.actor(Counter, 1).ask(Counter.add, -1, idempotency_key=key)
         errors.append(failed.value)
-    assert ["A new key tries again" in str(error) for error in errors] == [False, True, False]
+    assert ["Use a new key to try again" in str(error) for error in errors] == [False, True, False]
     assert errors[0].reason == errors[1].reason
 
 

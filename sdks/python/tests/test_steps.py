@@ -245,7 +245,7 @@ def test_stored_steps_keep_their_outcomes_under_other_arguments(leasehold, chang
             (await steps.wait("vote", Wait.approval(timeout=when))).how,
         ]
         await steps.receive("go", "go")
-        with pytest.raises(ValueError, match="has no zone"):
+        with pytest.raises(ValueError, match="has no time zone"):
             await steps.sleep("new", datetime(2030, 1, 1))
         return outcomes
 
@@ -267,7 +267,7 @@ def test_a_default_tells_a_timeout_from_a_message_without_a_value(leasehold, cap
     for _ in range(3):
         run.send("confirmed")
     assert run.result() == [None, "lapsed"]
-    (warning,) = [message for message in caplog.messages if "reads as its timeout" in message]
+    (warning,) = [message for message in caplog.messages if "looks the same as a timeout" in message]
     assert f"'unclear' of {run.id} at {__file__}:" in warning
 
 
@@ -290,9 +290,9 @@ def test_untaken_messages_are_logged_and_a_closed_topic_cannot_be_awaited(leaseh
     for topic in "item", "itme", "item", "go":
         runs[0].send(topic, 7)
     assert runs[0].result() == [7, 7]
-    assert "completes with 1 untaken messages of 'itme'" in caplog.text
+    assert "completes with 1 unread message(s) on the topic 'itme'" in caplog.text
     runs[1].send("go")
-    with pytest.raises(AssertionError, match="which it has closed"):
+    with pytest.raises(AssertionError, match="waits on the closed topic"):
         runs[1].result()
 
 
@@ -311,7 +311,7 @@ def test_close_leaves_an_unreadable_message_even_if_later_code_could_read_it(lea
         run.send("item", value)
     run.send("go")
     assert run.result() == [1, 3]
-    assert caplog.text.count("cannot read message") == caplog.text.count("1 untaken messages of 'item'") == 1
+    assert caplog.text.count("skips message") == caplog.text.count("1 unread message(s) on the topic 'item'") == 1
 
 
 def test_a_result_that_loses_its_class_is_named_once(leasehold, caplog):
@@ -337,7 +337,7 @@ def test_a_key_of_a_spend_that_is_given_by_name_is_refused(leasehold):
         except TypeError as error:
             return str(error)
 
-    assert "write ctx.spend(budget, step.idempotency_key()" in start(leasehold, handler).result()
+    assert "as in ctx.spend(budget, step.idempotency_key()" in start(leasehold, handler).result()
 
 
 def test_a_default_that_is_new_on_each_run_is_named(leasehold, caplog):
@@ -350,4 +350,4 @@ def test_a_default_that_is_new_on_each_run_is_named(leasehold, caplog):
     start(leasehold, handler, [Order()]).result()
     assert caplog.messages == []
     leasehold.client.submit("t", [{}]).result()
-    assert "lacks 0.id, whose default is new on each run" in caplog.text
+    assert "omits 0.id, whose default changes on each run" in caplog.text

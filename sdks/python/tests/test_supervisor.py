@@ -68,7 +68,7 @@ def test_a_time_limit_ends_the_work_and_the_next_task_runs(pool, client, kind, h
     hung = pid_that(program, "hangs")
     eventually(lambda: not is_alive(hung))
     assert client.submit("pid").result(PATIENCE) != hung
-    assert "has outlasted its grace" in stop(program)
+    assert "did not stop within the grace period" in stop(program)
 
 
 def test_healthy_tasks_outlast_a_retirement_and_a_second_one_waits_its_turn(leasehold, pool, client, tmp_path):
@@ -117,7 +117,7 @@ def test_one_at_a_time_holds_until_the_process_is_killed(leasehold, pool, client
     neighbour.cancel()
     assert second.wait(PATIENCE) == "completed"
     log = stop(program)
-    assert how == "c" or f"while it runs {neighbour.id}, {first.id}" in log
+    assert how == "c" or f"while running {neighbour.id}, {first.id}" in log
 
 
 @pytest.mark.parametrize("how", ["c", "c with the lock"])
@@ -130,7 +130,7 @@ def test_an_outage_kills_nothing(leasehold, pool, client, mock_server, how):
     is_down.set()
     let_pass(leasehold, 8)
     assert is_alive(hung)
-    assert "retires" not in "".join(program.seen)
+    assert "recycling" not in "".join(program.seen)
     run.cancel()
     is_down.clear()
     eventually(lambda: not is_alive(hung))
@@ -169,7 +169,7 @@ def test_max_tasks_counts_claims(pool, client):
     runs = client.submit_many("pid", [None] * 12)
     program = pool("--max-tasks 5", slots=2, prefetch=100)
     assert sorted(Counter(run.result(PATIENCE) for run in runs).values()) == [2, 5, 5]
-    assert "WARNING leasehold: the process" not in stop(program)
+    assert "WARNING leasehold: worker process" not in stop(program)
 
 
 def test_max_tasks_bounds_an_earned_prefetch(pool, client):
@@ -199,14 +199,16 @@ def test_a_limit_below_the_idle_worker_is_one_message(pool):
 def test_an_application_that_cannot_be_imported_is_not_started_again(python):
     program = python("-m", "leasehold", "missing", "--processes", "1")
     assert program.end() == 1
-    assert program.seen == ["leasehold: there is no module 'missing'; run this in the folder that holds it\n"]
+    assert program.seen == [
+        "leasehold: cannot find the module 'missing'; run this command from the directory that contains it\n"
+    ]
 
 
 def test_sizes_are_read_as_people_type_them():
     sizes = ["512MB", "512m", "512Mi", " 512 MiB", "0.5G", ".5gb", "524288k", "536870912B"]
     assert {parse_memory(size) for size in sizes} == {512 * MIB}
     for size in "512", "", "MB", "-1G", "1,5G", "50%":
-        with pytest.raises(SystemExit, match="give a number with a unit"):
+        with pytest.raises(SystemExit, match="must be a number with a unit"):
             _cli.run(_cli.load, "work", None, None, size)
-    with pytest.raises(SystemExit, match="--max-tasks is 0; give 1 or more"):
+    with pytest.raises(SystemExit, match="--max-tasks must be at least 1, got 0"):
         _cli.run(_cli.load, "work", None, 0)

@@ -94,7 +94,7 @@ def test_a_connection_that_begins_no_transaction_is_misuse(leasehold, postgres, 
             return engine.execution_options(isolation_level="AUTOCOMMIT")
 
     engine = sqlalchemy.create_engine(alchemy(postgres, "psycopg"), poolclass=sqlalchemy.NullPool)
-    with pytest.raises(AssertionError, match="begins no transaction"):
+    with pytest.raises(AssertionError, match="did not begin a transaction"):
         result(leasehold, lambda steps: steps.transact("book", sessionmaker(class_=Routed), booking("routed")))
     assert seats(postgres, "routed") == 0
 
@@ -205,7 +205,7 @@ def test_a_late_transaction_rolls_back_or_is_logged(leasehold, lite, tmp_path, c
 
         database = partial(sqlite3.connect, tmp_path / "shop.db", factory=Slow)
         if late == "timeout":
-            with pytest.raises(StepFailed, match="has taken over"):
+            with pytest.raises(StepFailed, match="timed out after"):
                 await steps.transact("book", database, body, retries=0, timeout=0.02)
         else:
             book = asyncio.create_task(steps.transact("book", database, body))
@@ -213,7 +213,7 @@ def test_a_late_transaction_rolls_back_or_is_logged(leasehold, lite, tmp_path, c
             book.cancel()
             await asyncio.wait([book])
         if late == "grace":
-            await asyncio.to_thread(eventually, lambda: "outlasted the grace" in caplog.text)
+            await asyncio.to_thread(eventually, lambda: "did not finish within the grace period" in caplog.text)
         release.set()
         await asyncio.to_thread(closed.wait, PATIENCE)
 
@@ -221,7 +221,7 @@ def test_a_late_transaction_rolls_back_or_is_logged(leasehold, lite, tmp_path, c
     leasehold.start(Worker(grace=0.01 if late == "grace" else PATIENCE))
     leasehold.client.submit("t").result()
     rows = lite.execute("SELECT * FROM seats").fetchall()
-    assert len(rows) == caplog.text.count("has committed after") == (late == "commit")
+    assert len(rows) == caplog.text.count("committed its transaction after") == (late == "commit")
 
 
 def test_each_thread_returns_its_connection_to_djangos_pool(leasehold, postgres, alias):

@@ -57,9 +57,9 @@ def test_a_lost_field_is_refused_by_its_name_also_without_a_declared_type(kind, 
 
 
 def test_another_class_of_a_union_and_a_plain_nan_are_refused():
-    with pytest.raises(Misfit, match="vote is Rejected, but arrives as Approved"):
+    with pytest.raises(Misfit, match="vote is Rejected, but is read back as Approved"):
         encode({"vote": Rejected(1)}, dict[str, Approved | Rejected])
-    with pytest.raises(Misfit, match=r"scores\.1: JSON has no nan"):
+    with pytest.raises(Misfit, match=r"scores\.1: JSON cannot represent nan"):
         encode({"scores": [1, nan]})
     with pytest.raises(Misfit, match="a: Input should be a valid number"):
         encode({"a": nan}, dict[str, float])
@@ -70,7 +70,7 @@ def test_a_change_on_which_a_program_may_rely_is_logged_once(caplog):
         assert encode([nan], list[float | None]).data == b"[null]"
         encode("2030-01-01", date | str)
         encode(date(2030, 1, 1), date | str)
-    assert ["arrives as" in message for message in caplog.messages] == [True, True]
+    assert ["is read back as" in message for message in caplog.messages] == [True, True]
 
 
 def test_loss_that_the_type_asks_for_stays(caplog):

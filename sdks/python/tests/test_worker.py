@@ -34,7 +34,7 @@ def test_a_handler_that_holds_the_lock_for_three_leases_runs_once_and_its_line_i
     began = leasehold.now()
     leasehold.stub("block", lambda: "a second worker took it")
     leasehold.start(Worker())
-    assert "the worker is blocked" in program.line(f"while it runs {run.id}")
+    assert "the worker has been blocked" in program.line(f"while running {run.id}")
     assert program.line("work.py").endswith("line 8 in block")
     while (leasehold.now() - began).total_seconds() < 12:
         with pytest.raises(TimeoutError):
@@ -191,9 +191,9 @@ def test_a_worker_that_can_poll_keeps_its_lease(leasehold, python, mock_server, 
     # The program's setup, and the cause that its log must name.
     cases = {
         "zipped": (f"sys.path.insert(0, {archive!r})", None),
-        "frozen": ("sys.frozen, sys.executable = True, shutil.which('false')", "no separate interpreter"),
-        "embedded": ("sys.executable = shutil.which('false')", "has ended with 1"),
-        "refused": (f"os.environ['LEASEHOLD_URL'] = {proxy!r}", "answered with 403"),
+        "frozen": ("sys.frozen, sys.executable = True, shutil.which('false')", "no separate Python interpreter"),
+        "embedded": ("sys.executable = shutil.which('false')", "exited with code 1"),
+        "refused": (f"os.environ['LEASEHOLD_URL'] = {proxy!r}", "returned HTTP 403"),
     }
     programs = {lane: python("-c", OUTLASTS, lane, setup) for lane, (setup, _) in cases.items()}
     runs = {lane: Client().submit("long", lane=lane) for lane in cases}
@@ -202,7 +202,7 @@ def test_a_worker_that_can_poll_keeps_its_lease(leasehold, python, mock_server, 
         programs[lane].process.kill()
         programs[lane].end()
         log = "".join(programs[lane].seen)
-        assert log.count(f"{cause}); the worker renews") == 1 if cause else "has ended" not in log
+        assert log.count(f"{cause}); the event loop renews") == 1 if cause else "exited with code" not in log
 
 
 def test_importing_opens_nothing_and_a_wrong_target_is_one_sentence(python):
@@ -218,7 +218,9 @@ load("imports_nothing:worker")
 """
     program = python("imports.py", imports=imports)
     assert program.end() == 1
-    assert program.seen == ["leasehold: there is no module 'imports_nothing'; run this in the folder that holds it\n"]
+    assert program.seen == [
+        "leasehold: cannot find the module 'imports_nothing'; run this command from the directory that contains it\n"
+    ]
 
 
 def test_a_reloaded_application_leaves_no_old_worker(leasehold):

@@ -16,16 +16,20 @@ from .worker import Worker
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("worker", metavar="MODULE:WORKER", help="the worker, such as work:worker")
+    parser.add_argument(
+        "worker", metavar="MODULE:WORKER", help="the module and variable of the Worker, such as work:worker"
+    )
     add_options(parser)
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    effect = "Each of these starts a supervisor, which replaces a process that dies or hangs past a time limit."
+    effect = "Any of these options starts a supervisor, which replaces a process that crashes or hangs past a timeout."
     group = parser.add_argument_group("supervision", effect)
     group.add_argument("--processes", type=int, metavar="N", help="run the worker in N processes, 1 or more")
-    group.add_argument("--max-tasks", type=int, metavar="N", help="replace a process that has claimed N tasks")
-    group.add_argument("--max-memory", metavar="SIZE", help="replace a process that uses more, such as 500MB")
+    group.add_argument("--max-tasks", type=int, metavar="N", help="replace a process after it has claimed N tasks")
+    group.add_argument(
+        "--max-memory", metavar="SIZE", help="replace a process whose memory exceeds SIZE, such as 500MB"
+    )
 
 
 def main() -> None:
@@ -46,9 +50,13 @@ def load(target: str) -> Worker:
     except ModuleNotFoundError as error:
         if not f"{path}.".startswith(f"{error.name}."):
             raise
-        raise SystemExit(f"leasehold: there is no module {path!r}; run this in the folder that holds it") from None
+        raise SystemExit(
+            f"leasehold: cannot find the module {path!r}; run this command from the directory that contains it"
+        ) from None
     if not isinstance(worker := getattr(module, name or "worker", None), Worker):
-        raise SystemExit(f"leasehold: {path} has no Worker named {name or 'worker'!r}; name it as MODULE:WORKER")
+        raise SystemExit(
+            f"leasehold: {path} has no Worker named {name or 'worker'!r}; specify your worker as MODULE:WORKER"
+        )
     log_to_stderr()
     return worker
 
@@ -70,7 +78,7 @@ def run(
         return load(target).run()
     for flag, count in ("--processes", processes), ("--max-tasks", max_tasks):
         if count is not None and count < 1:
-            raise SystemExit(f"leasehold: {flag} is {count}; give 1 or more")
+            raise SystemExit(f"leasehold: {flag} must be at least 1, got {count}")
     try:
         limits = Limits(max_tasks, None if max_memory is None else parse_memory(str(max_memory)))
     except ValueError as error:

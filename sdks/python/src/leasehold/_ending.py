@@ -65,7 +65,7 @@ async def _wait(execution: AsyncExecution[Any], end: float, wants_result: bool) 
             with suppress(LeaseholdError):  # The timeout is the error, also for a key that may not read.
                 found = await execution._call("explain_execution", deadline=2)
                 cause = f" ({'; '.join(one['detail'] for one in found['blockers']) or found['summary']})"
-            raise StillRunning(f"{id} has not ended in time{cause}; `leasehold explain {id}` shows the cause")
+            raise StillRunning(f"{id} did not finish in time{cause}; run `leasehold explain {id}` to see why")
 
 
 async def check_not_erased(execution: AsyncExecution[Any], header: str | None = None) -> None:

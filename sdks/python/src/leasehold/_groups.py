@@ -44,6 +44,6 @@ def warn_of_own_group(creates: list[Json]) -> None:
     if any(create.get("policy", {}).get("group") == ctx.group for create in creates):
         ctx._lease.warn_once(
             None,
-            "%s submits into its own group; a submit is no child, so a cancel_all that has begun may miss it; "
-            "use steps.spawn(..., detached=True)",
+            "%s submits into its own group, so a cancel_all in progress may miss the new task; "
+            "use steps.spawn(..., detached=True) instead",
         )

@@ -20,7 +20,7 @@ from ._sql import Sql
 from ._values import Json, dumps
 from .task import Request, hook_of
 
-ELSEWHERE = "submit after the commit instead, as with Django's transaction.on_commit"
+ELSEWHERE = "submit after the commit instead, for example with Django's transaction.on_commit"
 
 LANE = r"[ -~]{1,64}"
 
@@ -51,17 +51,19 @@ async def create(connection: Any, schema: str | None, requests: list[Request], b
         check(request, body, len(request.payload.data))
     sql = Sql(connection)
     if sql.dialect not in ("postgresql", "sqlite"):
-        raise ValueError(f"within needs the store's own PostgreSQL or SQLite, not {sql.dialect}; {ELSEWHERE}")
+        raise ValueError(
+            f"within needs the PostgreSQL or SQLite database that Leasehold uses, not {sql.dialect}; {ELSEWHERE}"
+        )
     if not re.fullmatch(r"\w{1,63}", schema := schema or "leasehold", re.ASCII):
-        raise ValueError(f"schema: {schema!r} is not the name of a store's schema")
+        raise ValueError(f"invalid schema name {schema!r}; use 1 to 63 ASCII letters, digits or underscores")
     if _django.kit and hasattr(connection, "on_commit"):
         return _django.kit._submit_within(connection, requests, bodies)
     prefix = f'"{schema}".' if sql.dialect == "postgresql" else ""
     if not prefix:
         await _lock(sql)
     if not (await sql.has_table(f"{prefix}inbox") and await sql.has_table(f"{prefix}meta")):
-        place = f"in the schema {schema}" if prefix else "in its file"
-        raise ValueError(f"this database holds no store of Leasehold {place}; {ELSEWHERE}")
+        place = f"in the schema {schema}" if prefix else "in this database file"
+        raise ValueError(f"cannot find Leasehold's tables {place}; connect to the server's database, or {ELSEWHERE}")
     await _check_format(sql, schema, bodies)
     ((count,),) = await sql.rows(f"SELECT flow_partitions FROM {prefix}meta")
     ids = []
@@ -160,42 +162,56 @@ def check(request: Request, body: Json, size: int = 0) -> None:
 
     def text(option: str, value: object, least: int = 1, most: int = 256) -> None:
         fits = isinstance(value, str) and least <= len(value.encode()) <= most and "\0" not in value
-        require(fits, f"{option}: give a text of {least} to {most} bytes, without NUL")
+        require(fits, f"{option} must be a string of {least} to {most} bytes without NUL characters")
 
     policy, tags, priority = body.get("policy", {}), body.get("tags", {}), body.get("priority", 0)
-    require("policy" not in request.options, "within cannot check a raw policy; use the named options")
-    require("refuse_different" not in body, f"within sees no duplicate, so refuse_different cannot hold; {ELSEWHERE}")
+    require(
+        "policy" not in request.options, "within cannot be combined with a raw policy; use the named options instead"
+    )
+    require(
+        "refuse_different" not in body,
+        "within cannot be combined with refuse_different, because duplicates are only detected after the commit; "
+        f"{ELSEWHERE}",
+    )
     text("kind", body["execution_kind"])
     text("namespace", body.get("namespace", "default"))
     text("the key", body.get("idempotency_key", "none"))
-    require(re.fullmatch(LANE, body.get("lane_id", "default")), "lane: give 1 to 64 characters of ASCII")
-    require(type(priority) is int and 0 <= priority <= 9000, f"priority: {priority!r}; give 0 to 9000")
-    require(size <= 1 << 20, f"the payload has {size} bytes, at most {1 << 20}")
-    require(len(tags) <= 64, f"tags: there are {len(tags)}, at most 64")
+    require(re.fullmatch(LANE, body.get("lane_id", "default")), "lane must be 1 to 64 printable ASCII characters")
+    require(
+        type(priority) is int and 0 <= priority <= 9000, f"priority must be an integer from 0 to 9000, got {priority!r}"
+    )
+    require(size <= 1 << 20, f"the payload is {size} bytes, but the limit is {1 << 20}")
+    require(len(tags) <= 64, f"a task can have at most 64 tags, got {len(tags)}")
     for key, value in tags.items():
-        text("the key of a tag", key)
-        require(re.fullmatch(r"[a-z][a-z0-9_]*\.[a-z0-9_][a-z0-9_.]*", key), f"tags: {key!r} is not like shop.order")
+        text("a tag key", key)
+        require(
+            re.fullmatch(r"[a-z][a-z0-9_]*\.[a-z0-9_][a-z0-9_.]*", key),
+            f"invalid key {key!r} in tags; use a lower-case dotted name, such as shop.order",
+        )
         text(f"the tag {key}", value, 0, 1024)
-    require(not 0 < policy.get("retention_ms", 0) < 1000, "retention: give 0, or at least 1 s")
+    require(not 0 < policy.get("retention_ms", 0) < 1000, "retention must be 0 or at least 1 s")
     for category in policy.get("retry_policy", {}).get("retryable_categories", []):
-        require("\0" not in category, "retry_on: give categories without NUL")
+        require("\0" not in category, "retry_on categories must be strings without NUL characters")
     text("fair_key", policy.get("fair_key", "none"))
     if hook := policy.get("after_failure"):
         check(hook_of(request.options["after_failure"]), hook)
-        require(len(hook.get("tags", ())) < 64 and len(dumps(hook)) <= 16_000, "after_failure: its task is too large")
+        require(
+            len(hook.get("tags", ())) < 64 and len(dumps(hook)) <= 16_000,
+            "the after_failure task is too large; it is limited to 63 tags and 16000 bytes",
+        )
     if "mailbox" in policy:
         require(
             "delay_until" not in body and "on_duplicate" not in policy,
-            "ordered_by takes no delay, replacing or debounce",
+            "ordered_by cannot be combined with delay, replacing or debounce",
         )
-        require(len(tags) < 64, "tags: ordered_by needs one of the 64")
+        require(len(tags) < 64, "too many tags: ordered_by counts toward the limit of 64")
     if "group" in policy:
-        require(len(tags) + ("mailbox" in policy) < 64, "tags: group needs one of the 64")
+        require(len(tags) + ("mailbox" in policy) < 64, "too many tags: group counts toward the limit of 64")
     if "quota_key" in policy:
         text("quota_key", policy["quota_key"])
         require("quota_policy_id" in policy, "quota_key needs a quota")
     capabilities = policy.get("routing_requirements", {}).get("required_capabilities", [])
     are_words = all(re.fullmatch(r"[^\s,]+", word) and word.isprintable() for word in capabilities)
     fit = len(capabilities) <= 256 and len(",".join(capabilities).encode()) <= 4096
-    require(are_words and fit, "requires: give at most 256 words without commas, of 4096 bytes together")
-    require(len(dumps(policy)) <= 64 << 10, "the policy has more than 64 KiB")
+    require(are_words and fit, "requires accepts at most 256 names without commas or spaces, up to 4096 bytes in total")
+    require(len(dumps(policy)) <= 64 << 10, "the policy is larger than the limit of 64 KiB")

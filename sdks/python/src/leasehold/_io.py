@@ -30,7 +30,7 @@ class Unanswered(Exception):
         while cause := error.__cause__:
             error = cause
         text = getattr(error, "strerror", None) or str(error) or type(error).__name__
-        super().__init__("no answer in time" if is_late else text)
+        super().__init__("the request timed out" if is_late else text)
         self.was_sent, self.is_late, self.is_tls = was_sent, is_late, isinstance(error, ssl.SSLError)
 
 
@@ -59,7 +59,7 @@ class Proxy:
                 login = base64.b64encode(unquote_to_bytes(f"{parts.username}:{parts.password or ''}")).decode()
                 host = parts.netloc.rpartition("@")[2] + ("" if parts.port else ":80")
                 return cls(host, {"Proxy-Authorization": f"Basic {login}"} if parts.username else {})
-        raise ValueError("proxy: give it the form http://host:port or http://user:password@host:port")
+        raise ValueError("the proxy option must have the form http://host:port or http://user:password@host:port")
 
 
 class Event(Protocol):
@@ -90,14 +90,16 @@ def drive(work: Awaitable[T]) -> T:
         result: T = stop.value
         return result
     steps.close()
-    raise TypeError("a blocking call got an object of asyncio; use AsyncClient or an async handler")
+    raise TypeError("a blocking call cannot wait for an asyncio object; use AsyncClient or an async handler")
 
 
 def tls(ca_file: str | None) -> ssl.SSLContext:
     try:
         return ssl.create_default_context(cafile=ca_file)
     except OSError as error:
-        raise ValueError(f"the CA file {ca_file} cannot be read ({error}); give a file of PEM certificates") from None
+        raise ValueError(
+            f"cannot read the CA file {ca_file} ({error}); set LEASEHOLD_CA_FILE or ca_file to a PEM certificate file"
+        ) from None
 
 
 class _BlockingEvent:

@@ -67,7 +67,11 @@ def check(schema: Schema, value: Any, data: bytes) -> None:
     if schema.is_ambiguous:
         _check_classes(schema, value, data)
     for key in schema.swapped:
-        _warn(schema, "a field", f"is written as {key!r} and read as another field; give each one alias")
+        _warn(
+            schema,
+            "a field",
+            f"is serialized as {key!r} but read back as a different field; give each field a single alias",
+        )
 
 
 def _plain(value: Any, depth: int = 32) -> Any:
@@ -84,17 +88,19 @@ def _check_leaves(schema: Schema, plain: Any, data: bytes) -> None:
     written = pydantic_core.from_json(data)
     for field, sent, stored in differences(plain, written):
         if stored == MASK and hasattr(sent, "get_secret_value"):
-            raise ValueError(f"{field}: a secret would be stored as its mask; exclude it, or give it a serializer")
+            raise ValueError(
+                f"{field}: a secret would be stored as asterisks; exclude the field, or add a serializer for it"
+            )
         if isinstance(sent, float) and not math.isfinite(sent) and stored is None:
             if math.isinf(sent) and not schema.asks_for_null:
-                raise ValueError(f"{field}: JSON has no {sent}; use None, or a text")
+                raise ValueError(f"{field}: JSON cannot represent {sent}; use None or a string")
             nulled = field
     for field, number in _non_finite(written):
-        raise ValueError(f"{field or 'the value'}: JSON has no {number}; use None, or a text")
+        raise ValueError(f"{field or 'the value'}: JSON cannot represent {number}; use None or a string")
     if nulled:
         read(schema, data)  # Refuses it where None does not fit.
         if not schema.asks_for_null:
-            _warn(schema, nulled, "is NaN, and arrives as None")
+            _warn(schema, nulled, "is NaN, which is read back as None")
 
 
 def _non_finite(value: Any, path: str = "") -> Iterator[tuple[str, float]]:
@@ -111,9 +117,9 @@ def _check_classes(schema: Schema, value: Any, data: bytes) -> None:
     except ValueError:  # It is written for another reader. One of this type refuses it, and names the field.
         return
     for field, sent, arrived in differences(value, back):
-        fault = f"is {type(sent).__name__}, but arrives as {type(arrived).__name__}"
+        fault = f"is {type(sent).__name__}, but is read back as {type(arrived).__name__}"
         if _is_model(sent) and _is_model(arrived):
-            raise ValueError(f"{field} {fault}; give each class of the union a Literal field")
+            raise ValueError(f"{field} {fault}; add a Literal field to each class of the union to tell them apart")
         if arrived is not None and not isinstance(sent, type(arrived)):
             _warn(schema, field, fault)
 
@@ -125,6 +131,10 @@ def read(schema: Schema, data: bytes) -> Any:
             return schema.adapter.validate_json(pydantic_core.to_json(plain))
         except ValidationError as error:  # A validator of the type may expect the written form.
             value = schema.adapter.validate_json(data)
-            _warn(schema, ".".join(map(str, error.errors()[0]["loc"])), "is not read under its written key")
+            _warn(
+                schema,
+                ".".join(map(str, error.errors()[0]["loc"])),
+                "cannot be read back from its serialized key; check the field's aliases",
+            )
             return value
     return schema.adapter.validate_json(data)

@@ -29,7 +29,7 @@ class Backoff:
 
     def __post_init__(self) -> None:
         if not 1 <= self.multiplier < 1e9:
-            raise ValueError(f"multiplier: {self.multiplier!r}; give 1 or more")
+            raise ValueError(f"multiplier must be at least 1 and less than 1e9, got {self.multiplier!r}")
         self._json()
 
     def _json(self) -> Json:
@@ -40,25 +40,27 @@ class Backoff:
 def check_options(options: Mapping[str, Any], known: Any) -> Mapping[str, Any]:
     for name in options.keys() - known.__optional_keys__:
         hint = "".join(f"; did you mean {near!r}?" for near in get_close_matches(name, known.__optional_keys__, 1))
-        raise TypeError(f"{name!r} is no option here{hint}")
+        raise TypeError(f"unknown option {name!r}{hint}")
     return options
 
 
 def check_mailbox(name: str, key: str, *, is_actor: bool = False) -> None:
     if not (re.fullmatch(r"(?!\.\.?$)[^\s/,]+", name) and name.isprintable() and len(name.encode()) <= 128):
         raise ValueError(
-            f"{name!r} is no name of an actor or a mailbox; give 1 to 128 bytes without slash, comma or space"
+            f"{name!r} is not a valid actor or mailbox name; use 1 to 128 bytes without slashes, commas or spaces"
         )
     if is_actor and name == ORDERED:
-        raise ValueError(f"the name {name!r} is reserved; give the actor another")
+        raise ValueError(f"the name {name!r} is reserved; choose a different actor name")
     if not 1 <= (size := len(key.encode())) <= 256 or "\0" in key:
-        raise ValueError(f"the key for {name!r} has {size} bytes; give 1 to 256, without NUL")
+        raise ValueError(
+            f"the key for {name!r} must be a string of 1 to 256 bytes without NUL characters, got {size} bytes"
+        )
 
 
 def group_name(given: object) -> str:
     name = str(given) if isinstance(given, str | int | UUID) else ""
     if not 1 <= len(name.encode()) <= 256 or "\0" in name:
-        raise ValueError(f"group: {given!r:.60} is no name of a group; give a text of 1 to 256 bytes, without NUL")
+        raise ValueError(f"group must be a string of 1 to 256 bytes without NUL characters, got {given!r:.60}")
     return name
 
 
@@ -67,10 +69,10 @@ def _start_policy(options: Mapping[str, Any]) -> Json:
     if (within := options.get("start_within")) is not None:
         policy["start_within_ms"] = ms(within, "start_within")
         if not policy["start_within_ms"]:
-            raise ValueError("start_within: nothing can start within 0 s; give more, or None for no limit")
+            raise ValueError("start_within must be more than 0; pass None for no limit")
     if (by := options.get("start_by")) is not None:
         if not isinstance(by, datetime):
-            raise ValueError(f"start_by: {by!r} is no time; give a datetime, or a duration as start_within")
+            raise ValueError(f"start_by must be a datetime, got {by!r}; for a duration, use start_within")
         policy["start_by"] = instant(by, "start_by")
     return policy
 
@@ -78,7 +80,9 @@ def _start_policy(options: Mapping[str, Any]) -> Json:
 def refuse_start_by(options: Mapping[str, Any], subject: str) -> None:
     """Refuses a fixed time in options that apply to many executions."""
     if options.get("start_by") is not None:
-        raise ValueError(f"start_by would expire every later run of {subject}; give start_within")
+        raise ValueError(
+            f"start_by is a fixed time, so every later run of {subject} would expire; use start_within instead"
+        )
 
 
 def mailbox_of(body: Json) -> tuple[str, str, str] | None:
@@ -112,7 +116,7 @@ def own_policy(options: Mapping[str, Any]) -> Json:
                 pass
             case "retries":
                 if type(given) is not int or not 0 <= given < 2**32:
-                    raise ValueError(f"retries: {given!r}; give a whole number, 0 or more")
+                    raise ValueError(f"retries must be a non-negative integer, got {given!r}")
                 retry["max_retries"] = given
             case "backoff":
                 retry[name] = (
@@ -138,13 +142,13 @@ def own_policy(options: Mapping[str, Any]) -> Json:
                 check_mailbox(options.get("mailbox") or ORDERED, key := str(given))
                 policy["mailbox"] = present(name=options.get("mailbox"), key=key, on_failure=options.get("on_failure"))
             case "on_failure" if given not in ("pause", "skip"):
-                raise ValueError(f'on_failure: {given!r}; give "pause" or "skip"')
+                raise ValueError(f'on_failure must be "pause" or "skip", got {given!r}')
             case "spread" if given:
                 policy[name] = True
             case "requires":
                 policy["routing_requirements"] = {"required_capabilities": listed(given)}
             case "fair_lanes" if not 1 <= given <= 64:
-                raise ValueError(f"fair_lanes: {given}; give 1 to 64")
+                raise ValueError(f"fair_lanes must be from 1 to 64, got {given}")
     for name, members in ("retry_policy", retry), ("timeout_policy", limits):
         if members:
             policy[name] = {**policy.get(name, {}), **members}
@@ -161,6 +165,6 @@ def lane_of(options: Mapping[str, Any]) -> str | None:
     if "fair_by" not in options:
         return options.get("lane")
     if "fair_lanes" not in options:
-        raise ValueError("fair_by needs the number of lanes; give the task fair_lanes")
+        raise ValueError("fair_by needs the number of lanes; set fair_lanes on the task")
     digest = hashlib.sha1(str(options["fair_by"]).encode(), usedforsecurity=False).digest()
     return f"{options.get('lane', 'default')}.{int.from_bytes(digest[:4]) % options['fair_lanes']}"

@@ -176,7 +176,7 @@ class Outbox:
         finally:
             with self._lock:
                 ended = self._release(batch)
-                fail(ended, OutcomeUnknown("the submit was interrupted"))
+                fail(ended, OutcomeUnknown("the submit was interrupted, and may have taken effect"))
                 for create in ended + self._fail_behind(ended):
                     if turn := self._waiting.pop(create, None):
                         turn.set()
@@ -328,7 +328,11 @@ def _is_server_down(answer: object) -> bool:
 
 def _unsent(error: Exception) -> Exception:
     """Returns the error for a create that has waited behind a failed one."""
-    return Unreachable(f"it was not sent, because an earlier {error}") if isinstance(error, OutcomeUnknown) else error
+    return (
+        Unreachable(f"this request was not sent, because the outcome of an earlier request is unknown: {error}")
+        if isinstance(error, OutcomeUnknown)
+        else error
+    )
 
 
 def concerns_all(error: Exception) -> bool:

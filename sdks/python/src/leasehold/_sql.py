@@ -51,7 +51,9 @@ class Sql:
                 self.dialect = "sqlite"
             case _:
                 known = "psycopg 3, asyncpg, SQLAlchemy, Django or sqlite3"
-                raise TypeError(f"{type(handle).__name__} is no connection or session of {known}")
+                raise TypeError(
+                    f"{type(handle).__name__} is not a supported connection or session; use one from {known}"
+                )
 
     async def rows(self, statement: str, *parameters: Any) -> list[tuple[Any, ...]]:
         """Runs a statement, in which each `?` stands for a parameter."""
@@ -189,7 +191,7 @@ def _alchemy(handle: Any) -> Iterator[None]:
 async def _begin(stack: AsyncExitStack, sql: Sql) -> None:
     if sql.is_in_transaction():
         raise TypeError(
-            "the connection is in a transaction already; give transact a pool, or a function that opens one"
+            "the connection is already in a transaction; pass transact a pool, or a function that opens a connection"
         )
     match _library(handle := sql.handle):
         case "sqlite3":

@@ -30,7 +30,10 @@ def _requests(task: Task[Any, Any], payloads: Iterable[Any], options: Mapping[st
         return requests
     if keys is not None:
         if len(keys := listed(keys)) != len(requests) or None in keys or options.get("idempotency_key") is not None:
-            raise ValueError(f"idempotency_keys: give one for each of the {len(requests)} payloads, and no other key")
+            raise ValueError(
+                f"idempotency_keys needs one key for each of the {len(requests)} payloads, "
+                "and cannot be combined with idempotency_key"
+            )
         requests = [
             replace(request, options=request.options | {"idempotency_key": key})
             for request, key in zip(requests, keys, strict=True)
@@ -40,7 +43,10 @@ def _requests(task: Task[Any, Any], payloads: Iterable[Any], options: Mapping[st
         key = request.options["idempotency_key"]
         first = firsts.setdefault(str(key), request)
         if first.payload != request.payload and canonical(first.payload.data) != canonical(request.payload.data):
-            raise ValueError(f"the key {key!r} stands for differing payloads; give each its own in idempotency_keys")
+            raise ValueError(
+                f"the idempotency key {key!r} is used for different payloads; "
+                "pass one key per payload in idempotency_keys"
+            )
     return requests
 
 
@@ -60,8 +66,8 @@ def _bodies(requests: list[Request], now: int) -> list[Json]:
 def warn_of_difference(verb: str, kind: str, execution: AsyncExecution[Any]) -> None:
     if execution.differs not in ([], ["unknown"]):
         log.warning(
-            "the %s of %r has created nothing: its idempotency key stands for %s, which differs in %s; "
-            "give other work another key, or pass refuse_different=True",
+            "the %s of %r was ignored as a duplicate: its idempotency key belongs to %s, which differs in %s; "
+            "use a new key for different work, or pass refuse_different=True to get an error",
             verb,
             kind,
             execution.id,

@@ -83,7 +83,9 @@ class Servers:
         self.headers = {"Content-Type": "application/json", "User-Agent": f"leasehold-python/{VERSION}"}
         if token := token.strip():
             if not all("!" <= character <= "~" for character in token):
-                raise ValueError("the token holds a character that no header can carry; check LEASEHOLD_TOKEN")
+                raise ValueError(
+                    "the token contains a character that is not allowed in an HTTP header; check LEASEHOLD_TOKEN"
+                )
             self.headers["Authorization"] = f"Bearer {token}"
         self.preferred = 0
         self.is_proven = False
@@ -100,12 +102,12 @@ class Servers:
 def _address(url: str) -> str:
     url = url.strip().rstrip("/")
     if "@" in url or "?" in url:
-        raise ValueError("the address holds a user, a password or a query; pass the token as LEASEHOLD_TOKEN")
+        raise ValueError("the server URL must not contain a user, password or query; pass the token in LEASEHOLD_TOKEN")
     with suppress(ValueError):
         parts = urlsplit(url)
         if parts.scheme in ("http", "https") and parts.hostname and parts.port != 0 and not {*url} & {" ", "#"}:
             return parts.geturl()
-    raise ValueError(f"{url!r} is no address; give LEASEHOLD_URL the form http://host:port or https://host:port")
+    raise ValueError(f"{url!r} is not a valid server URL; set LEASEHOLD_URL to http://host:port or https://host:port")
 
 
 class Transport:
@@ -261,7 +263,10 @@ class Transport:
     async def _explained(self, operation: str, url: str, refusal: Refused) -> Refused:
         """Adds the remedy to a refusal that the token or the server's age has caused."""
         if refusal.status == 401:
-            message = f"the server at {url} refuses the token; set LEASEHOLD_TOKEN to a valid key or its http.token"
+            message = (
+                f"the server at {url} rejected the token; "
+                "set LEASEHOLD_TOKEN to a valid API key or the server's http.token"
+            )
             return Refused(401, {**refusal.envelope, "code": "unauthorized", "message": message})
         lack = _older.lack(str(refusal))
         if lack and operation not in ("capabilities", *_OPTIONAL):
@@ -303,7 +308,7 @@ class Transport:
                             if line.startswith((b"data:", b":")):  # A colon opens a sign of life.
                                 servers.is_proven, heard = True, time.monotonic()
                                 backoff = None
-                raise Unanswered(EOFError("the stream has ended early"), was_sent=True)
+                raise Unanswered(EOFError("the stream ended early"), was_sent=True)
             except (Unanswered, Refused) as cause:
                 if isinstance(cause, Refused) and not is_outage(cause):
                     raise await self._explained(operation, url, cause) from None
@@ -323,7 +328,7 @@ def _request(operation: str, arguments: Json) -> tuple[str, str, bytes | None]:
         return "POST", "/v1/exchange", b"".join([dumps(arguments["head"]), SEPARATOR, *arguments["tail"]])
     if operation not in operations():
         hint = "".join(f"; did you mean {near!r}?" for near in get_close_matches(operation, operations(), 1))
-        raise ValueError(f"{operation!r} is no operation{hint}")
+        raise ValueError(f"unknown operation {operation!r}{hint}")
     method, path, *query_names = operations()[operation]
     rest = dict(arguments)
     if "{" in path:
@@ -352,7 +357,7 @@ def _refusal(url: str, response: Response, data: bytes, *, has_route: bool) -> R
 
     if status == 429:
         if not is_own:
-            message = f"a proxy at {url} answered 429; send fewer requests, or raise its rate limit"
+            message = f"a proxy at {url} returned HTTP 429; send fewer requests, or raise the proxy's rate limit"
             envelope = {"code": "resource_exhausted", "message": message}
         if envelope.get("retry_after_ms") is None:
             envelope["retry_after_ms"] = retry_after_ms(response.headers)
@@ -361,14 +366,17 @@ def _refusal(url: str, response: Response, data: bytes, *, has_route: bool) -> R
         return Refused(status, envelope)
     # A proxy's own page is not repeated, because it may echo the token.
     if status >= 500 or (status == 404 and has_route and "error" not in envelope):
-        return Unanswered(OSError(f"a proxy answered {status}"), was_sent=True)
+        return Unanswered(OSError(f"a proxy returned HTTP {status}"), was_sent=True)
     if _older.lacks_route(str(envelope.get("error"))):
         return Refused(status, {**envelope, "code": "route_not_found"})
     return _foreign(url, status)
 
 
 def _foreign(url: str, status: int) -> Refused:
-    message = f"{url} answered {status}, but not as a Leasehold server; check LEASEHOLD_URL and any proxy in between"
+    message = (
+        f"{url} returned HTTP {status}, but the response is not from a Leasehold server; "
+        "check LEASEHOLD_URL and any proxy in between"
+    )
     return Refused(status, {"message": message})
 
 
@@ -381,12 +389,12 @@ def _unanswered(operation: str, url: str, cause: Unanswered | Refused, *, is_wri
     if isinstance(cause, Refused):
         return cause
     if cause.was_sent and is_write:
-        return OutcomeUnknown(f"{operation} got no answer from {url} ({cause}), and may have taken effect")
+        return OutcomeUnknown(f"{operation} got no response from {url} ({cause}), and may have taken effect")
     if cause.was_sent and cause.is_late:
-        return Unreachable(f"{operation} got no answer from {url} in time; run `leasehold doctor` to find the cause")
-    remedy = "start one with `leasehold dev`, or correct LEASEHOLD_URL"
+        return Unreachable(f"{operation} got no response from {url} in time; run `leasehold doctor` to find the cause")
+    remedy = "start a server with `leasehold dev`, or check LEASEHOLD_URL"
     if any(name.lower() in ("http_proxy", "https_proxy") for name in os.environ):
-        remedy += ", or pass proxy=, because HTTP_PROXY is not read"
+        remedy += "; to use a proxy, pass proxy=, because HTTP_PROXY is ignored"
     if cause.is_tls:
-        remedy = "check that it speaks TLS under this name, and give a private authority as LEASEHOLD_CA_FILE"
-    return Unreachable(f"no server answers at {url} ({cause}); {remedy}")
+        remedy = "check that the server uses TLS with this host name, and set LEASEHOLD_CA_FILE if you use a private CA"
+    return Unreachable(f"no response from {url} ({cause}); {remedy}")

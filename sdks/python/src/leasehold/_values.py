@@ -35,7 +35,7 @@ def ms(duration: Duration, option: str) -> int:
     """Returns whole milliseconds, rounded up."""
     seconds = duration.total_seconds() if isinstance(duration, timedelta) else duration
     if not isinstance(seconds, int | float) or not 0 <= seconds < 1e12:
-        raise ValueError(f"{option}: {duration!r} is no duration; give seconds or a timedelta, 0 or more")
+        raise ValueError(f"{option} must be a non-negative duration, in seconds or as a timedelta, got {duration!r}")
     return math.ceil(round(seconds * 1000, 3))
 
 
@@ -53,7 +53,9 @@ def instant(when: When, option: str, now: int = 0) -> int:
     if not isinstance(when, datetime):
         return now + wait_ms(when, option)
     if when.utcoffset() is None:
-        raise ValueError(f"{option}: the time {when} has no zone; give it one, as in datetime.now(UTC)")
+        raise ValueError(
+            f"{option}: the datetime {when} has no time zone; use an aware datetime, such as datetime.now(UTC)"
+        )
     return (when - EPOCH) // timedelta(milliseconds=1)
 
 
@@ -141,7 +143,7 @@ def encode(value: Any, declared: Any = Any) -> Encoded:
     if declared in (Any, bytes) and isinstance(value, bytes | bytearray | memoryview):
         return Encoded(bytes(value), is_json=False)
     if declared is bytes:
-        raise Misfit(f"it is {type(value).__name__}, not bytes")
+        raise Misfit(f"expected bytes, got {type(value).__name__}")
     try:
         if declared is Any:
             schema, data = _ANY, pydantic_core.to_json(value)
@@ -166,7 +168,7 @@ def decode(data: bytes | None, declared: Any = Any) -> Any:
     except ValidationError as error:
         raise _misfit(error) from None
     except ValueError as error:
-        raise Misfit(f"it is no JSON ({error}); declare it as bytes") from None
+        raise Misfit(f"the data is not valid JSON ({error}); for other data, declare the type as bytes") from None
 
 
 class Verbatim:
@@ -244,7 +246,7 @@ def _end_of_value(text: str, start: int) -> int:
             depth += (token[0] in "[{") - (token[0] in "]}")
             if depth == 0:
                 return token.end()
-        raise ValueError("a value does not end") from None
+        raise ValueError("unterminated JSON value") from None
 
 
 MAILBOX_MARK = '{"step":"'

@@ -96,7 +96,7 @@ class AsyncClient:
         """Returns the execution that holds a key. `singleton` also finds the key of `replacing` and of `debounce`."""
         task = as_task(task)
         if (idempotency_key is None) == (singleton is None):
-            raise TypeError("give either idempotency_key or singleton")
+            raise TypeError("pass exactly one of idempotency_key and singleton")
         key = str(idempotency_key) if singleton is None else f"{task.kind}:{singleton}"
         try:
             found = await self._transport.call("find_execution", {"idempotency_key": key, **self._namespace})
@@ -105,7 +105,9 @@ class AsyncClient:
                 raise
             return None
         if found["kind"] != task.kind:
-            raise ValueError(f"the key {key!r} stands for {found['id']}, which has the kind {found['kind']!r}")
+            raise ValueError(
+                f"the key {key!r} belongs to {found['id']}, which has the kind {found['kind']!r}, not {task.kind!r}"
+            )
         execution = self.execution(found["id"], task)
         execution._earlier_holders = found.get("earlier_holders", [])
         return execution
@@ -194,7 +196,7 @@ class AsyncClient:
             operation, {"name": name, **self._namespace, **arguments}, repeat=True
         )
         if answer["outcome"] == "not_found":
-            raise LookupError(f"no schedule is named {name!r}; a declared one is named OWNER:NAME")
+            raise LookupError(f"schedule {name!r} not found; if a worker declares it, use the name OWNER:NAME")
         return answer
 
     async def create_budget(
@@ -275,11 +277,13 @@ class AsyncClient:
         given = {**(arguments or {}), **more}
         if operation in ("follow_execution", "watch_actor") or operation.startswith("subscribe_"):
             raise ValueError(
-                f"{operation} is a stream, which call cannot return; see events, Execution.follow and ActorHandle.watch"
+                f"call() does not support the streaming operation {operation}; "
+                "use events, Execution.follow or ActorHandle.watch"
             )
         if self._namespace and omits_namespace(operation, given) and self._checked.is_new(("call", operation)):
             log.warning(
-                "call(%r) does not add the client's namespace %r, so it may reach others; name it in the arguments",
+                "call(%r) does not add the client's namespace %r, so it may access other namespaces; "
+                "pass the namespace in the arguments",
                 operation,
                 self._namespace["namespace"],
             )

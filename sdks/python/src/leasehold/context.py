@@ -60,7 +60,7 @@ class _Facts:
                 if inspect.isawaitable(result := self._hooks.pop()()):
                     await result
             except Exception:
-                self.log.exception("a hook at the end of a run of %s has failed", self.id)
+                self.log.exception("an on_run_end hook of %s failed", self.id)
 
     @property
     def reason(self) -> Reason | None:
@@ -122,7 +122,10 @@ class Context(_Facts):
         for a charge that a repeated body does not cause again.
         """
         if isinstance(amounts.get("key"), str):
-            raise TypeError("key= would be a dimension; write ctx.spend(budget, step.idempotency_key(), tokens=350)")
+            raise TypeError(
+                "key= would be read as a budget dimension; "
+                "pass the key by position, as in ctx.spend(budget, step.idempotency_key(), tokens=350)"
+            )
         await _count(self._lease, "report_usage", budget, uuid4().hex if key is None else key, amounts)
 
     @asynccontextmanager
@@ -153,7 +156,7 @@ class Reserved:
     async def settle(self, /, **amounts: int) -> None:
         """Replaces the reservation with the amounts that were spent, also after a cancellation."""
         if self._is_settled:
-            raise RuntimeError("a reservation is settled once; count further amounts with ctx.spend")
+            raise RuntimeError("this reservation is already settled; record further amounts with ctx.spend")
         self._is_settled = True
         await _count(self._lease, "settle_budget", self._budget, self._key, amounts)
 

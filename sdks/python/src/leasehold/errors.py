@@ -60,7 +60,7 @@ class ExecutionFailed(LeaseholdError):
     """
 
     def __init__(self, id: str, state: str, category: str, reason: str) -> None:
-        super().__init__(f"{id} has ended as {state}: {reason}")
+        super().__init__(f"{id} finished in the state {state}: {reason}")
         self.id, self.state, self.category, self.reason = id, state, category, reason
 
 

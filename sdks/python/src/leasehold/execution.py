@@ -126,7 +126,7 @@ class AsyncExecution(Generic[Out]):
         try:
             result: Out = decode(data, self._output)
         except Misfit as error:
-            raise ValueError(f"the result of {self.id} does not fit its task: {error}") from None
+            raise ValueError(f"the result of {self.id} does not match the task's output type: {error}") from None
         return result
 
     async def _failure(self, state: str) -> ExecutionFailed:
@@ -224,7 +224,10 @@ class AsyncExecution(Generic[Out]):
                     raise
                 continue
             if any(waitpoint["waitpoint_key"] == key for waitpoint in page["waitpoints"]):
-                message = f"the earlier execution {id} of this key also waits at {key!r}; vote by the execution's id"
+                message = (
+                    f"the earlier execution {id} with this key is also waiting at {key!r}; "
+                    "look up the execution by id to vote"
+                )
                 raise Refused(400, {"code": "invalid_input", "message": message})
 
     async def cancel(self, reason: str | None = None) -> None:
@@ -241,7 +244,7 @@ class AsyncExecution(Generic[Out]):
         With `keep_steps`, a message keeps its finished steps although its actor's state has changed since.
         """
         if keep_steps and from_step is not None:
-            raise ValueError("from_step and keep_steps: give one of them")
+            raise ValueError("from_step and keep_steps cannot be combined; pass only one")
         if from_step is None:
             answer = await self._call("replay_keeping_steps" if keep_steps else "replay_execution")
             log_warnings(answer.get("Replayed") or answer)
@@ -269,7 +272,7 @@ class AsyncFlowRun:
         # The flow counts the end of its last member a moment later.
         while (state := (await self.status())["public_flow_state"]) not in ENDS:
             if time.monotonic() >= end:
-                raise StillRunning(f"the flow {self.id} has not ended in time")
+                raise StillRunning(f"the flow {self.id} did not finish in time")
             await self._client._transport.io().sleep(0.02)
         return str(state)
 

@@ -77,14 +77,20 @@ class Flow(Generic[Submitted]):
         """
         task, quorum = as_task(task), 1 if any_of else quorum
         if any_of and (after or takes):
-            raise ValueError(f"{name}: any_of names all upstreams; beside after or takes, give quorum=1")
+            raise ValueError(f"{name}: any_of cannot be combined with after or takes; use quorum=1 with those instead")
         if always and quorum is not None:
             raise ValueError(f"{name}: always cannot be combined with any_of or quorum")
         after, takes, any_of = _names(after), _names(takes), _names(any_of)
         if cancel_rest is None and quorum is not None and quorum < len({*after, *takes, *any_of}):
-            self._warn(task, "cancels its other upstreams once its quorum is met; give cancel_rest=True or False")
+            self._warn(
+                task,
+                "cancels its other upstreams once its quorum is met; "
+                "set cancel_rest to True or False to choose explicitly",
+            )
         if len(set(takes)) > 1 and quorum is None and not results:
-            self._warn(task, "takes several upstreams, but gets the result of only one; give results=True")
+            self._warn(
+                task, "takes several upstreams, but gets the result of only one; set results=True to get them all"
+            )
         is_filled_later = results or (takes and payload is None)
         request = Request.of(Task(task.kind, **task.options) if is_filled_later else task, payload, options)
         member = {"name": name, **request.body(), "after": after + any_of}

@@ -25,9 +25,9 @@ def limit_id(name: str | UUID, of: Of) -> str:
     with suppress(ValueError):
         return str(UUID(str(name)))
     if not (isinstance(name, str) and re.fullmatch(r"[^\s,\0-\x1f\x7f-\x9f]+", name) and len(name.encode()) <= 128):
-        raise ValueError(f"{name!r} names no {of}; give a UUID, or a name of 1 to 128 bytes without comma or space")
+        raise ValueError(f"{name!r} is not a valid {of} name; use a UUID, or 1 to 128 bytes without commas or spaces")
     if re.fullmatch(r"[-0-9a-fA-F]{30,}", name) and name.count("-") >= 3:
-        raise ValueError(f"{name!r} names no {of}; it looks like a damaged UUID")
+        raise ValueError(f"{name!r} is not a valid {of} name; it looks like a malformed UUID")
     return str(uuid5(UUID(int=0), f"{of}/{name}"))
 
 
@@ -50,7 +50,9 @@ def quota_of(id: str | UUID, max_concurrent: int | None, rate: int | None, per: 
         seconds = -(-ms(per, "per") // 1000)
         quota |= {"max_requests_per_window": rate, "window_seconds": seconds}
         if ms(per, "per") % 1000:
-            log.warning("the quota %s allows %d starts in %d s, because per counts whole seconds", id, rate, seconds)
+            log.warning(
+                "the quota %s allows %d starts in %d s, because per is rounded up to whole seconds", id, rate, seconds
+            )
     return quota
 
 
@@ -90,5 +92,5 @@ async def warn_of_missing(transport: Transport, checked: Once, kind: str, policy
                 is_missing = isinstance(error, Refused) and error.code == "budget_not_found"
             if is_missing:
                 name = next((name for name in names if limit_id(name, word) == id), id)
-                fault = f"which does not exist and limits nothing; call create_{word} first"
-                log.warning("the submit of %r names the %s %s, %s", kind, word, name, fault)
+                fault = f"which does not exist, so no limit is enforced; call create_{word} first"
+                log.warning("the submit of %r uses the %s %s, %s", kind, word, name, fault)

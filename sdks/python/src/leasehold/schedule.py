@@ -42,9 +42,11 @@ class Schedule:
         **options: Unpack[Options],
     ) -> None:
         if (cron is None) == (every is None):
-            raise ValueError(f"schedule {name!r}: give cron or every")
+            raise ValueError(f"schedule {name!r} needs either cron or every, but not both")
         if isinstance(task, Flow) and (options or payload is not None):
-            raise ValueError(f"schedule {name!r}: give payloads and options to the members of the flow")
+            raise ValueError(
+                f"schedule {name!r}: set payloads and options on the members of the flow, not on the schedule"
+            )
         refuse_start_by(options, f"the schedule {name!r}")
         target = (
             {"flow": task._body()}

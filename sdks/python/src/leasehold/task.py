@@ -187,13 +187,13 @@ class TaskOptions(Options, total=False):
 def check_step_options(options: Mapping[str, Any], known: Any) -> None:
     policy_of(check_options(options, known))
     if (on_error := options.get("on_error")) is not None and not callable(on_error):
-        raise TypeError(f"on_error: {on_error!r}; give a function that takes the error")
+        raise TypeError(f"on_error must be a function that takes the error, got {on_error!r}")
 
 
 def handling(step_defaults: StepDefaults | None, on_bug: OnBug | None) -> tuple[Json, OnBug | None]:
     """Checks the options that a task and a worker share."""
     if on_bug not in (None, "fail", "park"):
-        raise ValueError(f'on_bug: {on_bug!r}; give "fail" or "park"')
+        raise ValueError(f'on_bug must be "fail" or "park", got {on_bug!r}')
     check_step_options(step_defaults or {}, StepDefaults)
     return present(**step_defaults or {}), on_bug
 
@@ -221,7 +221,7 @@ class Task(Generic[In, Out]):
     ) -> None: ...
     def __init__(self, kind: str, input: Any = Any, output: Any = Any, **options: Unpack[TaskOptions]) -> None:
         if not isinstance(kind, str):
-            raise TypeError(f"{kind!r} is no task; give a Task, or its kind as text")
+            raise TypeError(f"expected a Task or its kind as a string, got {kind!r}")
         policy_of(check_options(options, TaskOptions))
         refuse_start_by(options, f"the task {kind!r}")
         self.step_defaults, self.on_bug = handling(options.pop("step_defaults", None), options.pop("on_bug", None))
@@ -237,9 +237,11 @@ class Child:
 
     def __init__(self, task: Task[In, Any] | str, payload: In | None = None, **options: Unpack[Options]) -> None:
         if "delay" in options:
-            raise TypeError("an undo takes no delay; let its handler begin with steps.sleep")
+            raise TypeError("an undo does not accept delay; start its handler with steps.sleep instead")
         if options.get("group") is not None:
-            raise TypeError("an undo takes no group, because it must run after cancel_all; leave group out")
+            raise TypeError(
+                "an undo does not accept group, because it must still run after cancel_all; remove the option"
+            )
         self._request = Request.of(task, payload, child_options(options) | {"group": None})
 
 
@@ -278,7 +280,7 @@ class Request:
         try:
             return [cls(task, encode(payload, task.input), shared) for payload in payloads]
         except Misfit as error:
-            raise ValueError(f"the payload does not fit {task.kind!r}: {error}") from None
+            raise ValueError(f"invalid payload for {task.kind!r}: {error}") from None
 
     @property
     def needs_now(self) -> bool:
@@ -298,7 +300,7 @@ class Request:
         options, policy = self.options, policy_of(self.options)
         key, delay, deadline = self._key(policy), options.get("delay"), options.get("deadline")
         if "mailbox" in options and "ordered_by" not in options:
-            raise ValueError("mailbox orders nothing without a key; give ordered_by")
+            raise ValueError("mailbox needs a key to order by; set ordered_by too")
         if "debounce" in options:
             delay = options["debounce"].wait
         return present(
@@ -318,7 +320,7 @@ class Request:
         """Returns the idempotency key, and adds its mode to the policy."""
         modes = [mode for mode in ("idempotency_key", "singleton", "replacing", "debounce") if mode in self.options]
         if len(modes) > 1:
-            raise ValueError(f"{' and '.join(modes)}: give one of them")
+            raise ValueError(f"{' and '.join(modes)} cannot be combined; pass only one")
         if self.options.get("keep_key"):
             if modes != ["idempotency_key"]:
                 raise ValueError("keep_key needs an idempotency_key")
@@ -328,7 +330,7 @@ class Request:
         mode, given = modes[0], self.options[modes[0]]
         key = str(given.key if mode == "debounce" else given)
         if not key:
-            raise ValueError(f"{mode}: the key is empty")
+            raise ValueError(f"{mode}: the key must not be empty")
         if mode == "idempotency_key":
             return key
         if mode != "singleton":

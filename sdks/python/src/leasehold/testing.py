@@ -39,13 +39,15 @@ def find_binary() -> str:
     if named := os.environ.get("LEASEHOLD_BINARY"):
         if found := shutil.which(named):
             return found
-        raise LeaseholdError(f"LEASEHOLD_BINARY is {named}, which is no program; correct it or unset it")
+        raise LeaseholdError(
+            f"LEASEHOLD_BINARY is {named}, which is not an executable; correct or unset this environment variable"
+        )
     scripts = [sysconfig.get_path("scripts"), sysconfig.get_path("scripts", sysconfig.get_preferred_scheme("user"))]
     if found := shutil.which("leasehold", path=os.pathsep.join([*scripts, os.environ.get("PATH", "")])):
         return found
     raise LeaseholdError(
-        f"the server's program is missing; install the package leasehold for {sysconfig.get_platform()}, "
-        "or set LEASEHOLD_BINARY to its path"
+        "cannot find the server binary; "
+        f"install the package leasehold for {sysconfig.get_platform()}, or set LEASEHOLD_BINARY to the binary's path"
     )
 
 
@@ -101,8 +103,10 @@ class Engine:
                 errors.seek(0)
                 cause = errors.read().decode(errors="replace").strip().partition("\n")[0]
                 self._end_server()
-                remedy = f"it must have version {VERSION} or later" if "'dev'" in cause else "see its message"
-                raise LeaseholdError(f"{command[0]} does not start as a test server ({cause}); {remedy}")
+                remedy = (
+                    f"it must have version {VERSION} or later" if "'dev'" in cause else "fix that error and try again"
+                )
+                raise LeaseholdError(f"{command[0]} failed to start as a test server ({cause}); {remedy}")
         self._server_url: str = json.loads(line)["url"]
 
     def start(self, worker: Worker, *, rerun: bool = False) -> None:
@@ -126,7 +130,9 @@ class Engine:
             try:
                 asyncio.run(serve())
             except Exception as error:
-                self._faults.append(f"the worker has ended: {error}") if ready.done() else ready.set_exception(error)
+                self._faults.append(
+                    f"the worker stopped with an error: {error}"
+                ) if ready.done() else ready.set_exception(error)
 
         thread = threading.Thread(target=run, name="leasehold-worker", daemon=True)
         thread.start()
@@ -147,7 +153,7 @@ class Engine:
     def _apply_stubs(self, worker: Worker) -> None:
         for kind, handler in worker._handlers.items():
             if isinstance(handler, MethodHandler) and kind in self._stubs:
-                raise TypeError(f"{kind} is a method; give stub the method itself")
+                raise TypeError(f"{kind} is an actor method; pass the method itself to stub, not its kind")
             if isinstance(handler, MethodHandler) and (stub := self._method_stubs.get(handler.method.function)):
                 worker._handlers[kind] = MethodHandler(handler.method, stub)
         worker._handlers |= self._stubs
@@ -197,7 +203,7 @@ class Engine:
             for mailbox in (await client.call("list_actors", stuck=True))["items"]:
                 if (poison := (mailbox["paused"] or {}).get("poison")) and poison not in self._poisons:
                     self._poisons.add(poison)
-                    reason = (await client.execution(poison).status()).get("failure_reason") or "it has expired"
+                    reason = (await client.execution(poison).status()).get("failure_reason") or "the message expired"
                     self._faults.append(f"{poison} has paused the mailbox {mailbox['name']}/{mailbox['key']}: {reason}")
 
     def _raise_faults(self) -> None:

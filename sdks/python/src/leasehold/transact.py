@@ -79,5 +79,5 @@ async def _is_done(client: AsyncClient, execution: str, now: int) -> bool:
 
 def _blocking(database: Any) -> Any:
     if is_async(database):
-        raise TypeError("this database needs await; use acreate_tables and aprune")
+        raise TypeError("this database connection is async; use acreate_tables or aprune")
     return database

@@ -66,9 +66,9 @@ class Worker:
         codec: Codec | None = None,
     ) -> None:
         if type(slots) is not int or not 1 <= slots <= 65_536:
-            raise ValueError(f"slots: {slots!r}; give 1 to 65536")
+            raise ValueError(f"slots must be an integer from 1 to 65536, got {slots!r}")
         if prefetch is not None and (type(prefetch) is not int or not 0 <= prefetch <= 65_536):
-            raise ValueError(f"prefetch: {prefetch!r}; give 0 to 65536")
+            raise ValueError(f"prefetch must be an integer from 0 to 65536, got {prefetch!r}")
         if min(ms(lease, "lease"), ms(blocked_max, "blocked_max")) < 100:
             raise ValueError("lease and blocked_max must be at least 0.1 s")
         self.name, self._slots, self._version, self._journal_cache = name, slots, version, journal_cache
@@ -93,7 +93,7 @@ class Worker:
         It gets the payload, and `steps` and `ctx` if it has parameters of these names. A plain `def` runs in a thread.
         """
         if not isinstance(task, Task | str):
-            raise TypeError("on needs a task; write @worker.on(task)")
+            raise TypeError("worker.on needs a task; write @worker.on(task)")
 
         def register(function: Function) -> Function:
             self._add(handler := Handler(task, function))
@@ -113,12 +113,12 @@ class Worker:
         retries = handler.options.get("retries")
         has_defaults = handler.task.step_defaults or self._handling[0]
         if handler.takes_steps and retries not in (None, STEP_RETRIES) and not has_defaults:
-            text = 'the retries=%d of %r do not apply to its steps; give it step_defaults={"retries": %d} too'
+            text = 'retries=%d on the task %r does not apply to its steps; set step_defaults={"retries": %d} too'
             self._log.warning(text, retries, handler.kind, retries)
 
     def _add(self, handler: Handler) -> None:
         if handler.kind in self._handlers:
-            raise ValueError(f"{handler.kind!r} has a handler already; give each task its own kind")
+            raise ValueError(f"{handler.kind!r} already has a handler; give each task its own kind")
         self._handlers[handler.kind] = handler
 
     def use(self, middleware: Wrapper) -> Wrapper:
@@ -164,7 +164,7 @@ class Worker:
 
     async def _serve(self, on_start: Callable[[], object]) -> None:
         if self._service:
-            raise RuntimeError(f"the worker {self.name!r} runs already")
+            raise RuntimeError(f"the worker {self.name!r} is already running")
         self._service = Service(self, self._transport)
         try:
             if not self._is_stopped_early:
@@ -196,4 +196,4 @@ class Worker:
 
     def _log_end(self, serving: asyncio.Task[None]) -> None:
         if not serving.cancelled() and serving.exception():
-            self._log.error("the worker %s has ended: %s", self.name, serving.exception())
+            self._log.error("the worker %s stopped with an error: %s", self.name, serving.exception())

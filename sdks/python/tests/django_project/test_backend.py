@@ -81,13 +81,13 @@ def test_invalid_tasks_are_refused():
 
     mistakes = {
         "module level": partial(task, inner),
-        "no worker can find": partial(task, nameless[0]),
+        "workers cannot import": partial(task, nameless[0]),
         "context": partial(task, plain, takes_context=True),
         "between -100 and 100": partial(echo.using, priority=101),
         "whole number": partial(echo.using, priority=1.5, run_after=HOUR),
         "Queue 'post'": partial(echo.using, queue_name="post"),
         "aware": partial(echo.using, run_after=datetime.now()),
-        "give a datetime": partial(echo.using, run_after=60),
+        "must be a datetime": partial(echo.using, run_after=60),
     }
     for message, mistake in mistakes.items():
         with pytest.raises(InvalidTask, match=message):
@@ -123,7 +123,7 @@ def test_a_result_has_the_task_as_it_was_enqueued(leasehold, ran):
 def test_empty_queues_allow_any_name(configure, ran):
     configure(QUEUES=[])
     assert ran(echo.using(queue_name="post").enqueue()).status == "SUCCESSFUL"
-    with pytest.raises(InvalidTask, match="characters of ASCII"):
+    with pytest.raises(InvalidTask, match="printable ASCII characters"):
         echo.using(queue_name="büro")
 
 
@@ -301,7 +301,7 @@ def test_an_unregistered_function_is_neither_imported_nor_called(leasehold, capl
     with pytest.raises(ExecutionFailed, match=r"colorsys\.rgb_to_hsv") as raised:
         run.result()
     assert raised.value.category == "runtime_no_handler"
-    with pytest.raises(exceptions.TaskResultDoesNotExist, match="no registered task; declare it with @task"):
+    with pytest.raises(exceptions.TaskResultDoesNotExist, match="not a registered task; declare it with @task"):
         default_task_backend.get_result(run.id)
     assert "colorsys" not in sys.modules
     assert "import it in the tasks.py of an installed app" in caplog.text
@@ -313,7 +313,7 @@ def test_other_programs_and_schedules_start_tasks(leasehold):
     wrong = leasehold.client.submit(add.module_path, {"title": "Persuasion"})
     leasehold.advance(HOUR)
     assert titles() == ["Emma"]
-    assert "does not fit" in add.get_result(wrong.id).errors[0].traceback
+    assert "invalid payload" in add.get_result(wrong.id).errors[0].traceback
 
 
 def test_a_namespace_and_a_codec_apply(leasehold, configure, ran):
@@ -334,7 +334,7 @@ def test_a_worker_connects_as_its_backends_do(leasehold, configure, settings):
     with pytest.raises(SystemExit, match="differ in url"):
         load()
     settings.TASKS = {}
-    with pytest.raises(SystemExit, match="give TASKS the backend"):
+    with pytest.raises(SystemExit, match=r"add the backend \S+ to TASKS"):
         load()
 
 
@@ -364,7 +364,7 @@ def test_a_waiting_result_equals_the_one_that_enqueue_returned(leasehold):
 
 
 def test_the_command_refuses_an_unknown_queue():
-    with pytest.raises(SystemExit, match=r"there is no queue 'post'; give some of default,mail$"):
+    with pytest.raises(SystemExit, match=r"unknown queue 'post'; choose from default,mail$"):
         _workers.load("", queues=["post"], slots=None)
 
 
@@ -373,9 +373,9 @@ def test_wrong_settings_name_their_remedy(configure, settings):
     assert [(one.id, one.level) for one in default_task_backend.check()] == [("leasehold.W001", checks.WARNING)]
     mistakes = {
         "did you mean 'retries'": {"RETRIES": 3},
-        "give a whole number": {"retries": -1},
+        "must be a non-negative integer": {"retries": -1},
         "is not in DATABASES": {"within": True},
-        "is no address": {"url": "nowhere"},
+        "is not a valid server URL": {"url": "nowhere"},
     }
     for message, options in mistakes.items():
         with pytest.raises(ImproperlyConfigured, match=rf"TASKS\['default'\]: .*{message}"):

@@ -59,6 +59,10 @@ def _start_guard(lifeline: socket.socket) -> None:
     try:
         process = subprocess.Popen([*script_command(guard), str(os.getpid())], stdin=lifeline.fileno())
     except OSError as error:
-        print(f"leasehold: if the supervisor is killed, a frozen process will stay, because {error}", file=sys.stderr)
+        print(
+            f"leasehold: cannot start the watchdog ({error}); "
+            "a frozen worker will keep running if the supervisor is killed",
+            file=sys.stderr,
+        )
     else:
         process.returncode = 0  # It is meant to outlive this process, so Python need not warn of that.

@@ -19,7 +19,10 @@ def _process_ids() -> list[int]:
     try:
         return [int(word) for word in subprocess.check_output(["/bin/ps", "-A", "-o", "pid="]).split()]
     except (OSError, subprocess.CalledProcessError) as error:
-        print(f"leasehold: subprocesses in other process groups are not killed, because {error}", file=sys.stderr)
+        print(
+            f"leasehold: cannot list processes ({error}); subprocesses in other process groups are not killed",
+            file=sys.stderr,
+        )
         return []
 
 

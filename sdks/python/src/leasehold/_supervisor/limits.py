@@ -22,7 +22,7 @@ def parse_memory(text: str) -> int:
     # A bare number would be kilobytes to a user of Celery, and bytes to one of Docker.
     match = re.fullmatch(r"(\d+(?:\.\d+)?|\.\d+) *(?:([kmgt])i?b?|b)", text.strip().lower())
     if not match:
-        raise ValueError(f"--max-memory is {text!r}; give a number with a unit, such as 500MB or 1.5GB")
+        raise ValueError(f"--max-memory must be a number with a unit, such as 500MB or 1.5GB, got {text!r}")
     if sys.platform == "win32":
         raise ValueError("--max-memory cannot measure memory on Windows; use --max-tasks")
     return int(float(match[1]) * 1024 ** "bkmgt".index(match[2] or "b"))

@@ -79,7 +79,7 @@ class Pool:
         if code >= 0 and not self._has_loaded:
             self._stop(code)  # It has printed why the application cannot be imported.
         elif self._stopped_at is None and not is_planned:
-            log.warning("the process %s has ended with %s; starting another", process.pid, code)
+            log.warning("worker process %s exited with code %s; starting another", process.pid, code)
             self._start_from = self._now + RESTART_PAUSE
         self._processes.remove(process)
         process.close()
@@ -100,7 +100,7 @@ class Pool:
                 self._processes.append(Process(self._load, self._limits, self._now, is_replacement=is_replacement))
                 self._started += 1
             except OSError as error:
-                log.error("a process cannot start: %s. The supervisor keeps trying", error)
+                log.error("cannot start a worker process: %s. The supervisor keeps trying", error)
                 self._start_from = self._now + RESTART_PAUSE
 
     def _enforce(self, process: Process) -> None:

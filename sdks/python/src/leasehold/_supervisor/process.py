@@ -79,7 +79,7 @@ class Process:
     def _note_retirement(self, reason: str) -> None:
         self.is_retiring = True
         level = logging.WARNING if self.overdue else logging.INFO
-        log.log(level, "the process %s retires, because %s", self.pid, reason)
+        log.log(level, "recycling worker process %s, because %s", self.pid, reason)
 
     def retire(self) -> None:
         """Grants its request to retire."""
@@ -95,19 +95,19 @@ class Process:
 
     def kill_if_due(self, now: float) -> None:
         if not self.is_killed and (reason := self._reason_to_kill(now)):
-            log.warning("killing the process %s with its subprocesses, because %s", self.pid, reason)
+            log.warning("killing worker process %s and its subprocesses, because %s", self.pid, reason)
             self.kill()
 
     def _reason_to_kill(self, now: float) -> str | None:
         if self._exit_by < math.inf:
-            return "its worker has ended, and other code still runs" if now > self._exit_by else None
+            return "the worker has stopped, but other code keeps the process alive" if now > self._exit_by else None
         if self._is_spent:
-            return f"it is frozen, and the grace of {self.overdue} is over"
+            return f"it is frozen, and the grace period of {self.overdue} has expired"
         silence = now - self._heard_at
         if silence < STALL:  # A worker that is not frozen ends its stop by itself.
             return None
         if now > self._stopped_at + self._grace:
-            return "it is frozen, and the grace of the stop is over"
+            return "it is frozen, and the shutdown grace period has expired"
         if self._has_worked and silence > self._blocked_max:
             return f"it has been frozen for longer than blocked_max ({self._blocked_max:g} s)"
         return None

@@ -63,7 +63,9 @@ def _prepare_retry(lease: Lease, handler: Handler, error: BaseException, report:
     listed = None if isinstance(error, Undecodable) else terms.get("retryable_categories")
     if listed and (category := failure["failure_category"]) not in listed:
         if (base := retried_as(decisive(error), category, retry_on)) not in listed:
-            lease.warn_once(category, "%s is not retried, because its retry_on lacks %r", category)
+            lease.warn_once(
+                category, "%s is not retried, because retry_on does not include the error category %r", category
+            )
             return False
         failure["failure_category"] = base
     return bool(lease.task["retry_count"] < terms.get("max_retries", 0))
@@ -72,9 +74,9 @@ def _prepare_retry(lease: Lease, handler: Handler, error: BaseException, report:
 def _reason_to_park(run: Run, error: BaseException, report: Report, *, is_retried: bool) -> Misuse | None:
     """Returns the reason why a workflow whose handler has failed waits for new code, if it does."""
     if isinstance(error, Undecodable) and run.journal.is_begun:
-        return Misuse(f"the handler's arguments no longer fit: {error}")
+        return Misuse(f"the handler's arguments no longer match the stored payload: {error}")
     if _awaits_carried(error):
-        return Misuse("steps.carried returns its value at once; remove the await before it")
+        return Misuse("steps.carried() is not async; remove the await before it")
     if not run.parks_on_bug or is_retried:
         return None
 
@@ -83,17 +85,17 @@ def _reason_to_park(run: Run, error: BaseException, report: Report, *, is_retrie
         return StepBug(reason, run.outcomes.failed)
     has_steps = run.journal.is_begun or run.queue or run.late
     if has_steps and not any(map(is_deliberate, leaves(error))):
-        return Misuse(f"the handler has a bug: {reason}")
+        return Misuse(f"the handler failed outside a step: {reason}")
     return None
 
 
 def _log_failure(lease: Lease, handler: Handler, error: BaseException, report: Report) -> None:
     if report.arguments["failure_category"] == "deadlock" and _older.is_newer_message(lease.mailbox):
         # The server runs it again, or passes the error to its asker.
-        lease.log.info("%s (%s) gives way in a deadlock: %s", lease.id, handler.kind, error)
+        lease.log.info("%s (%s) was aborted to resolve a deadlock: %s", lease.id, handler.kind, error)
     else:
         trace = None if isinstance(error, Permanent | Transient) else error
-        lease.log.warning("%s (%s) has failed: %s", lease.id, handler.kind, error, exc_info=trace)
+        lease.log.warning("%s (%s) failed: %s", lease.id, handler.kind, error, exc_info=trace)
 
 
 def _unwind(run: Run, handler: asyncio.Task[Report]) -> None:
@@ -144,9 +146,9 @@ class Attempts:
                 lease.is_ending = False
                 return True
         except LeaseLost:
-            lease.log.debug("%s has ended, or runs elsewhere", lease.id)
+            lease.log.debug("lost the lease of %s: it has finished, or runs on another worker", lease.id)
         except LeaseholdError as error:
-            lease.log.warning("%s cannot be reported, so its lease lapses: %s", lease.id, error)
+            lease.log.warning("cannot report the outcome of %s, so the lease will expire: %s", lease.id, error)
         finally:
             free_slot()
         if lease.lingers and not self.is_closed:
@@ -183,7 +185,7 @@ class Attempts:
         check_terms(lease, handler)
         takes_steps = handler.takes_steps
         if takes_steps and not steps:
-            return later(lease, "the server serves no steps; upgrade all its nodes, and run `leasehold migrate`")
+            return later(lease, "the server is too old for steps; upgrade all nodes, and run `leasehold migrate`")
         try:
             await coding.open_task(lease)
             journal = await self.cache.take(lease) if steps and (takes_steps or steps["length"]) else None
@@ -191,13 +193,16 @@ class Attempts:
             is_parked = await coding.park(lease, error, takes_steps=takes_steps)
             return None if is_parked else ever_later(lease, str(error))
         except LeaseholdError as error:
-            return later(lease, f"its journal cannot be read: {error}")
+            return later(lease, f"cannot read the journal: {error}")
         if journal:
             if takes_steps:
                 return await self._with_steps(lease, handler, journal)
             self.cache.put(lease, journal)
             if journal.is_begun:
-                return later(lease, f"it has steps, but this worker has no handler for {kind!r} that takes steps")
+                return later(
+                    lease,
+                    f"the execution has stored steps, but this worker has no handler for {kind!r} that takes steps",
+                )
         return await self._without_steps(lease, handler)
 
     async def _without_steps(self, lease: Lease, handler: Handler) -> Report | None:
@@ -273,7 +278,9 @@ class Attempts:
         except BaseException as error:
             if lease.reason or (run and run.is_over):
                 if isinstance(error, Exception):
-                    lease.log.warning("the handler of %s raised while it was unwound", lease.id, exc_info=error)
+                    lease.log.warning(
+                        "the handler of %s raised an exception while it was being stopped", lease.id, exc_info=error
+                    )
                 return GIVE_BACK
             report = failed_under(lease, error)
             if run and handler.actor and not run.activation and isinstance(error, Unreadable):
@@ -298,7 +305,7 @@ class Attempts:
         for name in run.outcomes.failed:
             if not self._delayed_on.is_new((run.lease.id, run.journal.place(name))):
                 remedy = "raise Delay in the step's body, or return it from on_error"
-                text = f"%s delays again on the stored error of step %r, which no run retries; {remedy}"
+                text = f"%s delays again on the stored error of step %r, but that step will not be retried; {remedy}"
                 run.lease.warn_once("", text, name)
 
     async def _report(self, lease: Lease, report: Report) -> bool:
@@ -333,6 +340,6 @@ class Attempts:
                 # An older server lacks that call.
                 await lease.call("delay", {"delay_until": lease.claimed_at})
             else:
-                reason = f"the {report.operation} was refused: {refusal}"
+                reason = f"the server rejected the {report.operation} request: {refusal}"
                 await self._report(lease, failed(Permanent(reason, category="handler_result")))
         return True

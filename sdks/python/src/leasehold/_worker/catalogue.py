@@ -77,7 +77,7 @@ async def keep_declared(
                 if is_outage(error):
                     pause = 10
                 elif not _lacks_catalogue(error):
-                    warnings.append(f"the worker's tasks are not declared: {error}")
+                    warnings.append(f"cannot declare this worker's tasks to the server, but they still run: {error}")
         for warning in filter(warned.is_new, warnings):
             log.warning("%s", warning)
         await asyncio.sleep(pause)
@@ -90,8 +90,11 @@ def check_terms(lease: Lease, handler: Handler) -> None:
         if lacked := ", ".join(
             one for one in members if handler.options.get(one) and not lease.terms.get(members[one])
         ):
-            remedy = "options travel with the submit, so submit it by its Task, or with --as-declared"
-            lease.warn_once(lacked, f"%s runs without the {lacked} of its task %r; {remedy}", handler.kind)
+            remedy = (
+                "these options are set at submit time, so submit the Task object, "
+                "or use `leasehold submit --as-declared`"
+            )
+            lease.warn_once(lacked, f"%s runs without the {lacked} that the task %r declares; {remedy}", handler.kind)
 
 
 class UnknownKinds:
@@ -108,15 +111,15 @@ class UnknownKinds:
                 raise
             return self._decide(lease)
         if answer["outcome"] == "failed":
-            lease.log.warning("%s has failed: %s", lease.id, answer["reason"])
+            lease.log.warning("%s failed: %s", lease.id, answer["reason"])
         elif answer["is_first"]:
-            lease.warn_once(answer["reason"], "%s is given back: %s", answer["reason"] + unknown_kind_hint())
+            lease.warn_once(answer["reason"], "returning %s to the queue: %s", answer["reason"] + unknown_kind_hint())
         return None
 
     def _decide(self, lease: Lease) -> Report:
         task, seen = lease.task, self._first_seen
         kind, lane = task["execution_kind"], task["lane_id"]
-        remedy = "a child or an undo has its parent's lane, unless its task names one"
+        remedy = "a child or an undo runs in its parent's lane, unless its task sets a lane"
         reason = f"this worker has no handler for the kind {kind!r} in the lane {lane!r}; {remedy}"
         since = seen.pop(lease.id, lease.claimed_at)
         must_wait = (task.get("steps") or {}).get("length") or task["tags"].get("leasehold.role") == "undo"

@@ -51,15 +51,17 @@ class _WaitingTask(Waiter):
         # After a cancel, the server still takes the result of a step, whose undo must run.
         is_needed = self._lease.lingers and self._operation == "write_steps" and stalls < 2
         if self._lease.is_lost and not is_needed:
-            raise (Unreachable if self._operation else CodecError)("the task ended while it waited for the store")
+            raise (Unreachable if self._operation else CodecError)(
+                "the task ended while it was waiting for the codec's store"
+            )
 
     async def report(self, stall: str | None) -> None:
         if stall:
-            self._lease.log.warning("%s waits: %s", self._lease.id, stall)
+            self._lease.log.warning("%s is waiting for the codec: %s", self._lease.id, stall)
         # The transfer must go on even if the server is away, or the lease has just ended.
         (error,) = await asyncio.gather(_show(self._lease, stall), return_exceptions=True)
         if error:
-            self._lease.log.debug("the cause of a wait is not stored: %r", error)
+            self._lease.log.debug("cannot report the codec's status to the server: %r", error)
 
 
 async def encoded(lease: Lease, operation: str, arguments: Json) -> Json:
@@ -67,7 +69,7 @@ async def encoded(lease: Lease, operation: str, arguments: Json) -> Json:
     if operation not in REQUESTS:
         return arguments
     if lease.codec._layers and any(frame.get("mode") == "summary" for frame in arguments.get("frames", ())):
-        lease.warn_once("", "%s writes a summary, which stays readable because the server merges it")
+        lease.warn_once("", "%s writes a summary, which is stored unencrypted because the server has to merge it")
 
     waiter = partial(_WaitingTask, lease, operation)
     pause, actor = 0.0, lease.mailbox.get("name")
@@ -79,7 +81,7 @@ async def encoded(lease: Lease, operation: str, arguments: Json) -> Json:
                 error._lease_call = operation
                 raise
             if not pause:
-                lease.log.warning("%s waits: %s", lease.id, error)
+                lease.log.warning("%s is waiting for the codec: %s", lease.id, error)
                 await _show(lease, error)
         else:
             if pause:
@@ -185,8 +187,8 @@ async def check_adoption(lease: Lease, spawn: Json) -> None:
         lease.log.debug("the payload of %s cannot be checked: %s", spawn["child_id"], error)
         return
     if payload not in (b"", b"null") and (not payload.startswith(MARK) or b'"digests":["sha256:' in payload):
-        fault = "which keeps its payload from before the encryption; rename the step if that has changed"
-        lease.warn_once("", f"%s goes on with the earlier child of step %r, {fault}", spawn["name"])
+        fault = "whose payload predates encryption and cannot be compared; rename the step if the payload has changed"
+        lease.warn_once("", f"%s reuses the earlier child of step %r, {fault}", spawn["name"])
 
 
 async def park(lease: Lease, error: CodecError, *, takes_steps: bool) -> bool:
@@ -194,7 +196,7 @@ async def park(lease: Lease, error: CodecError, *, takes_steps: bool) -> bool:
     await _show(lease, error)
     if not (takes_steps and (steps := lease.task.get("steps"))):
         return False
-    lease.log.error("%s waits: %s", lease.id, error)
+    lease.log.error("%s is waiting for the codec: %s", lease.id, error)
     last = {"execution_id": lease.id, "after": max(steps["length"] - DOUBLINGS_MAX, 0)}
     newest = reversed((await lease.repeat_uncoded("list_steps", last))["items"])
     parks = sum(one["kind"] == "error" for one in takewhile(lambda one: "name" not in one, newest))
@@ -209,7 +211,7 @@ async def park(lease: Lease, error: CodecError, *, takes_steps: bool) -> bool:
     try:
         return bool((await lease.call("write_steps", write))["outcome"] == "parked")
     except Refused as refusal:
-        lease.log.warning("%s cannot park: %s", lease.id, refusal)
+        lease.log.warning("cannot park %s: %s", lease.id, refusal)
         return False
 
 

@@ -121,5 +121,5 @@ def _tasks(rows: list[list[Any]], payloads: bytes) -> list[Json]:
             task["steps"] = members["steps"].copy()
         tasks.append(task)
     if end != len(payloads):
-        raise ValueError("the payloads do not have the sizes of their tasks")
+        raise ValueError("invalid poll response: the payload sizes do not match the data received")
     return tasks

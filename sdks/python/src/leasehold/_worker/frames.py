@@ -78,7 +78,7 @@ class Frames:
     async def append(self, frame: Json, size: int, *, is_text: bool = False) -> None:
         """Buffers a frame while one append is under way. Raises the refusal of an earlier one."""
         if (stored := self._lease.codec._inline_size(size)) > FRAME_BYTES_MAX:
-            raise ValueError(f"the frame has {stored} bytes, at most {FRAME_BYTES_MAX}; emit it in parts")
+            raise ValueError(f"the frame is {stored} bytes, but the limit is {FRAME_BYTES_MAX}; emit it in parts")
         if await self._admit(own := output.get()):
             is_json = _is_json_document(frame["payload"]) if is_text else size > 0 and "encoding" not in frame
             self._add(_Buffered(frame, size, is_json=is_json), own)

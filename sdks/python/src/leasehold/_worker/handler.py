@@ -53,7 +53,9 @@ class Handler:
         self.task = as_task(task)
         self.kind, self.options = self.task.kind, self.task.options
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-            raise TypeError(f"the handler of {self.kind!r} yields; return its result, and stream with ctx.emit")
+            raise TypeError(
+                f"the handler of {self.kind!r} must not be a generator; return the result, and stream with ctx.emit"
+            )
         self.is_async = any(
             map(inspect.iscoroutinefunction, (function, inspect.unwrap(function), type(function).__call__))
         )
@@ -68,7 +70,7 @@ class Handler:
             positional, named = self._arguments(None, None, None)
             signature.bind(*positional, **named)
         except TypeError as error:
-            advice = "it may take the payload first, and then parameters named steps and ctx"
+            advice = "a handler can take the payload first, and then parameters named steps and ctx"
             raise TypeError(f"the handler of {self.kind!r} cannot be called ({error}); {advice}") from None
 
     @cached_property
@@ -88,7 +90,7 @@ class Handler:
         try:
             return decode(data, self.types[0]) if self._payload else None
         except Misfit as error:
-            reason = f"the payload does not fit {self.kind!r}: {error}"
+            reason = f"invalid payload for {self.kind!r}: {error}"
             raise Undecodable(reason, category="extractor_payload_decode") from None
 
     def _publish(self, run: Run | None, steps: object, ctx: object) -> None:
@@ -109,8 +111,8 @@ class Handler:
     async def _value(self, lease: Lease, run: Run | None, middleware: Sequence[Middleware]) -> Any:
         payload = self._decode(data := lease.payload)
         if self._gets_steps and self._payload and data and (field := varying_field(data, payload, self.types[0])):
-            remedy = "send it with the payload, or make it in a step"
-            lease.warn_once("", f"the payload of %s lacks %s, whose default is new on each run; {remedy}", field)
+            remedy = "include the field in the payload, or compute it in a step"
+            lease.warn_once("", f"the payload of %s omits %s, whose default changes on each run; {remedy}", field)
         steps, ctx = Steps(run) if run else None, Context(lease)
         if not self.is_async:
             return await self._in_thread(

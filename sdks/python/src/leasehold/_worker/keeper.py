@@ -49,7 +49,7 @@ if hasattr(os, "register_at_fork"):
 def script_command(module: ModuleType) -> list[str]:
     """Returns the command that runs a module on the standard library alone. Raises `OSError` if there is none."""
     if getattr(sys, "frozen", False) or not sys.executable:
-        raise OSError("the program has no separate interpreter")
+        raise OSError("this program has no separate Python interpreter")
     path = module.__file__ or ""  # In a zipapp this is no file.
     return [
         sys.executable,
@@ -161,15 +161,15 @@ class Keeper:
         try:
             await batcher.call("renew", lambda: arguments, before_retry=lease.check_renewal)
         except LeaseholdError as error:
-            lease.log.debug("%s is not renewed: %s", lease.id, error)  # The polls report an outage.
+            lease.log.debug("cannot renew the lease of %s: %s", lease.id, error)  # The polls report an outage.
             if isinstance(error, Refused) and error.code in keeper_process.LEASE_LOST:
                 lease.lose(error.details)
             return
         self.note_renewal(lease)
         if self._failure not in ("", self._logged):
             self._logged = self._failure
-            consequence = "the worker renews them itself, and loses them if a handler blocks its event loop"
-            self._log.warning("the keeper of leases fails (%s); %s", self._failure, consequence)
+            consequence = "the event loop renews leases instead, so a handler that blocks it may lose its lease"
+            self._log.warning("the process that renews leases is failing (%s); %s", self._failure, consequence)
 
     def note_renewal(self, lease: Lease) -> None:
         """Notes a renewal over the worker's own connection."""
@@ -268,10 +268,10 @@ class Keeper:
     def _replace_if_dead(self) -> None:
         if self._process and (code := self._process.poll()) is not None:
             self.close()
-            before, self._failure = self._failure, f"it has ended with {code}"
+            before, self._failure = self._failure, f"it exited with code {code}"
             # Two equal exits without a renewal between them show that it cannot run here. A kill shows nothing.
             if code < 0 or before != self._failure:
-                self._log.warning("the keeper of leases has ended with %s; starting another", code)
+                self._log.warning("the process that renews leases exited with code %s; starting another", code)
                 self._start()
 
     def _write(self, *, is_alive: bool = True) -> None:

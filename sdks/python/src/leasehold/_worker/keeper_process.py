@@ -280,12 +280,12 @@ class Keeper:
     def report_stall(self, executions: list[str], silence: float) -> None:
         tasks = ", ".join(executions[:20]) or "code outside its tasks"
         text = (
-            f"leasehold: the worker is blocked for {silence:.0f} s while it runs {tasks}. "
-            "Either an async def makes a blocking call, which belongs in a thread, "
-            "or a call such as a regular expression holds the interpreter lock, and needs a process of its own."
+            f"leasehold: the worker has been blocked for {silence:.0f} s while running {tasks}. "
+            "If an async def makes a blocking call, move that call to a thread. "
+            "If a call holds the GIL, as a slow regular expression does, move it to a separate process."
         )
         if not self.is_supervised:
-            text += " A time limit ends such a call only in a worker that is started with --processes."
+            text += " A timeout can only stop such a call if you start the worker with --processes."
         print(text, file=sys.stderr)
         if self.can_signal:
             os.kill(os.getppid(), signal.SIGURG)
@@ -377,7 +377,7 @@ class Keeper:
             if (advice := response.getheader("Retry-After", "")).isdecimal():
                 self.retry_at = time.monotonic() + capped_advice(int(advice), self.lease)
             if response.status not in (200, *refusals):
-                raise OSError(f"POST {route} is answered with {response.status}")
+                raise OSError(f"POST {route} returned HTTP {response.status}")
             answers = list(json.load(response)["items"]) if route == "/v1/batch" else []
             self.report("")
             return answers

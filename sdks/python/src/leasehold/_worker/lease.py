@@ -222,8 +222,10 @@ class Lease:
             return
         self.has_lapsed = True
         self._interrupt_if_lapsed()
-        effect = "Its handler is cancelled" if self.reason else "Its outcome is kept until the server answers"
-        self.log.warning("the lease of %s has lapsed, because the server has confirmed no renewal. %s", self.id, effect)
+        effect = "The handler is cancelled" if self.reason else "The outcome is kept until the server responds"
+        self.log.warning(
+            "the lease of %s has expired, because the server did not confirm a renewal. %s", self.id, effect
+        )
 
     def restore(self) -> None:
         """Notes a successful renewal, which undoes a lapse that has not cancelled the handler."""
@@ -276,7 +278,7 @@ class Lease:
     def check_renewal(self) -> None:
         """Fails a renewal during the pause, as an outage would."""
         if self.is_renewal_paused:
-            raise Unreachable(f"a request is not sent, because its renewal would time {self.id} out")
+            raise Unreachable(f"the request was not sent, because renewing the lease now would make {self.id} time out")
 
     @property
     def awaits_start(self) -> bool:

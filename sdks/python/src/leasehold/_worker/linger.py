@@ -39,7 +39,9 @@ async def let_go(lease: Lease, grace: float, run: Run | None = None) -> None:
             break
         pause = min(lease.task["lease_ttl_ms"], LINGER_MS_MAX) / 3000
     if run and (lost := [entry.members["name"] for entry in run.queue if "undo" in entry.members]):
-        lease.log.warning("%s has lost its lease, so the effects of these steps may have no undo: %s", lease.id, lost)
+        lease.log.warning(
+            "%s lost its lease before these steps were stored, so their undos may not run: %s", lease.id, lost
+        )
     if lease.lingers:
         # While it lingers the call is retried, so a 429 does not keep its successors waiting until it expires.
         with suppress(LeaseLost, LeaseholdError, TimeoutError):  # Nothing waits for this lease, or it expires.
@@ -60,7 +62,7 @@ async def _keep(lease: Lease, run: Run | None) -> bool:
                 await _write(lease, [run.queue[0]])
             run.queue.popleft()
     except (LeaseLost, LeaseholdError) as error:
-        lease.log.debug("the lease of %s does not linger: %r", lease.id, error)
+        lease.log.debug("cannot keep the lease of %s open for unfinished work: %r", lease.id, error)
         return False
     return True
 

@@ -63,7 +63,9 @@ class MethodHandler(Handler):
         assert run
         if (part := lease.mailbox).get("name") != self.actor or part.get("ordered"):
             remedy = "send it with client.actor or `leasehold actor tell`"
-            raise Permanent(f"{self.kind} is a method, but was submitted as a task; {remedy}", category="actor_misused")
+            raise Permanent(
+                f"{self.kind} is an actor method, but was submitted as a task; {remedy}", category="actor_misused"
+            )
         snapshot = json.loads(part["stored"])
         before = Stored.of(snapshot)
         front = {"execution_id": lease.task["execution_id"], "sent_at": part.get("sent_at")}
@@ -108,7 +110,7 @@ class MethodHandler(Handler):
     async def _call_follower(self, run: Run, payload: Any) -> Any:
         """Runs on the event loop in both styles, because a pure method does not block."""
         if payload is None and self.method.has_default:
-            raise LookupError("a follower's null may be an argument, or none")
+            raise LookupError("cannot batch a null payload, which may mean either None or the default argument")
         assert run.activation
         arguments, _ = self._arguments(self._decode(to_json(payload)), None, None)
         value = self.function(run.activation.state.actor, *arguments)

@@ -51,7 +51,7 @@ GIVE_BACK = Report("give_back", {"started": True})
 
 def later(lease: Lease, reason: str, pause_ms: int = GIVE_BACK_MS) -> Report:
     """Gives back a task that this worker cannot run now."""
-    lease.log.warning("%s is given back for %d s: %s", lease.id, pause_ms // 1000, reason)
+    lease.log.warning("returning %s to the queue for %d s: %s", lease.id, pause_ms // 1000, reason)
     return Report("delay", {"delay_until": lease.claimed_at + pause_ms})
 
 
@@ -67,10 +67,10 @@ def completed(value: Any, declared: Any, codec: Codec) -> Report:
     try:
         result = encode(value, declared)
     except Misfit as error:
-        return failed(Permanent(f"the result does not fit its task: {error}", category="handler_result"))
+        return failed(Permanent(f"invalid result for this task: {error}", category="handler_result"))
     if (size := codec._size(len(result.data))) > RESULT_BYTES_MAX:
         remedy = "store it elsewhere and return a reference"
-        reason = f"payload_too_large: the result has {size} bytes, at most {RESULT_BYTES_MAX}; {remedy}"
+        reason = f"payload_too_large: the result is {size} bytes, but the limit is {RESULT_BYTES_MAX}; {remedy}"
         return failed(Permanent(reason, category="handler_result"))
     return Report("complete", result.member("result", "result_payload"), size)
 

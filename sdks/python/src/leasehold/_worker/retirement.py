@@ -28,7 +28,7 @@ class Supervision:
 
 
 def overdue_reason(execution_id: str) -> str:
-    return f"a cancelled handler of {execution_id} has outlasted its grace"
+    return f"a cancelled handler of {execution_id} did not stop within the grace period"
 
 
 class Retirement:
@@ -50,7 +50,7 @@ class Retirement:
         limit = self._limits.memory
         if limit is not None and not self._is_replacement and (used := resident_memory()) > limit:
             fault = f"--max-memory is {format_memory(limit)}, but the idle worker already uses {format_memory(used)}"
-            raise ValueError(f"{fault}; leave room for its tasks, as with --max-memory {2 * used // MIB}MiB")
+            raise ValueError(f"{fault}; allow extra memory for tasks, for example --max-memory {2 * used // MIB}MiB")
 
     def check_memory(self) -> None:
         """Retires above the limit, but not before the first task, so that each process does some work."""
@@ -95,7 +95,7 @@ class Retirement:
         """Retires when the supervisor allows it, and stops when that has died."""
         with suppress(ConnectionError):
             while await asyncio.get_running_loop().sock_recv(self.link.socket, 1):
-                self._retire_now("a cancelled handler has outlasted its grace")
+                self._retire_now("a cancelled handler did not stop within the grace period")
         stop()
 
     async def watch(self, held: Collection[Lease], on_drained: Callable[[], None], stop: Callable[[], None]) -> None:

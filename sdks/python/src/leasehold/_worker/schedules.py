@@ -45,19 +45,19 @@ class Schedules:
             except LeaseholdError as error:
                 if isinstance(error, Refused) and not is_outage(error) and (owner, namespace) not in self._declared:
                     raise
-                self._log.debug("the schedules of %s are not declared yet: %s", owner, error)
+                self._log.debug("cannot declare the schedules of %s yet, and will retry: %s", owner, error)
                 pause = 10
         return pause
 
 
 def _schedule_warnings(owner: str, answer: Json) -> list[str]:
     warnings = list(answer.get("warnings") or ())
-    subject, remedy = f'the schedules of the owner "{owner}"', "give each service its own owner"
+    subject, remedy = f'the schedules of the owner "{owner}"', "use a different owner for each service"
     if retired := ", ".join(answer.get("retired") or ()):
         warnings.append(
             f"{subject} no longer include {retired}, which are retired; if another service declares them, {remedy}"
         )
     if answer.get("outcome") == "superseded":
-        fault = "are superseded by a newer set, so this worker's are not in force"
+        fault = "are superseded by a newer set, so this worker's schedules are ignored"
         warnings.append(f"{subject} {fault}; that is normal during a deployment, otherwise {remedy}")
     return warnings

@@ -132,7 +132,11 @@ class Service:
             lanes = worker._lanes_of(actors=False) or []
             chores.append(self._chore(keep_declared(self._transport, worker._handlers.values(), lanes, self._log)))
             for lane in {*lanes} & {*(worker._lanes_of(actors=True) or ())}:
-                self._log.warning("the tasks of the lane %r can take all slots of its actors; give each a lane", lane)
+                self._log.warning(
+                    "tasks and actors share the lane %r, so tasks can take all slots from the actors; "
+                    "use separate lanes",
+                    lane,
+                )
             schedules = Schedules(worker, self._transport)
             pause = await schedules.declare()
             polling = [self._chore(self._poll(slots, waits=waits)) for slots in self._slots for waits in (True, False)]
@@ -200,7 +204,9 @@ class Service:
             if not 0 < len(self._tasks) - len(self._running()) < unreported:
                 break
         for lease in self._running():
-            lease.log.warning("the handler of %s has not stopped; its lease lapses", lease.id)
+            lease.log.warning(
+                "the handler of %s did not stop in time for the shutdown, so its lease will expire", lease.id
+            )
 
     def _offer(self, lanes: list[str], *, has_actors: bool) -> Json:
         worker = self._worker
@@ -299,7 +305,7 @@ class Service:
                 continue
             slots.release(credits)
             if waits and outages:
-                self._log.info("the server answers again")
+                self._log.info("the server is reachable again")
 
             # An answer may have lain unread while the loop was blocked.
             took = time.monotonic() - sent
@@ -339,7 +345,9 @@ class Service:
         if self._retirement and lease in slots.running:
             self._retirement.check_memory()
         if lease.timing and lease.timing.is_late and lease in slots.running:
-            lease.log.debug("%s goes back to its queue, because it has waited too long for its time limit", lease.id)
+            lease.log.debug(
+                "returning %s to the queue, because it used too much of its timeout waiting to start", lease.id
+            )
             self._starts.note_return(lease)
             self._throttles[slots].note_return(lease.timing)
         slots.leave(lease)
@@ -359,7 +367,7 @@ class Service:
             while await self.attempts.run(lease, turn, lambda: self._free_slot(slots, lease), is_late=is_late):
                 (turn,) = slots.enter([lease], self._is_limited)
         except Exception:
-            lease.log.exception("%s cannot be run, so its lease lapses", lease.id)
+            lease.log.exception("cannot run %s, so its lease will expire", lease.id)
         finally:
             self._keeper.drop(lease)
             self._starts.leave(lease)
@@ -374,12 +382,14 @@ class Service:
             now = time.monotonic()
             self._keeper.tick()
             if now - last > STALL:
-                self._log.warning("the event loop was blocked for %.0f s; standard error has the stacks", now - last)
+                self._log.warning(
+                    "the event loop was blocked for %.0f s; see standard error for stack traces", now - last
+                )
             if self._retirement or all(sum(map(_is_stuck, slots.running)) < slots.count for slots in self._slots):
                 useful = now
             elif now - useful > STUCK_MAX:
-                remedy = "let long handlers watch ctx.cancelled, or start the worker with --processes"
-                raise LeaseholdError(f"cancelled handlers hold all slots; {remedy}")
+                remedy = "check ctx.cancelled in long handlers, or start the worker with --processes"
+                raise LeaseholdError(f"all slots are occupied by cancelled handlers that have not stopped; {remedy}")
             last = now
 
     async def _stay_listed(self) -> None:
@@ -391,7 +401,9 @@ class Service:
             try:
                 await self._transport.call("register_worker", entry, repeat=True, overload_max=PATIENCE)
             except LeaseholdError as error:
-                self._log.debug("the worker is not listed, and works all the same: %s", error)
+                self._log.debug(
+                    "cannot register this worker in the server's worker list, but it still runs tasks: %s", error
+                )
             await asyncio.sleep(10)
 
 

@@ -143,7 +143,9 @@ class Slots:
             # A long queue in the worker would stand before the turns of all other keys.
             self._prefetch = self.count
             fair.log.warning(
-                "the lane %r is fair, so this worker prefetches at most %d tasks", fair.task["lane_id"], self.count
+                "the lane %r uses fair scheduling, so this worker prefetches at most %d tasks",
+                fair.task["lane_id"],
+                self.count,
             )
             while self.room < 0 and self._priorities:
                 self.leave(next(reversed(self._waiting[self._priorities[0]])))

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from ..context import Context, SyncContext
     from ..steps.run import Run
 
-_OUTSIDE = "which a later run skips; return the value, and use it outside the body"
+_OUTSIDE = "which is skipped when the method resumes; return a value from the step, and make the change outside it"
 
 current: ContextVar[Activation | None] = ContextVar("activation", default=None)
 
@@ -58,11 +58,15 @@ class Activation:
         self._describe: Callable[[Any], bytes] = dump
         object.__setattr__(self.state.actor, "__activation__", self)
         if unknown := ", ".join(self.state.unknown):
-            lease.warn_once(unknown, "%s keeps members of its actor's state that this code lacks: %s", unknown)
+            lease.warn_once(
+                unknown,
+                "%s: the stored actor state has fields that this code does not declare, which are preserved: %s",
+                unknown,
+            )
 
     def context(self) -> Context | SyncContext:
         if not self.ctx:  # A follower has no lease, so it is left out and runs as the next front.
-            raise self.misuse("it uses ctx in a batch")
+            raise self.misuse("ctx is not available in a batched call")
         return self.ctx
 
     def misuse(self, reason: str, line: str | None = None) -> Permanent:
@@ -79,8 +83,8 @@ class Activation:
 
     def check_ask(self, to: Address[Any]) -> None:
         if to in self._told:
-            remedy = "tells leave when the method returns, so use two asks or two tells"
-            self.lease.warn_once(to.name, f"%s asks %s after a tell, which the ask overtakes; {remedy}", to)
+            remedy = "tells are only sent when the method returns, so use two asks or two tells if the order matters"
+            self.lease.warn_once(to.name, f"%s asks %s after a tell, but the ask arrives first; {remedy}", to)
 
     def keep_defaults(self, run: Run) -> None:
         """Queues the defaults that another run would draw anew, ahead of the first step that may use them."""
@@ -106,17 +110,23 @@ class Activation:
 
     def _check_place(self, deed: str) -> None:
         if self.is_over:
-            raise RuntimeError(f"{self.method.kind} {deed} after its end; await that work in the method")
+            raise RuntimeError(
+                f"{self.method.kind} {deed} after the method has returned; await that work in the method"
+            )
         if current_body.get():  # The body goes on, so that its result and its undo are stored.
-            self.misuse(f"it {deed} in the body of a step, {_OUTSIDE}")
+            self.misuse(f"the method {deed} in the body of a step, {_OUTSIDE}")
 
     def check_send(self, to: Address[Any], namespace: str | None, *, waits: bool) -> None:
         """Refuses a client's send that would outlive a failure, or would wait for this very message."""
         own = self.lease.task["namespace"]
         if waits and to == self.address and (namespace or own) == own:
-            raise self.misuse("a client asks the method's own actor, which waits for it; call the method directly")
+            raise self.misuse(
+                "the method asks its own actor through a client, which would deadlock; call the other method directly"
+            )
         if not current_body.get():
-            raise self.misuse(f"a client sends to {to}, which each run would repeat; use self.tell or steps.ask")
+            raise self.misuse(
+                f"a message sent to {to} through a client would be repeated on each run; use self.tell or steps.ask"
+            )
 
     def mark(self) -> None:
         self._mark = self._snapshot()
@@ -146,16 +156,22 @@ class Activation:
         try:
             result = encode(value, self.method.task.output)
             if not result.is_json:
-                raise Misfit("it is bytes; return JSON")
+                raise Misfit("an actor method cannot return bytes; return a JSON value")
             if (size := codec._size(len(result.data))) > MESSAGE_BYTES_MAX:
-                raise Misfit(f"payload_too_large: it has {size} bytes, at most {MESSAGE_BYTES_MAX}; return a reference")
+                raise Misfit(
+                    f"payload_too_large: it is {size} bytes, but the limit is {MESSAGE_BYTES_MAX}; "
+                    "store it elsewhere and return a reference"
+                )
             subject = "state"
             stored = self.state.result(codec)
         except Misfit as error:
             reason = f"the {subject} of {self.method.kind} cannot be stored: {error}"
             raise Permanent(reason, category="handler_result") from None
         if (size := codec._size(len(stored.data or b""))) > STATE_BYTES_MAX // 2:
-            text = f"%s leaves a state of %d bytes in %s, of at most {STATE_BYTES_MAX}; spread it over more keys"
+            text = (
+                f"%s stores %d bytes of state in %s, over half of the limit of {STATE_BYTES_MAX}; "
+                "split the state across more actor keys"
+            )
             self.lease.warn_once(self.address, text, size, self.address)
         message = present(
             execution_id=id,

@@ -50,7 +50,9 @@ class Actor(BaseModel):
         if name is not None:
             cls.__leasehold_actor__ = Definition(cls, name, options.pop("schema", 1), options)
         elif options:
-            raise TypeError(f"{cls.__name__} has options but no name; a class without a name is only a base")
+            raise TypeError(
+                f"{cls.__name__} has actor options but no name; add name=, or remove the options if it is a base class"
+            )
 
     @classmethod
     def at(cls, key: Key) -> Address[Self]:
@@ -136,7 +138,8 @@ class Actor(BaseModel):
             times["at"] = instant(options.pop("at"), "at")
         if len(times) != 1 and times.keys() != {"at", "every_ms"}:
             raise TypeError(
-                "remind takes one time: a duration as after, within or every, or a datetime as at; every may have an at"
+                "remind() needs exactly one of after, within, every (durations) or at (a datetime), "
+                "or every together with at"
             )
         activation = _running(self)
         message = activation.address._message(activation.lease.codec, method, arguments, options)
@@ -154,5 +157,8 @@ class Actor(BaseModel):
 def _running(actor: Actor) -> Activation:
     activation: Activation | None = getattr(actor, "__activation__", None)
     if not activation:
-        raise RuntimeError(f"this {type(actor).__name__} is only a state; send it a message through client.actor")
+        raise RuntimeError(
+            f"this {type(actor).__name__} is only a copy of the state, not a running actor; "
+            "call the method through client.actor"
+        )
     return activation

@@ -83,12 +83,16 @@ class Method:
         arguments = parameters[: len(parameters) - takes_steps]
         self.argument = arguments[0] if arguments else None
         if name in _RESERVED:
-            raise TypeError(f"{self.kind}: every actor has a member {name!r}; give the method another name")
+            raise TypeError(f"{self.kind}: the name {name!r} is reserved on actors; rename the method")
         if len(arguments) > 1 or any(one.kind > one.POSITIONAL_OR_KEYWORD or one.name == "ctx" for one in arguments):
             remedy = "put several values into one model, use self.ctx, or begin a helper's name with an underscore"
-            raise TypeError(f"{self.kind}: a method takes at most one argument, and then steps; {remedy}")
+            raise TypeError(
+                f"{self.kind}: an actor method takes at most one argument, optionally followed by steps; {remedy}"
+            )
         if self.is_pure and takes_steps:
-            raise TypeError(f"{self.kind}: a pure method takes no steps; remove one of the two")
+            raise TypeError(
+                f"{self.kind}: a pure method cannot use steps; remove the steps parameter or the pure option"
+            )
         self.untyped: Task[Any, Any] = Task(self.kind, **self.options)
 
     @cached_property
@@ -96,7 +100,9 @@ class Method:
         """Has the annotated types. They are read at the first use, because they may be defined after the class."""
         types = annotated_types(self.function, self.argument, {self.actor.model.__name__: self.actor.model})
         if bytes in types:
-            raise TypeError(f"{self.kind}: arguments and results are JSON; send bytes as text or by a reference")
+            raise TypeError(
+                f"{self.kind}: arguments and results must be JSON; encode bytes as a string, or pass a reference"
+            )
         return Task(self.kind, *types, **self.options)
 
     @property
@@ -115,22 +121,22 @@ class Definition:
     def __init__(self, model: type[Actor], name: str, schema: int, options: Mapping[str, Any]) -> None:
         check_mailbox(name, "key", is_actor=True)
         if type(schema) is not int or not 1 <= schema < 2**32:
-            raise ValueError(f"schema: {schema!r}; give a whole number, 1 or more")
+            raise ValueError(f"schema must be a positive integer, got {schema!r}")
         self.model, self.name, self.schema, self.options = model, name, schema, check_options(options, MethodOptions)
         for field, info in model.model_fields.items():
             if field in MEMBERS:
-                raise TypeError(f"{name}: every actor has a member {field!r}; give the field another name")
+                raise TypeError(f"{name}: the name {field!r} is reserved on actors; rename the field")
             if info.is_required():
-                raise TypeError(f"{name}: the field {field!r} needs a default, with which a new actor begins")
+                raise TypeError(f"{name}: the field {field!r} needs a default, which is its value in a new actor")
         if inspect.isfunction(inspect.getattr_static(model, "migrate")):
-            raise TypeError(f"{name}: migrate runs before there is a state; declare it with @classmethod")
+            raise TypeError(f"{name}: migrate runs before the state is loaded; declare it with @classmethod")
         self.methods = {name: Method(self, name, function) for name, function in _public_functions(model).items()}
 
     @staticmethod
     def of(model: object) -> Definition:
         definition: Definition | None = vars(model).get("__leasehold_actor__") if isinstance(model, type) else None
         if not definition:
-            raise TypeError(f'{model!r} is no class of an actor; declare one as class Cart(Actor, name="cart")')
+            raise TypeError(f'{model!r} is not an actor class; declare one like class Cart(Actor, name="cart")')
         return definition
 
     @property
@@ -144,7 +150,9 @@ class Definition:
             if given == name or any(vars(base).get(name, self) is function for base in self.model.__mro__):
                 return found
         shown = getattr(given, "__qualname__", given)
-        raise TypeError(f"{shown!r} is no method of the actor {self.name!r}; it has {', '.join(self.methods)}")
+        raise TypeError(
+            f"{shown!r} is not a method of the actor {self.name!r}; its methods are {', '.join(self.methods)}"
+        )
 
 
 def actors_lane(name: str) -> str:
@@ -176,7 +184,7 @@ class Address(Generic[A]):
         self._definition: Definition | None
         definition = None if isinstance(actor, str) else Definition.of(actor)
         if not isinstance(key, Key):
-            raise TypeError(f"the key of an actor is a text, a number or a UUID, not {type(key).__name__}")
+            raise TypeError(f"an actor key must be a string, an integer or a UUID, got {type(key).__name__}")
         vars(self).update(name=definition.name if definition else actor, key=str(key), _definition=definition)
         check_mailbox(self.name, self.key, is_actor=True)
 
@@ -189,7 +197,10 @@ class Address(Generic[A]):
             found = self._definition.find(method)
             return found.task, found.payload(arguments)
         if not isinstance(method, str) or len(arguments) > 1:
-            raise TypeError(f"the actor {self.name!r} is named as text, so give a method's name and at most one value")
+            raise TypeError(
+                f"the actor {self.name!r} was given by name, "
+                "so pass the method name as a string and at most one argument"
+            )
         return Task(f"{self.name}.{method}"), next(iter(arguments), None)
 
     def _message(
@@ -200,11 +211,13 @@ class Address(Generic[A]):
             request = replace(request, payload=Encoded(b""))
         merged = request.options
         for name in merged.keys() & {"ordered_by", "mailbox", "spread"}:
-            raise TypeError(f"{name!r} is no option of a message, which has its actor's mailbox")
+            raise TypeError(f"an actor message does not accept {name!r}: it is always queued in the actor's mailbox")
         if "group" in merged:
-            raise TypeError("a message takes no group, because its actor serves others too; leave group out")
+            raise TypeError(
+                "an actor message does not accept group, because other callers share the actor; remove the option"
+            )
         if not request.payload.is_json:
-            raise TypeError(f"the argument of {request.task.kind} is bytes; send JSON")
+            raise TypeError(f"the argument of {request.task.kind} cannot be bytes; send a JSON value")
         mailbox = present(name=self.name, key=self.key, actor=True, on_failure=merged.get("on_failure"))
         return replace(request, options=merged | {"policy": {**merged.get("policy", {}), "mailbox": mailbox}})
 
@@ -213,7 +226,7 @@ class Address(Generic[A]):
         request = self._message(codec, method, arguments, options, MessageOptions)
         if (key := request.options.pop("idempotency_key", None)) is not None:
             if not str(key):
-                raise ValueError("idempotency_key: the key is empty")
+                raise ValueError("idempotency_key must not be empty")
             request.options["policy"]["mailbox"]["idempotency_key"] = str(key)
         return request
 
@@ -221,6 +234,6 @@ class Address(Generic[A]):
 def posted(codec: Codec, request: Request) -> Request:
     """Refuses a payload that is too large to travel between partitions."""
     if (size := codec._size(len(request.payload.data))) > MESSAGE_BYTES_MAX:
-        fault = f"the argument of {request.task.kind} has {size} bytes, at most {MESSAGE_BYTES_MAX}"
+        fault = f"the argument of {request.task.kind} is {size} bytes, but the limit is {MESSAGE_BYTES_MAX}"
         raise ValueError(f"payload_too_large: {fault}; store it elsewhere and pass a reference")
     return request

@@ -44,7 +44,10 @@ class SendOptions(MessageOptions, total=False):
 
 def _conflict(execution: AsyncExecution[Any]) -> Refused:
     """Returns the refusal that a submit gets from the server. A duplicate has stored nothing."""
-    message = f"the key belongs to a message with another {', '.join(execution.differs)}; use a new one"
+    message = (
+        f"the idempotency key belongs to {execution.id}, which differs in {', '.join(execution.differs)}; "
+        "use a new key for a different message"
+    )
     details = {"id": execution.id, "differs": execution.differs}
     return Refused(409, {"code": "idempotency_conflict", "message": message, "details": details})
 
@@ -91,7 +94,8 @@ class AsyncActorHandle(Generic[A]):
         """
         if options.get("within") is not None:
             raise TypeError(
-                "an ask would wait for its own transaction; use submit, and get the result after the commit"
+                "ask does not accept within, because it would wait for its own transaction; "
+                "use submit, and get the result after the commit"
             )
         timeout = options.pop("timeout", 60)
         execution, sent = await self._send(
@@ -101,7 +105,9 @@ class AsyncActorHandle(Generic[A]):
             return await _outcome(execution, sent, timeout)
         except ExecutionFailed as error:
             if execution.is_duplicate:
-                note = "This is the stored error of an earlier call with this idempotency key. A new key tries again."
+                note = (
+                    "This is the stored error of an earlier call with this idempotency key. Use a new key to try again."
+                )
                 error.args = (f"{error}\n{note}",)
             raise
 

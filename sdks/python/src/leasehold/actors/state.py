@@ -42,7 +42,10 @@ def read(definition: Definition, stored: Stored, drawn: bytes | None = None) -> 
         f"the state of {definition.name!r}",
     )
     if schema > definition.schema:
-        raise Unreadable(f"{subject} has the schema {schema}, and this code {definition.schema}; deploy the newer code")
+        raise Unreadable(
+            f"{subject} has schema version {schema}, but this code only supports {definition.schema}; "
+            "deploy the newer code"
+        )
     try:
         if schema < definition.schema:
             data = to_json(definition.model.migrate(schema, from_json(data)))
@@ -50,8 +53,8 @@ def read(definition: Definition, stored: Stored, drawn: bytes | None = None) -> 
             data = to_json(from_json(drawn) | from_json(data))
         actor: Actor = decode(data, definition.model)
     except Exception as error:
-        remedy = "raise its schema and convert it in migrate, or correct it with `leasehold actor edit`"
-        raise Unreadable(f"{subject} of schema {schema} cannot be read ({error!r}); {remedy}") from error
+        remedy = "increase the actor's schema and convert the state in migrate, or fix it with `leasehold actor edit`"
+        raise Unreadable(f"{subject} with schema version {schema} cannot be read ({error!r}); {remedy}") from error
     return actor
 
 
@@ -84,7 +87,10 @@ class State:
             found, kept = from_json(stored.data), from_json(self._begun)
             self.unknown = {name: value for name, value in found.items() if name not in kept}
             if lost := _lost(found, kept | self.unknown):
-                remedy = "deploy the code that knows it, or raise the schema and drop it in migrate"
+                remedy = (
+                    "deploy code that declares this field, "
+                    "or increase the actor's schema and remove the field in migrate"
+                )
                 raise Unreadable(f"the state of {definition.name!r} would lose {lost[1:]}; {remedy}")
 
     def reset(self) -> None:
@@ -115,14 +121,18 @@ class State:
             data = to_json(self.unknown | from_json(data))
         if (size := codec._size(len(data))) > STATE_BYTES_MAX:
             largest = max(from_json(data).items(), key=lambda member: len(to_json(member[1])))[0]
-            fault = f"it has {size} bytes, at most {STATE_BYTES_MAX}, and its largest field is {largest}"
-            raise Misfit(f"payload_too_large: {fault}; spread it over more keys, or store that elsewhere")
+            fault = f"it is {size} bytes, but the limit is {STATE_BYTES_MAX}; its largest field is {largest}"
+            raise Misfit(
+                f"payload_too_large: {fault}; split the state across more actor keys, or store that field elsewhere"
+            )
         back = decode(data, self._definition.model)
         fields = (name for name, field in type(back).model_fields.items() if not field.exclude)
         for name in (*fields, *(back.model_extra or ())):
             if (value := getattr(self.actor, name, None)) != (arrived := getattr(back, name)):
                 field = next((path for path, _, _ in differences(value, arrived, name)), name)
-                raise Misfit(f"{field} would be read back as another value; declare the type that it has")
+                raise Misfit(
+                    f"{field} would be read back as a different value; annotate the field with its actual type"
+                )
         return Stored(data, self._definition.schema)
 
     def _is_stable(self) -> bool:

@@ -65,9 +65,9 @@ class AgentOptions(TypedDict, total=False):
 
 def checked(options: AgentOptions) -> AgentOptions:
     for name in options.keys() - AgentOptions.__optional_keys__:
-        raise TypeError(f"{name!r} is no option of an agent")
+        raise TypeError(f"an agent has no option {name!r}")
     if options.get("reserve", 1) < 1:
-        raise ValueError("reserve must be at least 1, or a spent budget would stop nothing")
+        raise ValueError("reserve must be at least 1, so that an exhausted budget stops the agent")
     return options
 
 
@@ -329,8 +329,12 @@ class Calls:
     def require_context(self, name: str) -> None:
         self._overwrite()
         if lost := self._watch.lost:
-            reason = f"{name} would run on a context that has lost a change: {lost}, which cannot be stored"
-            raise Permanent(f"{reason}; return it from that tool, or set it in the handler", category="step_refused")
+            reason = (
+                f"cannot run {name}, because a change to the context was lost: {lost} to a value that cannot be stored"
+            )
+            raise Permanent(
+                f"{reason}; return the value from that tool, or set it in the handler", category="step_refused"
+            )
 
     def require_changes(self) -> None:
         """Fails if a stored change could not be applied to this run's context."""
@@ -351,7 +355,7 @@ class Calls:
         changes = self._watch.changes()
         for change in changes:
             if not is_stored(change):
-                fault = "which cannot be stored; after a wait or a crash no further tool will run on that context"
+                fault = "that cannot be stored; after a wait or a crash, later tool calls with that context will fail"
                 text = f"%s has a tool %r that changes %s of its context to a value {fault}"
                 self._ctx._lease.warn_once(name, text, name, change["name"])
         return changes
@@ -397,8 +401,10 @@ class Calls:
         retries = defaults.get("retries", MODEL_RETRIES) if retries is None else retries
         stored = await self.run(label, body, {"retries": retries})
         if stored["prompt"] != self._digests["prompt"]:
-            remedy = "make the prompt from steps, and start agents in the same order on each run"
-            lease.warn_once("", f"%s gives agent %r responses to another prompt; {remedy}", self._name)
+            remedy = "build the prompt from step results, and start agents in the same order on each run"
+            lease.warn_once(
+                "", f"%s resumes agent %r with stored responses to a different prompt; {remedy}", self._name
+            )
         self._is_held = stored.get("held", False)
         return stored["response"]
 
@@ -450,7 +456,9 @@ class Calls:
                 raise
             await reserved._settle_paid(tokens=response[1])
         if not response[1]:
-            self._ctx._lease.warn_once("", "%s calls a model that reports no usage, so its budget limits nothing")
+            self._ctx._lease.warn_once(
+                "", "%s calls a model that does not report token usage, so the budget is not enforced"
+            )
         return response
 
     async def publish(self, text: str, *, is_held: bool = False) -> None:
@@ -467,9 +475,9 @@ class Calls:
         wait, shows = self._options.get("approval", Wait.approval()), self._options.get("show_arguments")
         subject = tool if shows is False else f"{tool} {asked}"
         if shows is None and self._ctx._lease.codec._layers and "subject" not in wait.options:
-            remedy = "give the agent show_arguments=False, or True to accept that"
+            remedy = "set show_arguments=False on the agent to hide them, or True to silence this warning"
             self._ctx._lease.warn_once(
-                tool, f"%s stores the arguments of %r unencrypted for its voters; {remedy}", tool
+                tool, f"%s stores the arguments of %r unencrypted, so that approvers can read them; {remedy}", tool
             )
         if (size := len(subject.encode(errors="replace"))) > SUBJECT_BYTES_MAX:
             subject = f"(cut from {size} bytes) {subject}"

@@ -29,7 +29,7 @@ COPIES = "_leasehold_copies"
 
 
 def refusal(what: str, remedy: str) -> Permanent:
-    return Permanent(f"a durable agent cannot have {what}; {remedy}", category="step_refused")
+    return Permanent(f"a durable agent does not support {what}; {remedy}", category="step_refused")
 
 
 class _FailedHandoff(Exception):
@@ -59,9 +59,11 @@ class Copies:
 
     def _config(self, config: RunConfig) -> RunConfig:
         if config.sandbox is not None:
-            raise refusal("a sandbox, whose files no step stores", "run that agent with Runner inside one step")
+            raise refusal("a sandbox, because its files are not stored", "run that agent with Runner inside one step")
         if config.input_queue is not None:
-            raise refusal("an input_queue, whose input no step stores", "use steps.receive between runs of the agent")
+            raise refusal(
+                "an input_queue, because its input is not stored", "use steps.receive between runs of the agent"
+            )
         return replace(
             config,
             model=durable_model(self.scope, config.model),

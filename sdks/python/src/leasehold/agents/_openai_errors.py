@@ -49,7 +49,7 @@ def verdict_on(error: Exception, *, has_effects: bool = False) -> Exception:
 
 def unfinished(tokens: int, *, has_effects: bool) -> Exception:
     """Returns the error of a stream that has no end, and that cannot be repeated at once."""
-    return judged(agents.ModelBehaviorError("The model's stream has no end."), is_final=has_effects, tokens=tokens)
+    return judged(agents.ModelBehaviorError("The model's stream ended early."), is_final=has_effects, tokens=tokens)
 
 
 def _as_refusal(error: openai.APIError) -> openai.APIStatusError:

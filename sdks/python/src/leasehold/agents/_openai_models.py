@@ -53,7 +53,7 @@ def durable_model(scope: Scope, model: Model | str | None) -> Model | str | None
     if not isinstance(model := original(model), Model):
         return model
     if type(model)._cleanup_on_run_end is not Model._cleanup_on_run_end:
-        reason = f"{type(model).__name__} keeps a response open across calls, which no step can store"
+        reason = f"{type(model).__name__} keeps a response open across calls, which cannot be stored in a step"
         raise Permanent(f"{reason}; use handoffs or agents as tools", category="step_refused")
 
     async def get_response(**named: Any) -> ModelResponse:
@@ -104,7 +104,10 @@ class _Call:
     async def _ask(self, write: Write | None) -> tuple[Json, int, str]:
         scope, limit = self._scope, asyncio.timeout(self._timeout)
         if scope.has_lost_history:
-            fault = "has a session whose earlier items have changed since its agent began; the model gets today's items"
+            fault = (
+                "resumes an agent whose session history has changed since it started; "
+                "the model gets the current history"
+            )
             scope.calls._ctx._lease.warn_once("", f"%s {fault}")
         listen = self._listen or (partial(_show, write) if write and not scope.is_inner else None)
         try:

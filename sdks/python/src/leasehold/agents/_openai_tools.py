@@ -43,14 +43,17 @@ class _Passing(_AgentToolCheckpointError):
 
 def refuse_if_local(tool: Tool) -> None:
     if isinstance(tool, _LOCAL_TOOLS) or (isinstance(tool, agents.ShellTool) and tool.executor):
-        reason = f"each run would repeat the calls of a {type(tool).__name__}; make it a function tool"
+        reason = (
+            f"calls of a {type(tool).__name__} are not stored, so each run would repeat them; "
+            "use a function tool instead"
+        )
         raise Permanent(reason, category="step_refused")
 
 
 def _refuse_if_thread_in_memory(tool: FunctionTool, function: Any) -> None:
     if tool._is_codex_tool and _closure(function)["resolved_options"].persist_session:
         reason = "a new run would lose the thread of a Codex tool with persist_session; set use_run_context_thread_id"
-        raise Permanent(f"{reason} in its place", category="step_refused")
+        raise Permanent(f"{reason} instead", category="step_refused")
 
 
 def durable_tool(scope: Scope, tool: Tool, adopt: Adopt) -> Tool:

@@ -15,4 +15,6 @@ def refuse_background_work(ctx: RunContext[Any]) -> None:
 
 
 def _refuse_in_flight(*arguments: object, **named: object) -> NoReturn:
-    raise Permanent("each run would repeat the work of `ctx.in_flight`; do it in a tool", category="step_refused")
+    raise Permanent(
+        "work in `ctx.in_flight` is not stored, so each run would repeat it; move it to a tool", category="step_refused"
+    )

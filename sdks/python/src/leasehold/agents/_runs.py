@@ -34,7 +34,10 @@ SAME_AS = "same_as"
 _INPUT = ("prompt", "data", "settings")
 
 _AMBIGUOUS = "may belong to a parallel run with equal input, because the runs start in a different order than before"
-_LATE = "may belong to this run or to a branch that has not arrived; if a deploy changed the run, roll it back"
+_LATE = (
+    "may belong to this run or to a branch that has not reached the agent yet; "
+    "if a deploy changed the run, roll it back"
+)
 
 _TEXT_PARTS = ("text", "thinking", "message", "reasoning")
 
@@ -234,7 +237,7 @@ class Runs:
             return number if stored[number].branch is None else await self._by_branch(claim, matching)
 
         if any(one.matches(claim.digests) for one in self._reassigned[name]):
-            raise claim.refusal("went to a run with different input that started earlier")
+            raise claim.refusal("were already used by a run with different input that started earlier")
         self._equals[claim.input].refuse_if_taken(claim)
         return None
 
@@ -319,8 +322,14 @@ class Runs:
                     if number in stored:
                         raise claim.refusal(_LATE)
 
-            remedy = "if its prompt has only changed, its calls are repeated; start it in `with named(...)`"
-            run.lease.warn_once(name, f"%s starts agent %r beside a stored run of another prompt; {remedy}", name)
+            remedy = (
+                "if this is the same run with a changed prompt, its calls are repeated; start it in `with named(...)`"
+            )
+            run.lease.warn_once(
+                name,
+                f"%s starts a new run of agent %r, although a run with a different prompt is stored; {remedy}",
+                name,
+            )
             return self._new(name)
 
         # The context or the branch may still tell the runs apart.

@@ -10,7 +10,7 @@ class Doubtful(Exception):
     """A stream has ended without its finish reason or its usage. `tokens` is what it has reported."""
 
     def __init__(self, tokens: int = 0) -> None:
-        super().__init__("the model's stream may have lost its end")
+        super().__init__("the model's stream may have been truncated")
         self.tokens = tokens
 
 

@@ -15,7 +15,7 @@ _CONTAINERS: dict[str, Any] = {"list": list, "tuple": tuple, "set": set, "frozen
 def lossless(value: object) -> Any:
     """As `dumped`, and raises unless the value would come back equal."""
     if loaded(stored := dumped(value)) != value:
-        raise ValueError("the value would come back changed")
+        raise ValueError("the value would change when it is stored and read back")
     return stored
 
 

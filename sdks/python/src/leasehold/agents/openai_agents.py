@@ -58,11 +58,13 @@ class DurableRunner:
 
     def run_streamed(self, *arguments: object, **options: object) -> NoReturn:
         """Refuses. `run` sends the model's text to the execution's stream."""
-        raise refusal("run_streamed, whose events no step stores", "await run, and read the execution's stream")
+        raise refusal(
+            "run_streamed, because its events are not stored", "await run() instead, and read the execution's stream"
+        )
 
     def run_sync(self, *arguments: object, **options: object) -> NoReturn:
         """Refuses. A durable agent needs an `async def` handler."""
-        raise refusal("run_sync", "await run in an async def handler")
+        raise refusal("run_sync", "await run() in an async def handler")
 
     async def _copies(self, state: Shared, agent: Agent[Any], input: Input, given: Json) -> Copies:
         if isinstance(input, agents.RunState):

@@ -32,7 +32,7 @@ def released_spelling(data: bytes) -> bytes:
 
 def _spelled(value: Any, depth: int) -> str:
     if depth > _DEPTH_MAX:
-        raise ValueError("too many levels")
+        raise ValueError("the JSON is nested too deeply")
     if isinstance(value, bytes):
         return _number(value.decode())
     if isinstance(value, list):
@@ -65,7 +65,7 @@ def _number(word: str) -> str:
 
 
 def _refuse(word: str) -> NoReturn:
-    raise ValueError(f"{word} is no JSON")
+    raise ValueError(f"{word} is not valid JSON")
 
 
 _DECODER = json.JSONDecoder(parse_int=str.encode, parse_float=str.encode, parse_constant=_refuse)

@@ -19,14 +19,16 @@ class Encryption:
         try:
             from cryptography.hazmat.primitives.ciphers.aead import AESGCM
         except ImportError as error:
-            raise ImportError("Encryption needs an extra: pip install 'leasehold-sdk[encryption]'") from error
+            raise ImportError(
+                "Encryption needs the cryptography package: pip install 'leasehold-sdk[encryption]'"
+            ) from error
         for name, key in keys.items():
             if not re.fullmatch(r"[\w.-]{1,32}", name, re.ASCII):
-                raise ValueError("the name of a key has 1 to 32 letters, digits, dots, dashes or underscores")
+                raise ValueError("an encryption key name must be 1 to 32 letters, digits, dots, dashes or underscores")
             if not (isinstance(key, str) and re.fullmatch(r"[0-9a-fA-F]{64}", key.strip())):
                 raise ValueError(f"the key {name!r} must have 64 hex digits; make one with `openssl rand -hex 32`")
         if current not in keys:
-            raise ValueError(f"current must be the name of a key: {', '.join(keys)}")
+            raise ValueError(f"current must name one of the encryption keys: {', '.join(keys)}")
         self.current = current
         """The name of the key with which it writes."""
         self._nonce_key = _derived(keys[current], b"nonce")
@@ -57,7 +59,9 @@ class Encryption:
                 raise InvalidTag
             return self._ciphers[name].decrypt(sealed[:12], sealed[12:], None)
         except (InvalidTag, ValueError):
-            raise ValueError(f"it was changed, or its writer has another key under the name {name!r}") from None
+            raise ValueError(
+                f"decryption failed: the value was changed, or was encrypted with a different key named {name!r}"
+            ) from None
 
 
 def _derived(key: str, purpose: bytes) -> bytes:

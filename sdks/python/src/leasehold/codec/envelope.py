@@ -62,7 +62,7 @@ class Codec:
         public: Mapping[str, Iterable[str]] | None = None,
     ) -> None:
         if not all(isinstance(getattr(layer, "name", None), str) for layer in layers):
-            raise TypeError("a codec takes layers such as Encryption first, and its store as store=")
+            raise TypeError("Codec's positional arguments must be layers, such as Encryption; pass the store as store=")
         self._layers = layers
         self._store = store
         self._reasons = reasons
@@ -88,7 +88,7 @@ class Codec:
                 self._store.put(note_of(name, owner), USED)
             self._store.put(name, data)
         except Exception as error:
-            raise Unreachable(f"the codec's store does not take a value: {error}") from error
+            raise Unreachable(f"the codec's store failed to write a value: {error}") from error
         return _envelope("stored", {"name": name})
 
     def _payload(self, data: bytes, inline: bytes, salt: bytes, owner: str | None) -> bytes:
@@ -115,7 +115,7 @@ class Codec:
             try:
                 data = _envelope(layer.name, layer.encode(data, salt))
             except Exception as error:
-                raise Unreachable(f"the codec's layer {layer.name!r} does not take a value: {error}") from error
+                raise Unreachable(f"the codec's layer {layer.name!r} failed to write a value: {error}") from error
         return data
 
     def decode(self, data: bytes) -> bytes:
@@ -168,20 +168,24 @@ class Codec:
         for layer in self._layers:
             if layer.name == name:
                 return layer
-        raise ValueError(f"it needs a codec with {name[:64]!r}; give this program the codec of its writer")
+        raise ValueError(
+            f"it needs a codec with {name[:64]!r}; configure the same codec as the program that wrote the value"
+        )
 
     def _fetch(self, name: str) -> bytes:
         if not re.fullmatch(NAME, name):
             raise ValueError(_DAMAGED)
         if self._store is None:
-            raise ValueError("it needs a codec with a store; give this program the codec of its writer")
+            raise ValueError(
+                "it needs a codec with a store; configure the same codec as the program that wrote the value"
+            )
         try:
             before_call()
             data = self._store.get(name)
         except Exception as error:
-            raise ValueError(f"the codec's store does not return {name}: {error}") from error
+            raise ValueError(f"the codec's store failed to read {name}: {error}") from error
         if hashlib.sha256(data).hexdigest() != name[:64]:
-            raise ValueError(f"the object {name} was changed")
+            raise ValueError(f"the object {name} was changed in the codec's store: its checksum does not match")
         return data
 
     def _inline_size(self, size: int) -> int:
@@ -197,7 +201,9 @@ class Codec:
 
 def checked(codec: Codec | None) -> Codec:
     if not isinstance(codec, Codec | None):
-        raise TypeError(f"codec: give a Codec, as Codec(Encryption(keys)), not {type(codec).__name__}")
+        raise TypeError(
+            f"codec must be a Codec, such as Codec(Encryption(keys, current=name)), got {type(codec).__name__}"
+        )
     return codec or Codec()
 
 

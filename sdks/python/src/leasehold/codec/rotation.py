@@ -43,7 +43,7 @@ def reencrypt(client: Client) -> Reencrypted:
     """
     codec = client._async._transport.codec
     if not codec._layers:
-        raise ValueError("the client's codec has no encryption")
+        raise ValueError("the client's codec has no encryption; create the client with the codec that your workers use")
     reader, done = Reader(client), Reencrypted()
     for address, answer in reader.states():
         try:

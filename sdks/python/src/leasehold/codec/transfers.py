@@ -120,7 +120,7 @@ async def _next_winner(tries: set[asyncio.Future[T]], first: asyncio.Future[T]) 
         if not one.exception():
             return one
         # A store may reject a second request, or another thread, while the first try is healthy.
-        log.warning("a repeated transfer failed: %s", one.exception())
+        log.warning("the retry of a request to the codec's store failed: %s", one.exception())
         tries.remove(one)
     return first if first in done else None
 

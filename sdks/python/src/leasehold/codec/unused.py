@@ -45,13 +45,16 @@ def remove_unused(client: Client, *, older_than: Duration, dry_run: bool = False
     It reads all executions, actors and schedules, so it needs an unconfined key with `read` and `payloads`.
     """
     if (store := client._async._transport.codec._store) is None:
-        raise ValueError("the client's codec has no store")
+        raise ValueError("the client's codec has no store; create the client with the codec that your workers use")
     before = datetime.now(UTC) - timedelta(milliseconds=ms(older_than, "older_than"))
     reader = Reader(client)
     if not (owner := reader.store_id()):
         if adopt:
-            raise ValueError("adopt needs a server that names its store; upgrade it to 0.4.0")
-        log.warning("no object is removed, because the server does not name its store; upgrade it to 0.4.0")
+            raise ValueError("adopt needs a server that reports its store id; upgrade the server to 0.4.0 or later")
+        log.warning(
+            "no objects were removed, because the server does not report its store id; "
+            "upgrade the server to 0.4.0 or later"
+        )
         return []
     # The engine may copy a name to a place that the first pass has left behind.
     used = {*_names(reader), *_names(reader)}
@@ -69,9 +72,14 @@ def remove_unused(client: Client, *, older_than: Duration, dry_run: bool = False
 
 def _warn_of_others(counts: Counter[_Verdict]) -> None:
     if count := counts[_Verdict.UNOWNED]:
-        log.warning("%d objects have no owner, and stay; if only this engine uses them, pass adopt=True once", count)
+        log.warning(
+            "%d objects have no owner and were kept; if only this engine uses them, pass adopt=True once", count
+        )
     if count := counts[_Verdict.FOREIGN]:
-        log.warning("%d objects belong to another engine, and stay; check the client's address and folder", count)
+        log.warning(
+            "%d objects belong to another engine and were kept; check the server URL and the codec's store location",
+            count,
+        )
 
 
 def _names(reader: Reader) -> Iterator[str]:

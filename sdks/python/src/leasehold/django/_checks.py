@@ -18,7 +18,10 @@ def check_outbox(databases: Sequence[str] | None = None, **kwargs: Any) -> list[
     for database in filter(_table.databases().__contains__, databases):
         if not _table.exists(database):
             text = f"The database {database!r} has no writable outbox, so a crash or an outage can lose a task."
-            hint = f"Run `manage.py migrate --database {database}`, and let your role read and write {_table.NAME}."
+            hint = (
+                f"Run `manage.py migrate --database {database}`, "
+                f"and grant your database user read and write access to {_table.NAME}."
+            )
             warnings.append(checks.Warning(text, hint=hint, id="leasehold.W002"))
         elif count := _table.rows(database).exclude(error="").count():
             text = f"The outbox of the database {database!r} has {count} task(s) that could not be sent."

@@ -79,7 +79,7 @@ def _try_once(send: Callable[[], None], database: str, id: str, backend: str, se
     try:
         _help_workers(database, backend, sender)
     except SynchronousOnlyOperation:
-        log.debug("the outbox is not swept from an event loop")
+        log.debug("skipping the outbox sweep, because Django does not allow queries on an event loop")
     except Exception as error:
         log.warning("cannot sweep the outbox of the database %r: %s", database, error)
     return True

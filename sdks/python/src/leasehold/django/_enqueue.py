@@ -63,7 +63,9 @@ class Enqueue:
         try:
             self._sender.retry(self._send_or_save, OUTAGE_MAX)
         except LeaseholdError as error:
-            error.add_note(f"This concerns the task {self._body['execution_kind']}, with the id {self._row.id}.")
+            error.add_note(
+                f"Raised while enqueuing the task {self._body['execution_kind']} with the id {self._row.id}."
+            )
             raise
 
     def _try_server(self) -> bool:

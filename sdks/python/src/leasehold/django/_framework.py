@@ -11,7 +11,9 @@ _is_backport = _is_listed or not find_spec("django.tasks")
 _package = "django_tasks" if _is_backport else "django.tasks"
 
 if not find_spec(_package):
-    raise ImportError("this Django has no django.tasks; upgrade to Django 6, or install django-tasks 0.12 or later")
+    raise ImportError(
+        "this Django version does not include django.tasks; upgrade to Django 6, or install django-tasks 0.12 or later"
+    )
 
 base: Any = import_module(f"{_package}.base")
 signals: Any = import_module(f"{_package}.signals")

@@ -65,9 +65,7 @@ def _call_of(payload: Any, ctx: SyncContext) -> Call:
         return Call() if payload is None else Call.model_validate(payload)  # A schedule need give no payload.
     except ValueError:
         remedy = 'a Django task takes {"args": [...], "kwargs": {...}}'
-        raise Undecodable(
-            f"the payload does not fit {ctx.kind!r}; {remedy}", category="extractor_payload_decode"
-        ) from None
+        raise Undecodable(f"invalid payload for {ctx.kind!r}; {remedy}", category="extractor_payload_decode") from None
 
 
 def _started(task: Any, backend: LeaseholdBackend, call: Call, ctx: SyncContext) -> Any:

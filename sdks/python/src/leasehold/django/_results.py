@@ -52,7 +52,7 @@ def as_json(value: Any, subject: str) -> Any:
     try:
         return json.loads(json.dumps(base.normalize_json(value), allow_nan=False, ensure_ascii=False).encode())
     except (TypeError, ValueError, RecursionError) as error:
-        remedy = "use text, numbers, lists and dicts, such as a model's pk or a date's isoformat()"
+        remedy = "use strings, numbers, lists and dicts, such as a model's pk or a date's isoformat()"
         kind = TypeError if isinstance(error, TypeError) else ValueError
         raise kind(f"{subject} is not JSON serializable ({error}); {remedy}") from None
 

@@ -32,14 +32,17 @@ class Turns:
     def take(self) -> None:
         if not self._lock.acquire(timeout=self._timeout):
             fault = (
-                "a test and its handlers share one connection, and one of them stays inside atomic; "
+                "timed out waiting for the connection that the test shares with its handlers, "
+                "because one of them is inside atomic; "
                 "wait for tasks outside atomic, or use TransactionTestCase or django_db(transaction=True)"
             )
             self._on_fault(fault)
             raise OperationalError(fault)
         if self._is_over:
             self._lock.release()
-            raise OperationalError("the test of this handler has ended; call advance() before its end")
+            raise OperationalError(
+                "the test ended while this handler was still running; call advance() before the test ends"
+            )
 
     def leave(self) -> None:
         self._lock.release()

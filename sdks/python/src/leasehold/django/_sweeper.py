@@ -49,7 +49,7 @@ def _delete_sent_rows() -> None:
         try:
             clean_up(database, age_ms=0)
         except Exception as error:
-            log.warning("sent tasks stay in the outbox of the database %r: %s", database, error)
+            log.warning("cannot delete sent tasks from the outbox of the database %r: %s", database, error)
 
 
 def _run(database: str, sweep_page: Callable[[str], bool], stop: threading.Event) -> None:

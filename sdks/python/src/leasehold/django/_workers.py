@@ -45,7 +45,7 @@ def named_worker() -> Worker | None:
     """Returns the worker of the setting `LEASEHOLD_WORKER`, with the handlers that each app's `tasks` adds."""
     if not (path := getattr(settings, "LEASEHOLD_WORKER", None)):
         return None
-    remedy = 'give the path of a Worker, such as "shop.work.worker"'
+    remedy = 'set it to the import path of a Worker, such as "shop.work.worker"'
     try:
         worker = import_string(str(path).replace(":", "."))
     except ImportError as error:
@@ -112,7 +112,9 @@ def load(target: str, *, queues: Sequence[str] | None, slots: int | None) -> Wor
     _connect(worker)
     add_tasks(worker)
     if not (target or worker._handlers):
-        remedy = "declare a @task in an installed app's tasks.py" if backends() else f"give TASKS the backend {BACKEND}"
+        remedy = (
+            "declare a @task in an installed app's tasks.py" if backends() else f"add the backend {BACKEND} to TASKS"
+        )
         raise SystemExit(f"leasehold: the project has no task to run; {remedy}")
     _log_to_stderr()
     if queues:
@@ -136,4 +138,4 @@ def _check_queues(queues: Sequence[str], worker: Worker) -> None:
     listed = [backend.queues for backend in backends().values()]
     known = set(worker.lanes).union(*listed)
     if listed and all(listed) and (unknown := [queue for queue in queues if queue not in known]):
-        raise SystemExit(f"leasehold: there is no queue {unknown[0]!r}; give some of {','.join(sorted(known))}")
+        raise SystemExit(f"leasehold: unknown queue {unknown[0]!r}; choose from {','.join(sorted(known))}")

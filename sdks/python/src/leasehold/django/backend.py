@@ -80,9 +80,9 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
         for name in self.options.keys() - _OPTIONS:
             near = get_close_matches(name.lower(), _OPTIONS, 1)
             remedy = f"did you mean {near[0]!r}?" if near else f"the options are {', '.join(_OPTIONS)}"
-            raise ValueError(f"{name!r} is no option; {remedy}")
+            raise ValueError(f"unknown option {name!r}; {remedy}")
         if (within := self.options.get("within")) is not None and within not in connections:
-            raise ValueError(f'within: {within!r} is not in DATABASES; give an alias, such as "default"')
+            raise ValueError(f'within: {within!r} is not in DATABASES; use a database alias, such as "default"')
         request = Request.of("task", None, self._submit, SubmitOptions)
         _inbox.check(request, request.body())
         _shared_client(**self._connection)
@@ -99,7 +99,9 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
         """Yields the findings of `manage.py check`."""
         if not apps.is_installed("leasehold.django"):
             hint = 'Add "leasehold.django" to INSTALLED_APPS.'
-            text = "The command leasehold_worker and the outbox are missing."
+            text = (
+                "The leasehold_worker command and the outbox table are unavailable, because the app is not installed."
+            )
             yield checks.Warning(text, hint=hint, id="leasehold.W001")
 
     def validate_task(self, task: Any) -> None:
@@ -108,12 +110,12 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
             replace(task, run_after=None)
             return
         if not isinstance(task.run_after, datetime | None):
-            raise InvalidTask(f"run_after is {task.run_after!r}; give a datetime or a timedelta")
+            raise InvalidTask(f"run_after must be a datetime or a timedelta, got {task.run_after!r}")
         super().validate_task(task)
         if task.func.__module__ == "__main__" or task.name == "<lambda>":
-            raise InvalidTask(f"no worker can find {task.module_path}; define it with def in an app's tasks.py")
+            raise InvalidTask(f"workers cannot import {task.module_path}; define it with def in an app's tasks.py")
         if not re.fullmatch(_inbox.LANE, task.queue_name):
-            raise InvalidTask(f"{task.queue_name!r} is no name of a queue; give 1 to 64 characters of ASCII")
+            raise InvalidTask(f"{task.queue_name!r} is not a valid queue name; use 1 to 64 printable ASCII characters")
         _registry.register(task)
 
     def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
@@ -140,8 +142,8 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
 
         for connection in filter(_commit.is_manual, opened):
             raise TransactionManagementError(
-                f"{path} cannot wait for the commit of {connection.alias!r}, whose autocommit is off; "
-                'turn it on and use atomic, or give the backend the option "within"'
+                f"cannot enqueue {path} on commit, because autocommit is off for the database {connection.alias!r}; "
+                'turn it on and use atomic, or set the backend option "within"'
             )
         body = self._body(Request.of(path, call, self._submit | own, SubmitOptions))
         result = new_result(task, f"fp0-{_inbox.uuid7()}" if is_test else self._sender().new_id(), call)
@@ -160,7 +162,7 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
         try:
             _inbox.check(request, body, self._client()._async._transport.codec._size(len(request.payload.data)))
         except ValueError as error:
-            raise ValueError(f"{request.task.kind} is too large ({error}); pass an id in place of the data") from None
+            raise ValueError(f"{request.task.kind} is too large ({error}); pass an id instead of the data") from None
         if trace := _tracing.current():
             body.setdefault("policy", {})["trace_context"] = trace
         return body
@@ -214,7 +216,7 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
             _registry.discover()
         if kind not in _registry.tasks:
             remedy = "declare it with @task in the tasks.py of an installed app"
-            raise TaskResultDoesNotExist(f"{id} is of {kind!r}, which is no registered task; {remedy}")
+            raise TaskResultDoesNotExist(f"{id} has the kind {kind!r}, which is not a registered task; {remedy}")
         return _registry.tasks[kind]
 
     def _read(self, client: Client, id: str) -> Any:

@@ -60,7 +60,7 @@ class Engine(testing.Engine):
             try:
                 return self._server_url if self._is_serving else self._serve()
             except Exception as error:
-                self._faults.append(f"the test's server or worker does not start: {error}")
+                self._faults.append(f"the test server or worker failed to start: {error}")
                 return None
 
         self._is_serving = False

@@ -38,13 +38,13 @@ class Steps(ChildSteps, CurrentSteps):
     def _check_body(self, name: Name, body: object) -> None:
         record = self._run.journal.records.get(self._full(name))
         if not callable(body) and (not record or record.kind == "backoff"):
-            raise TypeError(f"the body of a step is a function, not {type(body).__name__}; write lambda step: ...")
+            raise TypeError(f"the body of a step must be a function, got {type(body).__name__}; write lambda step: ...")
 
     def _with_defaults(self, options: Mapping[str, Any]) -> Json:
         merged = self._run.step_defaults | present(**options)
         if "undoes" in merged:
             if not isinstance(merged["undoes"], str | tuple):
-                raise TypeError(f"undoes: {merged['undoes']!r}; give the name of one step")
+                raise TypeError(f"undoes must be the name of one step, got {merged['undoes']!r}")
             merged["undoes"] = self._full(merged["undoes"])
         return merged
 
@@ -159,7 +159,7 @@ class Steps(ChildSteps, CurrentSteps):
         if won.name == "timeout":
             return default
         if is_new and timeout is not None and won.value is None and default is None:
-            fault = "has taken a message without a value, which reads as its timeout; give receive a default"
+            fault = "received a message without a value, which looks the same as a timeout; pass receive a default"
             run.lease.log.warning("step %r of %s%s %s", full, run.lease.id, users_line(), fault)
         return won.value
 
@@ -176,7 +176,9 @@ class Steps(ChildSteps, CurrentSteps):
         values = await run.outcomes.deliver(
             full, lambda: close(run, full, topic, returns), lambda: run.journal.place(full)
         )
-        return [await run.decode(full, value, returns, "keep its type readable") for value in values]
+        return [
+            await run.decode(full, value, returns, "keep the type compatible with stored messages") for value in values
+        ]
 
     def busy(self) -> AbstractContextManager[None]:
         """Keeps the run from parking during a `with` block, for long work of a branch that is no step."""
@@ -212,12 +214,17 @@ class Steps(ChildSteps, CurrentSteps):
         try:
             return decode(value, returns)
         except Misfit as error:
-            self._run.misuse("carried", f"the stored value does not fit ({error}); keep its type readable")
+            self._run.misuse(
+                "carried",
+                f"the stored value does not match its type ({error}); keep the type compatible with earlier restarts",
+            )
             raise asyncio.CancelledError from None
 
     async def restart(self, value: Any = None) -> NoReturn:
         """Runs the handler from its first line, with an empty journal and this value as `carried`."""
-        self._run.forbid_in_method("a restart would block its key; keep the value in the state, and use self.tell")
+        self._run.forbid_in_method(
+            "steps.restart would block the actor's other messages; keep the value in the state, and use self.tell"
+        )
         await self._run.until("restart", lambda: None)
         try:
             ending = Restart(storable(value, bytes if isinstance(value, bytes) else Any, self._run.lease.codec))

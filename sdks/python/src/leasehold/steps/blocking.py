@@ -34,7 +34,9 @@ class _OnLoop:
 
         async def counted() -> T:
             if not guest.get():
-                run.misuse("", "it is called in a thread that the run cannot see; run branches with steps.gather")
+                run.misuse(
+                    "", "steps cannot be called from a thread that you started; run parallel branches with steps.gather"
+                )
             run.branches.count(threads=-1)
             try:
                 return await work
@@ -47,8 +49,8 @@ class _OnLoop:
             work.close()  # It may not have begun.
             if _django.is_in_atomic():
                 run.lease.log.error(
-                    "a run of %s ends inside Django's atomic%s. That rolls back the writes of its stored steps, "
-                    "which do not run again; remove atomic, and write with steps.transact",
+                    "a run of %s was interrupted inside Django's atomic%s. This rolls back the writes of "
+                    "finished steps, which will not run again; remove atomic, and write with steps.transact",
                     run.lease.id,
                     users_line(),
                 )

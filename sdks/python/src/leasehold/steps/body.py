@@ -63,8 +63,10 @@ class Body:
     def _cut_off(self) -> None:
         self._shield.is_on = False
         if self._task.cancel() and self._on_late:
-            lease, remedy = self._run.lease, "its effect may have no undo; shorten it, or raise the worker's grace"
-            lease.log.warning("step %r of %s has outlasted the grace, so %s", self._name, lease.id, remedy)
+            lease, remedy = self._run.lease, "its undo may not run; shorten the step, or increase the worker's grace"
+            lease.log.warning(
+                "step %r of %s did not finish within the grace period, so %s", self._name, lease.id, remedy
+            )
 
     def _end(self) -> None:
         if self.is_late:

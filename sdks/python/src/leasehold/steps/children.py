@@ -20,15 +20,18 @@ from .run import Run
 Name = str | tuple[object, ...]
 """A text, or a text with ids: `("page", 7)` is `page/7`. Each name is used once in a run."""
 
-_CHILD_REMEDY = "let the child return the type that its task declares"
-_NEEDS_FORMAT_6 = "group, start_within and start_by of a child of %s need format 6; finish the upgrade to 0.4.0"
+_CHILD_REMEDY = "make the child return the output type that its task declares"
+_NEEDS_FORMAT_6 = "group, start_within and start_by on a child of %s need store format 6; finish the upgrade to 0.4.0"
 
 
 def _child_request(task: Task[Any, Any], payload: Any, options: Mapping[str, Any]) -> Request:
     request = Request.of(task, payload, child_options(options), ChildOptions)
     merged = request.options
     if "delay" in merged and "ordered_by" in merged:
-        raise ValueError("ordered_by takes no delay, which would hold up its key; sleep before the spawn")
+        raise ValueError(
+            "ordered_by cannot be combined with delay, which would block later tasks with that key; "
+            "sleep before the spawn"
+        )
     if "group" in {*task.options, *options} and "group" not in merged:
         # Without the member, the child would inherit its parent's group.
         merged["policy"] = {**merged.get("policy", {}), "group": None}
@@ -139,7 +142,10 @@ class ChildSteps:
             try:
                 request, undo = build(), build_undo and build_undo().body()
                 if (size := run.lease.codec._size(len(request.payload.data))) > VALUE_BYTES_MAX:
-                    raise ValueError(f"payload_too_large: the payload has {size} bytes; pass a reference")
+                    raise ValueError(
+                        f"payload_too_large: the payload is {size} bytes, but the limit is {VALUE_BYTES_MAX}; "
+                        "store it elsewhere and pass a reference"
+                    )
                 child: dict[str, Any] = request.body() | ({"detached": True} if detached else {})
                 if trace := _tracing.current():
                     child["policy"] = {"trace_context": trace, **child.get("policy", {})}
@@ -231,7 +237,10 @@ class ChildSteps:
         `undo` gets the same argument if the ask has completed and this execution ends without success.
         """
         if undo is not None and options.get("idempotency_key") is not None:
-            raise TypeError("other askers may rely on an ask with an idempotency_key, so give it undo=None")
+            raise TypeError(
+                "an ask with an idempotency_key cannot have an undo, because other callers may rely on its result; "
+                "pass undo=None"
+            )
         if self._run.activation:
             self._run.activation.check_ask(to)
         build = partial(to._posted, self._run.lease.codec, arguments=arguments)
@@ -256,7 +265,9 @@ class ChildSteps:
     ) -> Spawned[Any]: ...
     def tell(self, name: Name, to: Address[Any], method: Any, /, *arguments: Any, **options: Any) -> Spawned[Any]:  # type: ignore[misc]
         """Sends an actor a message exactly once, as a detached child. Awaiting it waits until that is stored."""
-        self._run.forbid_in_method("steps.tell would outlive a failure of the method; use self.tell")
+        self._run.forbid_in_method(
+            "steps.tell would send the message even if the actor method later fails; use self.tell"
+        )
         # Nobody may await the child, so a wrong argument is raised here.
         build = cache(partial(to._posted, self._run.lease.codec, method, arguments, options))
         if self._full(name) not in self._run.journal.records:

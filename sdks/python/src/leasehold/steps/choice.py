@@ -96,16 +96,18 @@ class Choice:
         if any(branch.kind == "message" for branch in branches.values()):
             run.forbid_in_method(HOLDS_KEY, unless_held=True)
         if not branches or not all(isinstance(label, str) for label in branches):
-            run.misuse(name, "give it at least one branch, and each branch a text as its name")
+            run.misuse(name, "steps.first needs at least one branch, and branch names must be strings")
         elif not all(1 <= len(topic.encode()) <= NAME_BYTES_MAX for _, topic in self._sources.values()):
-            run.misuse(name, f"a topic has 1 to {NAME_BYTES_MAX} bytes")
+            run.misuse(name, f"a topic must be 1 to {NAME_BYTES_MAX} bytes long")
 
     async def make(self) -> Won:
         label, value = await self._run.outcomes.deliver(
             self._name, self._made, lambda: self._run.journal.place(self._decider)
         )
         returns = self._branches[label].returns
-        return Won(label, await self._run.decode(self._name, value, returns, "keep its type readable"))
+        return Won(
+            label, await self._run.decode(self._name, value, returns, "keep the type compatible with stored messages")
+        )
 
     async def _made(self) -> tuple[str, bytes | None]:
         """Chooses only in its turn, so that the loser of a race takes no message."""
@@ -158,7 +160,7 @@ class Choice:
                 decode(run.journal.messages[seq][1], self._branches[label].returns)
             except Misfit as error:
                 # A sender's mistake fails this step alone, and the next message can be taken.
-                entry.value = encode({"unreadable": f"the message does not fit: {error}"})
+                entry.value = encode({"unreadable": f"the message does not match its type: {error}"})
         run.write(entry)
 
     def _stored(self, choice: bytes | None, of: int | None) -> tuple[str, bytes | None] | Need:
@@ -177,7 +179,7 @@ class Choice:
             case str(won), ("sleep", name) if of is None and journal.ended_by(name):
                 self._decider = name
                 return slept(journal, name) or (won, None)
-        raise Misuse("the stored choice is none of its branches; give the changed step a new name")
+        raise Misuse("the stored choice does not match any of the step's branches; give the changed step a new name")
 
 
 async def close(run: Run, name: str, topic: str, returns: Any) -> list[bytes | None]:
@@ -197,9 +199,15 @@ async def close(run: Run, name: str, topic: str, returns: Any) -> list[bytes | N
 
     if name not in journal.records:
         if not 1 <= len(topic.encode()) <= NAME_BYTES_MAX or len(name.encode()) > NAME_BYTES_MAX - 21:
-            run.misuse(name, f"its topic has 1 to {NAME_BYTES_MAX} bytes, and its name at most {NAME_BYTES_MAX - 21}")
+            run.misuse(
+                name,
+                f"the topic must be 1 to {NAME_BYTES_MAX} bytes long, "
+                f"and the step name at most {NAME_BYTES_MAX - 21} bytes",
+            )
         elif not run.lease.has_steps_2:
-            run.end(later(run.lease, "the server cannot close a topic; upgrade it, and run `leasehold migrate`"))
+            run.end(
+                later(run.lease, "steps.close needs a newer server; upgrade all nodes, and run `leasehold migrate`")
+            )
         await run.until(name, lambda: run.write(Entry({"kind": "close", "name": name, "topic": topic})))
     await run.until(name, closed)
     await run.outcomes.turn(name, lambda: journal.place(name))
@@ -212,8 +220,10 @@ async def close(run: Run, name: str, topic: str, returns: Any) -> list[bytes | N
             run.taking.add(seq)
         except Misfit as error:
             if run.parks_on_bug:
-                await run.halt(Misuse(f'step "{name}": message {seq} needs new code: {error}'))
-            run.lease.log.warning("step %r of %s cannot read message %d: %s", name, run.lease.id, seq, error)
+                await run.halt(Misuse(f'step "{name}": message {seq} cannot be decoded by this code: {error}'))
+            run.lease.log.warning(
+                "step %r of %s skips message %d, which cannot be decoded: %s", name, run.lease.id, seq, error
+            )
         run.write(entry)
     if rest:
         await run.outcomes.keep_turn(f"{name}/{rest[-1]}")

@@ -32,7 +32,7 @@ async def drive(run: Run) -> Ending:
         ending = await driver.advance()
         if isinstance(ending, Misuse):
             cause = "has a failed step" if isinstance(ending, StepBug) else "misuses steps"
-            lease.log.error("%s %s, and waits for new code: %s", lease.id, cause, ending)
+            lease.log.error("%s %s, so it is parked until you deploy a fix: %s", lease.id, cause, ending)
             if on_misuse := run.settings.on_misuse:
                 on_misuse(str(ending))
                 return failed(Permanent(str(ending), category="step_misused"))
@@ -56,7 +56,7 @@ async def drive(run: Run) -> Ending:
         return ending
     except (LeaseLost, LeaseholdError) as error:
         lease.interrupt("lease_lost")
-        return GIVE_BACK if lease.is_lost else later(lease, f"its journal or stream cannot be written: {error}")
+        return GIVE_BACK if lease.is_lost else later(lease, f"cannot write the journal or stream: {error}")
     finally:
         driver.drop_news()
         driver.parking.close()
@@ -118,7 +118,12 @@ class _Driver:
         if suspension := next((need for need in waits if need.kind == "suspension"), None):
             if sum(need.kind != "any" or need.sources[0][0] != "error" for need in waits) > 1:
                 name = suspension.sources[0][1]
-                run.end(Misuse(f'step "{name}" suspends beside another wait; put one of them into a child'))
+                run.end(
+                    Misuse(
+                        f'step "{name}" suspends the execution, so it cannot run in parallel with another wait; '
+                        "move one of them into a child"
+                    )
+                )
                 return None
             if len(waits) == 1:
                 if not written:
@@ -254,9 +259,9 @@ class _Driver:
             self._suspects = len(entries)
             run.queue.extendleft(reversed(entries))
         elif not entries or entries[0].members["kind"] == "gave_up" or not (name := entries[0].members.get("name")):
-            return failed(Transient(f"a write to the journal is refused: {refusal}", category="step_refused"))
+            return failed(Transient(f"the server rejected a write to the journal: {refusal}", category="step_refused"))
         elif entries[0].members.get("category") == "step_refused":
-            run.end(Misuse(f'no entry of step "{name}" can be stored: {refusal}'))
+            run.end(Misuse(f'neither the result nor the error of step "{name}" can be stored: {refusal}'))
         else:
             self._suspects += 1
             run.queue.appendleft(run.refuse(name, refusal))

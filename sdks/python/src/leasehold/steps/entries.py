@@ -23,8 +23,8 @@ INNER = "leasehold.inner/"
 """Begins the names of the results that an agent stores from the body of a step."""
 
 HOLDS_KEY = (
-    "it waits for a person or a topic, which blocks all messages of its key; note the question in the state "
-    "and take the answer in another method, or declare holds_key"
+    "waiting for an approval, signal or topic would block the actor's other messages; "
+    "save the request in the state and handle the reply in another method, or set holds_key"
 )
 
 Source = tuple[str, str]
@@ -90,7 +90,7 @@ class StepBug(Misuse):
     """An uncaught bug of a step. `failed` has the failed steps that the handler has just seen."""
 
     def __init__(self, reason: str, failed: Sequence[str]) -> None:
-        super().__init__(f"a step needs new code: {reason}")
+        super().__init__(f"a step needs a code fix: {reason}")
         self.failed = frozenset(failed)
 
 
@@ -118,4 +118,4 @@ def other_kind(name: str, record: Record) -> StepFailed | Misuse:
         return failure
     kinds = {"result": "the result of another kind of step", "backoff": "a failed try"}
     found = kinds.get(record.kind, f"a {record.kind}")
-    return Misuse(f"the journal has {found} under {name!r}; give the changed step a new name")
+    return Misuse(f"the journal already has {found} under the name {name!r}; give the changed step a new name")

@@ -152,8 +152,10 @@ class Outcomes:
             if lease.doubts <= DOUBTS_MAX:
                 run.end(Rerun())
             elif not self.last_failure:
-                remedy = "if a time limit has run out, the run takes another path; use the step's own timeout"
-                lease.warn_once("", f"%s gives up on step %r, whose outcome an earlier run had; {remedy}", name)
+                remedy = "if a timeout caused this, the runs take different paths; use the step's own timeout option"
+                lease.warn_once(
+                    "", f"%s stopped waiting for step %r, although an earlier run received its outcome; {remedy}", name
+                )
 
     def hide(self, name: str) -> None:
         """Keeps the final error of a step in force, although its result follows."""
@@ -175,8 +177,10 @@ class Outcomes:
             self._written = names[-1]
             run.changed.set()
         else:
-            fault = "which this server cannot store, so a later run may take another path; upgrade the server"
-            run.lease.warn_once(line := users_line(), f"%s goes on%s without step %r, {fault}", line, names[0])
+            fault = (
+                "but the server is too old to record that, so a later run may take a different path; upgrade the server"
+            )
+            run.lease.warn_once(line := users_line(), f"%s continues%s without step %r, {fault}", line, names[0])
 
     def fail(self, raised: list[str]) -> None:
         """Notes the steps that have failed the handler."""
@@ -227,12 +231,15 @@ class Outcomes:
         for name in self._journal.given_up.keys() | self._causes.keys():
             if name in records and records[name].has_undo:
                 fault = (
-                    "which took effect after the handler gave up on it; its undo does not run, so reverse it yourself"
+                    "which took effect after the handler stopped waiting for it; "
+                    "its undo will not run, so reverse it yourself"
                 )
                 lease.log.warning("%s completes without step %r, %s", lease.id, name, fault)
         for topic, count in self._journal.untaken_counts().items():
-            remedy = "steps.close returns them, and refuses later ones"
-            lease.log.warning("%s completes with %d untaken messages of %r; %s", lease.id, count, topic, remedy)
+            remedy = "call steps.close to receive them and reject later ones"
+            lease.log.warning(
+                "%s completes with %d unread message(s) on the topic %r; %s", lease.id, count, topic, remedy
+            )
 
     def log_other_path(self) -> None:
         """Notices a race that the journal cannot order, by a stored result that this run has not reached."""
@@ -241,5 +248,8 @@ class Outcomes:
             results = (name for name, record in self._journal.records.items() if record.kind == "result")
             passed = (name for name in results if name not in run.named and name not in self._journal.given_up)
             if name := next((name for name in passed if not name.startswith((EARLIER_WAIT, DEFAULTS, INNER))), None):
-                remedy = "unless new code dropped it, a race has another winner; race only steps, and cancel the losers"
-                run.lease.warn_once("", f"%s has passed over its stored step %r; {remedy}", name)
+                remedy = (
+                    "unless you removed that step, the runs take different paths; "
+                    "race only steps, and cancel the losers"
+                )
+                run.lease.warn_once("", f"%s skipped the stored step %r; {remedy}", name)

@@ -56,12 +56,12 @@ class Parking:
                 cut_off.append(line_of(task))
         if given_up and not run.is_waiting:
             if now >= self._end and not run.queue and not run.outcomes.lift_unreplaced():
-                remedy = "keep its time limit or race, or give the step a new name"
+                remedy = "restore the timeout or race around it, or give the step a new name"
                 run.end(Misuse(f'step "{given_up.watched}" is awaited, but an earlier run gave up on it; {remedy}'))
             return True
         for line in cut_off:
-            remedy = "move work into a step or `with steps.busy():`, and wait by steps.sleep or a step's timeout"
-            run.lease.warn_once(line, f"%s parks, which cuts off an await or a time limit%s; {remedy}", line)
+            remedy = "move the work into a step or `with steps.busy():`, and wait with steps.sleep or a step's timeout"
+            run.lease.warn_once(line, f"%s is being parked, which interrupts an await or a timeout%s; {remedy}", line)
         return self._waits_for_closed_topics()
 
     def _waits_for_closed_topics(self) -> bool:
@@ -71,7 +71,7 @@ class Parking:
             return False
         topics = {topic for _, topic in sources}
         if topics <= {record.topic for record in run.journal.records.values()}:
-            run.end(Misuse(f"it waits for the topic {min(topics)!r}, which it has closed; receive before steps.close"))
+            run.end(Misuse(f"the handler waits on the closed topic {min(topics)!r}; receive before steps.close"))
         return run.ending is not None
 
     def _log_stall(self, before: tuple[int, int]) -> None:
@@ -80,8 +80,8 @@ class Parking:
             self._watch = run.loop.call_later(STALL, self._log_stall, self._steps())
         else:
             line = next(filter(None, map(line_of, reversed(run.branches.tasks))), "")
-            remedy = "if it waits for a lock that a parked run has kept, release that in ctx.on_run_end"
-            run.lease.log.warning("%s has had no body and no wait for a minute%s; %s", run.lease.id, line, remedy)
+            remedy = "if it is waiting for a lock that a parked run still holds, release the lock in ctx.on_run_end"
+            run.lease.log.warning("%s has spent a minute outside any step or wait%s; %s", run.lease.id, line, remedy)
 
     def close(self) -> None:
         self._watch.cancel()

@@ -141,7 +141,11 @@ class Run:
             if self.bodies:
                 self.activation.mark()
         if not 1 <= (size := len(name.encode(errors="replace"))) <= NAME_BYTES_MAX or fitted(name, size) != name:
-            self.misuse(name, f"the name has {size} bytes; use 1 to {NAME_BYTES_MAX}, of UTF-8 without NUL")
+            self.misuse(
+                name,
+                f"the name has {size} bytes; "
+                f"a step name must be 1 to {NAME_BYTES_MAX} bytes of valid UTF-8 without NUL characters",
+            )
         elif name in self.named:
             self.misuse(name, 'the name is used twice in one run; add an id, as in ("page", id)')
         self.named.add(name)
@@ -159,7 +163,7 @@ class Run:
         if self.is_over:
             raise asyncio.CancelledError
         if body := current_body.get():
-            self.misuse(name, "it is called in the body of another step; move it out of that body")
+            self.misuse(name, "a step cannot be called in the body of another step; move the call out of that body")
             self.end_body(body)  # That body never ends.
 
     def write(self, entry: Entry) -> None:
@@ -169,7 +173,7 @@ class Run:
 
     def refuse(self, name: str, reason: object) -> Entry:
         """Returns the final error of a step whose entry cannot be stored."""
-        self.lease.log.warning("step %r of %s cannot be stored, and fails: %s", name, self.lease.id, reason)
+        self.lease.log.warning("step %r of %s failed, because it cannot be stored: %s", name, self.lease.id, reason)
         return error_entry(name, str(reason), "step_refused")
 
     async def until(self, name: str, check: Callable[[], T | Need]) -> T:
@@ -200,7 +204,7 @@ class Run:
         try:
             return decode(value, declared)
         except Misfit as error:
-            self.misuse(name, f"the stored value does not fit ({error}); {remedy}")
+            self.misuse(name, f"the stored value does not match its type ({error}); {remedy}")
         return await self.halt(GIVE_BACK)
 
     async def _block(self, need: Need) -> None:

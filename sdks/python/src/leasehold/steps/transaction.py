@@ -55,7 +55,11 @@ class Transaction:
     async def tried(self, step: Step) -> Encoded:
         value = await self._committed(step)
         if self._tries.is_decided or self._tries.is_abandoned:
-            self._lease.log.warning("step %r of %s has committed after its caller left it", step.name, self._lease.id)
+            self._lease.log.warning(
+                "step %r of %s committed its transaction after the handler stopped waiting for it",
+                step.name,
+                self._lease.id,
+            )
         return value
 
     async def _committed(self, step: Step) -> Encoded:
@@ -97,7 +101,7 @@ class Transaction:
                 if not self._lease.is_shielded:  # The undos or the next try may have begun.
                     raise Halt(GIVE_BACK)
                 if self._tries.is_decided:
-                    raise Permanent("it has outlasted its last timeout, and is rolled back")
+                    raise Permanent("the step has already timed out, so its transaction is rolled back")
             self._is_committing = True
         return value
 
@@ -130,12 +134,14 @@ class Transaction:
                 raise Halt(GIVE_BACK)
             value = await proof.find()
         except NoTransaction:
-            remedy = "give transact one without autocommit"
-            raise Halt(Misuse(f'step "{step.name}": the connection begins no transaction; {remedy}')) from None
+            remedy = "pass transact a connection without autocommit"
+            raise Halt(Misuse(f'step "{step.name}": the connection did not begin a transaction; {remedy}')) from None
         except Exception as error:
             if "42P01" in _states(error) or "no such table" in str(error):
                 remedy = "call leasehold.transact.create_tables once"
-                raise Halt(Misuse(f'step "{step.name}": the database lacks the tables of transact; {remedy}')) from None
+                raise Halt(
+                    Misuse(f'step "{step.name}": the tables that transact needs are missing; {remedy}')
+                ) from None
             raise
         if value is not None and value.startswith(UNFINISHED):
             raise _ended_by_body()
@@ -166,7 +172,9 @@ class Transaction:
             try:
                 return await self._beside_database(look)
             except Exception as error:
-                self._lease.log.warning("the commit of step %r has no known outcome yet: %s", step.name, error)
+                self._lease.log.warning(
+                    "cannot tell yet whether step %r committed, and will check again: %s", step.name, error
+                )
             await asyncio.sleep(1)
         # The connection may be dead for good. The next run opens another, and looks again.
         raise Halt(GIVE_BACK)

@@ -29,7 +29,7 @@ from .keys import KeySeed, key_of
 from .parking import hold_max, spare_time
 from .run import Run
 
-RENAME = "give the changed step a new name, or keep its type readable"
+RENAME = "give the changed step a new name, or keep its type compatible with stored results"
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,10 +80,10 @@ def storable(value: Any, declared: Any, codec: Codec) -> Encoded:
     try:
         encoded = encode(value, declared)
         if not encoded.is_json and declared is not bytes:
-            raise Misfit("it is bytes; give returns=bytes")
+            raise Misfit("the step returned bytes; pass returns=bytes")
         if (size := codec._size(len(encoded.data))) > VALUE_BYTES_MAX:
             remedy = "store it elsewhere and pass a reference"
-            raise Misfit(f"payload_too_large: it has {size} bytes, at most {VALUE_BYTES_MAX}; {remedy}")
+            raise Misfit(f"payload_too_large: it is {size} bytes, but the limit is {VALUE_BYTES_MAX}; {remedy}")
         decode(encoded.data, declared)
     except Misfit as error:
         raise Permanent(f"the value cannot be stored: {error}", category="step_refused") from None
@@ -168,10 +168,13 @@ class Tries:
         if undone is None:
             return None
         if "undo" in self._options:
-            return "it has both undo and undoes; give only one"
+            return "undo and undoes cannot be combined; pass only one"
         record = run.journal.records.get(undone)
         if not (undone in run.named and record and record.ended_by and not record.failure):
-            return f"it undoes {undone!r}, which has no result in this run; name a step of its scope that has returned"
+            return (
+                f"undoes refers to {undone!r}, which has no result in this run; "
+                "name a step in the same scope that has already returned"
+            )
         if not run.lease.has_steps_3:
             return "undoes needs a store of format 6; upgrade all nodes to 0.4.0, and run `leasehold migrate`"
         return None
@@ -210,7 +213,7 @@ class Tries:
             run.end_body(self._body)
         if run.is_over:
             raise asyncio.CancelledError
-        outcome = outcome or self._error(step, Transient(f"it has taken over {limit:g} s", category=TIMED_OUT))
+        outcome = outcome or self._error(step, Transient(f"the step timed out after {limit:g} s", category=TIMED_OUT))
         if not isinstance(outcome, Entry):
             self._withdraw()
             await run.halt(outcome)
@@ -261,7 +264,7 @@ class Tries:
             if (mapped := await invoke(on_error, cause)) is None or mapped is cause:
                 raise
             if not isinstance(mapped, Exception):
-                raise TypeError(f"on_error has returned {mapped!r}; return Delay, Permanent or None") from error
+                raise TypeError(f"on_error must return Delay, Permanent or None, got {mapped!r}") from error
             raise mapped from error
 
     async def _flush_before(self, result: Entry) -> None:
@@ -317,7 +320,10 @@ class Tries:
             run.outcomes.hide(name)
             self._store(outcome)
         else:
-            fault = "has ended after its timeout, which this server cannot store, so it has no undo; upgrade the server"
+            fault = (
+                "finished after its timeout, and the server is too old to store a late result, "
+                "so its undo will not run; upgrade the server"
+            )
             run.lease.log.warning("step %r of %s %s", name, run.lease.id, fault)
 
     def _result(self, value: Encoded) -> Entry:
@@ -330,28 +336,33 @@ class Tries:
                 entry.members["undo"], entry.child_size = request.body(), len(request.payload.data)
             except Exception as error:
                 # Another try would repeat the effect, and fail here again.
-                raise Permanent(f"the undo is no valid Child: {error!r}", category="step_refused") from error
+                raise Permanent(f"undo must return a valid Child: {error!r}", category="step_refused") from error
         return entry
 
     def _error(self, step: Step, error: BaseException) -> Outcome:
         run, options = self._run, self._options
         if isinstance(error, LeaseholdError) and error._lease_call:
             if not is_for_content(error):
-                return later(run.lease, f"{error._lease_call} has failed in step {step.name!r}: {error}")
+                return later(run.lease, f"{error._lease_call} failed in step {step.name!r}: {error}")
             if error._lease_call == "append_frame":
-                error = Permanent(f"its frames are refused: {error}", category="step_refused")
+                error = Permanent(f"the server rejected the step's stream frames: {error}", category="step_refused")
         report = failed_under(run.lease, error)
         if report.operation != "fail":
             return report  # A budget without room delays the whole execution.
         if run.is_over or isinstance(run.ending, Misuse):
             return GIVE_BACK
         trace = None if isinstance(error, Permanent | Transient) else error
-        run.lease.log.warning("step %r of %s has failed: %s", step.name, run.lease.id, error, exc_info=trace)
+        run.lease.log.warning("step %r of %s failed: %s", step.name, run.lease.id, error, exc_info=trace)
         category = report.arguments["failure_category"]
         entry = error_entry(step.name, report.arguments["failure_reason"], category)
         may_retry = report.arguments["failure_class"] == "transient"
         if may_retry and not retried_as(decisive(error), category, options.get("retry_on", ())):
-            run.lease.warn_once(category, "%s does not retry step %r, whose retry_on lacks %r", step.name, category)
+            run.lease.warn_once(
+                category,
+                "%s does not retry step %r, because retry_on does not include the error category %r",
+                step.name,
+                category,
+            )
             may_retry = False
         if may_retry:
             self._plan_next_try(step, error, entry)
