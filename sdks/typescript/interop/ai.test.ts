@@ -157,7 +157,7 @@ test("structured output is stored, and a missing usage and a changed prompt are 
     async () => (await durable(generateText, { budget })({ ...settings, prompt: crypto.randomUUID() })).output,
   );
   expect([await run.result(), doGenerate.mock.calls.length]).toEqual([[1], 1]);
-  expect(log.join()).toMatch(/reports no usage.*responses to another prompt/);
+  expect(log.join()).toMatch(/does not report token usage.*responses to a different prompt/);
 });
 
 test("parallel agents ask in turn, a timeout denies, and a policy cannot change its verdict", async () => {

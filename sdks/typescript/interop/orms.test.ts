@@ -165,7 +165,7 @@ describe.for(Object.entries(orms))("%s", ([library, open]) => {
     const { db, within, insert } = await application(open);
     await db.transaction(async (outer) => {
       const { result } = await book(within(outer) as never, (tx) => insert(tx, "a"));
-      await expect(result()).rejects.toThrow("not a transaction");
+      await expect(result()).rejects.toThrow("not an open transaction");
     });
   });
 });
@@ -173,7 +173,7 @@ describe.for(Object.entries(orms))("%s", ([library, open]) => {
 test.for([
   ["commit", false, "try 0", ["a"]],
   ["commit", true, "this error is final", ["a"]],
-  ["rollback", false, "its changes were rolled back", []],
+  ["rollback", false, "the step's changes were rolled back", []],
 ] as const)("a body that calls Knex's %s runs once (throwing: %s)", async ([end, throws, outcome, rows]) => {
   const { db, insert, seats } = await application((url) => orms.Knex(url));
   await createTables(db);
@@ -188,5 +188,5 @@ test.for([
 test("another dialect and a single connection are refused", () => {
   expect(() => fromKnex(knex({ client: "mysql" }))).toThrow("PostgreSQL");
   expect(() => fromDrizzle(drizzleSqlite(() => Promise.resolve({ rows: [] })) as never)).toThrow("PostgreSQL");
-  expect(() => fromDrizzle(drizzle(new pg.Client()))).toThrow("on a pool");
+  expect(() => fromDrizzle(drizzle(new pg.Client()))).toThrow("uses a pool");
 });

@@ -122,7 +122,8 @@ function refuseUnsupported(calls: Calls, { experimental_steering, tools = {}, in
     throw refusal("code mode (experimental_toolCallers)", "let the model call those tools directly");
   }
   for (const name of ["requestBody", "responseBody", "rawChunks"] as const) {
-    if (include[name]) calls.warnOnce(`sets include.${name}, but a durable agent stores no raw requests or responses`);
+    if (include[name])
+      calls.warnOnce(`sets include.${name}, but a durable agent does not store raw requests or responses`);
   }
 }
 

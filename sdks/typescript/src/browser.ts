@@ -58,7 +58,7 @@ export function watchActor<State = Record<string, unknown>>(options: WatchOption
     if (url.includes("/watch?")) return "";
     if (name !== undefined && key !== undefined) return watchPath({ name, key, namespace });
     if (typeof token === "object" && token.path) return token.path;
-    throw new TypeError("watchActor needs the whole answer of readToken as its token, or a name and a key");
+    throw new TypeError("watchActor needs either the whole result of readToken as its token, or a name and a key");
   };
   return watch(source(options, pathOf), signal) as AsyncGenerator<{
     state: State | null;
@@ -90,7 +90,8 @@ function source({ url, token, signal }: WatchOptions, pathOf: (token: Token) => 
     const isFresh = held === undefined;
     held ??= typeof token === "function" ? await token() : token;
     const bearer = typeof held === "string" ? held : held?.token;
-    if (!bearer) throw new TypeError("token must be the answer of readToken, its text, or a function that gives one");
+    if (!bearer)
+      throw new TypeError("token must be the result of readToken, its token string, or a function that returns either");
     const headers = { authorization: `Bearer ${bearer}` };
     const address = url.replace(/\/+$/, "") + pathOf(held);
     let refusal: Refused;
@@ -100,7 +101,9 @@ function source({ url, token, signal }: WatchOptions, pathOf: (token: Token) => 
       refusal = await refusalOf(url, reply);
     } catch (cause) {
       // A proxy's own page allows no foreign origin, so a page cannot tell it from a broken network.
-      throw new Unreachable(`No answer from ${url} (${messageOf(cause)}); check the server and its proxy.`, { cause });
+      throw new Unreachable(`No response from ${url} (${messageOf(cause)}); check the server and its proxy.`, {
+        cause,
+      });
     }
     if (refusal.status !== 401 || isFresh || typeof token !== "function") throw refusal;
     held = undefined;

@@ -49,7 +49,7 @@ export async function startEngine({ now, db, codec }: EngineOptions = {}): Promi
   server.on("error", (error) => ready.reject(unusable(binary, error)));
   server.on("close", () => {
     const isOld = /unrecognized subcommand|unexpected argument/.test(log);
-    const cause = isOld ? `is older than this SDK; use version ${VERSION}.` : `has not started: ${log.trim()}`;
+    const cause = isOld ? `is older than this SDK; use version ${VERSION}.` : `failed to start: ${log.trim()}`;
     ready.reject(new LeaseholdError(`The server ${binary} ${cause}`));
   });
   createInterface(server.stdout).once("line", ready.resolve);
@@ -86,7 +86,7 @@ class Engine implements AsyncDisposable {
   /** Starts a worker on this server. With `rerun`, a handler runs anew after each step, and a pure method twice. */
   async start(worker: Worker, { rerun = false } = {}): Promise<void> {
     const onMisuse = (reason: string) =>
-      this.#misuse.reject((this.#unseen = new LeaseholdError(`Misuse of ${reason}`)));
+      this.#misuse.reject((this.#unseen = new LeaseholdError(`Misuse of steps: ${reason}`)));
     const pool = new Pool({
       ...worker[plan],
       connection: { url: this.url, token: "" },
@@ -162,7 +162,7 @@ class Engine implements AsyncDisposable {
     for (const { name, key, paused } of (await this.client.call("list_actors", { stuck: true })).items) {
       if (!paused?.poison || this.#poisons.has(paused.poison)) continue;
       this.#poisons.add(paused.poison);
-      const reason = (await this.client.execution(paused.poison).status()).failure_reason ?? "it has expired";
+      const reason = (await this.client.execution(paused.poison).status()).failure_reason ?? "the message expired";
       throw new LeaseholdError(`${paused.poison} has paused the mailbox ${name}/${key}: ${reason}`);
     }
   }

@@ -41,12 +41,12 @@ async function started(options?: { rerun: boolean }) {
 }
 
 test("a wrong definition or call is refused with its remedy", async () => {
-  expect(() => actor("a", { state: {}, methods: { then: method() } })).toThrow("rename that method");
-  expect(() => actor("a b")).toThrow("without slash, comma or space");
+  expect(() => actor("a", { state: {}, methods: { then: method() } })).toThrow("rename the method");
+  expect(() => actor("a b")).toThrow("without slashes, commas or spaces");
   expect(() => Log.at("")).toThrow("1 to 256 bytes");
-  expect(() => worker().actor(Log, { ...handlers, add: (_me, _value, _steps) => 1 })).toThrow("takes no steps");
-  expect(() => worker().actor(Log, {} as Handlers)).toThrow("log.add needs");
-  await expect(new Client().actor(Log, "a").ask("sub")).rejects.toThrow("it has add, name, act");
+  expect(() => worker().actor(Log, { ...handlers, add: (_me, _value, _steps) => 1 })).toThrow("cannot use steps");
+  expect(() => worker().actor(Log, {} as Handlers)).toThrow("log.add must be declared");
+  await expect(new Client().actor(Log, "a").ask("sub")).rejects.toThrow("its methods are add, name, act");
   await expect(new Client().actor("log", "a").tell("add", "x".repeat(200_000))).rejects.toThrow("payload_too_large");
 });
 
@@ -88,7 +88,7 @@ test("a state is migrated, keeps unknown members, and is deleted", async () => {
   expect([await log.add(6), await plain.state()]).toEqual([2, { lines: [{ value: 5 }, { value: 6 }] }]);
   await e.setState(Log.at(KEY), { newer: { value: 1 } }, { schema: 2 });
   expect([await log.add(1), await log.add(1), await plain.state()]).toMatchObject([1, 2, { newer: { value: 1 } }]);
-  expect(w.lines).toEqual([expect.stringContaining("this code lacks: newer")]);
+  expect(w.lines).toEqual([expect.stringContaining("does not declare, which are preserved: newer")]);
   await act((me) => me.delete());
   for await (const { version } of states) if (version === null) break;
 });
@@ -97,7 +97,7 @@ test("a state that cannot be used parks until it is mended", async () => {
   const e = await engine();
   await worker({ url: e.url }).actor(Log, handlers).start();
   for (const [key, edit] of Object.entries({
-    "schema 3": '"schema":3,"state":{}',
+    "schema version 3": '"schema":3,"state":{}',
     "lose lines.0.more": '"schema":2,"state":{"lines":[{"value":1,"more":1}]}',
     "lines: Invalid": '"schema":2,"state":{"lines":1}',
     "would round": '"schema":2,"state":{"id":9007199254740993}',
@@ -153,15 +153,15 @@ test("a misuse fails the message with its line, and stores the undo first", asyn
     "tells in the body": (me, _, steps) => void steps.run("a", () => me.tell().add(1)),
     holdsKey: (_me, _, steps) => steps.wait("a", Wait.approval()),
     "another method": (_me, _, steps) => steps.receive("a", "topic"),
-    "block the key": (_me, _, steps) => steps.restart(),
-    "would outlive": (_me, _, steps) => steps.tell("a", Log.at("other")).add(1),
+    "restart would block": (_me, _, steps) => steps.restart(),
+    "would send the message": (_me, _, steps) => steps.tell("a", Log.at("other")).add(1),
     "steps.ask": () => other.tell.add(1).catch(() => "caught"),
     directly: (_me, _, steps) => steps.run("a", () => log.add(1)),
   })) {
     const reason: unknown = expect.stringMatching(`actors.test.ts.*${remedy}`);
     await expect(act(code)).rejects.toMatchObject({ category: "actor_misused", reason });
   }
-  await expect(act((me) => void me.remind("idle", { after: { days: 1 } }))).rejects.toThrow("it has no method");
+  await expect(act((me) => void me.remind("idle", { after: { days: 1 } }))).rejects.toThrow("no method was called");
   await e.advance();
   expect([notes, await log.state(), await other.state()]).toEqual([[1], { lines: [] }, { lines: [] }]);
 });
@@ -189,7 +189,7 @@ test("a rejection passes through steps and asks, and poison fails the test", asy
     await expect(e.client.execution(await log.tell.act()).result()).rejects.toMatchObject({ category: "sign" });
   }
   await log.tell("add", "unreadable", { retries: 1 });
-  await expect(log.add(1)).rejects.toThrow(/has paused the mailbox log.a.b.*does not fit/);
+  await expect(log.add(1)).rejects.toThrow(/has paused the mailbox log.a.b.*does not match/);
 });
 
 test("the steps of a tell are retried for long, and their readers get marks", async () => {

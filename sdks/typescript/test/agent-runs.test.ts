@@ -89,7 +89,7 @@ test("a run whose calls went to another run parks", async () => {
     await ask("bob", { options: "bob" });
     await steps.sleep("later", { minutes: 1 });
   });
-  await expect(played).rejects.toThrow("went to a run with different input");
+  await expect(played).rejects.toThrow("already used by a run with different input");
 });
 
 /** Returns what `work` gives after a wait. */
@@ -188,7 +188,7 @@ test.for([false, true])("a new run does not take the answer of a blocked branch,
     };
     await Promise.all(["ann", "bob"].map(branch));
   });
-  await expect(played).rejects.toThrow(/Misuse.*is late or has moved/);
+  await expect(played).rejects.toThrow(/Misuse.*has not reached the agent yet, or has moved/);
   expect(answers).toEqual(["bob"]);
 });
 

@@ -20,7 +20,7 @@ test("a timeout aborts the signal of its try, but a body with an undo ends and g
     await steps.run(
       "shielded",
       async (step) => {
-        await until(() => expect(w.lines.join()).toContain('"shielded" has failed'));
+        await until(() => expect(w.lines.join()).toContain('"shielded" failed'));
         return [step.retryCount, step.signal.aborted];
       },
       { timeout, undo, backoff: { seconds: 0 } },
@@ -89,7 +89,9 @@ test("after the grace, a cancelled body is aborted and its missing undo is logge
   });
   await e.start(w);
   await e.client.submit("book");
-  await until(() => expect(w.lines).toEqual([expect.stringContaining('"book" is not stored, so it has no undo')]));
+  await until(() =>
+    expect(w.lines).toEqual([expect.stringContaining('"book" was not stored, so its undo will not run')]),
+  );
 });
 
 test("a step's options win over its task's defaults, and those over the worker's", async () => {
@@ -150,8 +152,8 @@ test("a default that differs from run to run is logged with its field", async ()
   await e.start(w);
   for (const order of [{ id: "A" }, {}, {}]) await (await e.client.submit(pay, { order })).result();
   expect(w.lines).toEqual([
-    expect.stringContaining('"at" of the value'),
-    expect.stringContaining('"order.id" of the payload'),
+    expect.stringContaining('"at" for the value'),
+    expect.stringContaining('"order.id" for the payload'),
   ]);
 });
 
@@ -184,7 +186,7 @@ test("close leaves an unreadable message, even if later code could read it", asy
   for (const value of [1, "two", 3]) await run.send("item", value);
   await e.start(w);
   expect(await run.result()).toEqual([1, 3]);
-  expect(w.lines).toEqual([expect.stringContaining("stays untaken"), expect.stringContaining("1 untaken message")]);
+  expect(w.lines).toEqual([expect.stringContaining("Skipping message"), expect.stringContaining("1 unread message")]);
 });
 
 test.for([0, 400])("a backoff after a try of %i s stays in the run only if another has room", async (seconds) => {

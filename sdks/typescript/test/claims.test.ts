@@ -25,7 +25,7 @@ test("a worker declares its tasks, and limits that do not apply are logged once"
   await client.submit(fetch, { page: 1 }, { quota: known, budgets: [knownBudget] });
   await e.advance();
   expect(lines).toEqual([expect.stringContaining(`quota ${quota} does not`), expect.stringContaining(budget)]);
-  expect(w.lines).toEqual([expect.stringContaining("lacks its task's retries and quota")]);
+  expect(w.lines).toEqual([expect.stringContaining("runs without the retries and quota")]);
   expect((await client.call("list_tasks", {})).items).toMatchObject([
     {
       description: "Reads a page.",
@@ -45,7 +45,7 @@ test.for(["new", "older"])("delayed work outlasts the wrong worker of the %s ser
   await Object.assign(e, { url }).start(wrong);
   const run = await e.client.submit("remind", null, { delay: { minutes: 15 } });
   await e.advance({ minutes: 15, seconds: 1 });
-  await until(() => expect(wrong.lines[0]).toMatch(/given back.*"remind".*default/));
+  await until(() => expect(wrong.lines[0]).toMatch(/to the queue.*"remind".*default/));
   e.stub("remind", () => "done");
   expect(await run.result()).toBe("done");
 });

@@ -50,18 +50,20 @@ test("a wrong address gets one sentence with the remedy", async () => {
   await e.stop();
   const submit = (url: string) => new Client({ url }).submit("job");
   await expect(submit(e.url)).rejects.toThrow(Unreachable);
-  await expect(submit(e.url)).rejects.toThrow(/^No answer from .*ECONNREFUSED.*`leasehold dev`.*LEASEHOLD_URL[^.]*\.$/);
+  await expect(submit(e.url)).rejects.toThrow(
+    /^No response from .*ECONNREFUSED.*`leasehold dev`.*LEASEHOLD_URL[^.]*\.$/,
+  );
   await expect(spied(e.url).client.submit("job")).rejects.toThrow(/ECONNREFUSED.*LEASEHOLD_URL/);
-  await expect(submit("localhost:7420")).rejects.toThrow(/no usable address; set LEASEHOLD_URL to one like http:/);
-  await expect(submit("http://ann:secret@localhost")).rejects.toThrow(/^"http:\/\/localhost" is no usable/);
+  await expect(submit("localhost:7420")).rejects.toThrow(/not a valid server URL; set LEASEHOLD_URL to http:/);
+  await expect(submit("http://ann:secret@localhost")).rejects.toThrow(/^"http:\/\/localhost" is not a valid/);
   const page = await mock((_, response) => response.end("<html>"));
-  await expect(submit(page)).rejects.toThrow(/not as Leasehold does; set LEASEHOLD_URL/);
+  await expect(submit(page)).rejects.toThrow(/not from a Leasehold server; check LEASEHOLD_URL/);
   await expect(
     worker({ url: page })
       .on("job", () => {})
       .start(),
-  ).rejects.toThrow(/not as Leasehold does/);
-  await expect(submit(page.replace("http", "https"))).rejects.toThrow(/check that it serves TLS/);
+  ).rejects.toThrow(/not from a Leasehold server/);
+  await expect(submit(page.replace("http", "https"))).rejects.toThrow(/check that the server uses TLS/);
   const w = worker({ url: e.url }).on("job", () => {});
   await w.start();
   await until(() => expect(w.lines).toEqual([expect.stringMatching(/LEASEHOLD_URL.* keeps trying/)]));
@@ -86,7 +88,7 @@ test("an address has 5 s for the connection and its handshake", async () => {
   await once(sockets[0]!, "connect");
   const replay = (url: string) => new Client({ url }).execution("x").replay();
   await Promise.all([
-    expect(replay(`http://127.0.0.1:${full}`)).rejects.toThrow("no answer within 5 s"),
+    expect(replay(`http://127.0.0.1:${full}`)).rejects.toThrow("timed out after 5 s"),
     replay(`https://127.0.0.1:${silent},${live}`),
   ]);
 });
@@ -94,7 +96,8 @@ test("an address has 5 s for the connection and its handshake", async () => {
 test("a wrong token ends a call and a worker at once", async () => {
   const url = await serve('kind = "memory"', 'token = "0123456789abcdef"');
   const token = "wrong";
-  const sentence = `The server at ${url} refuses the token; set LEASEHOLD_TOKEN to a valid key or its http.token.`;
+  const sentence =
+    `The server at ${url} rejected the token; ` + "set LEASEHOLD_TOKEN to a valid API key or the server's http.token.";
   await expect(new Client({ url, token }).submit("job")).rejects.toMatchObject({ message: sentence, status: 401 });
   await expect(
     worker({ url, token })
@@ -113,9 +116,9 @@ test("an older server is named as the cause", async () => {
   });
   const client = new Client({ url });
   const put = client.putSchedule(schedule("s", "job", null, { every: { hours: 1 } }));
-  await expect(put).rejects.toThrow(/lacks this call; upgrade it to /);
+  await expect(put).rejects.toThrow(/does not support this call; upgrade it to /);
   await expect(client.submit("job", 1, { replacing: "a" })).rejects.toThrow(
-    /lacks on_duplicate; upgrade it to [\d.]+$/,
+    /does not support on_duplicate; upgrade it to [\d.]+$/,
   );
 });
 
@@ -124,9 +127,11 @@ test("a mistake in the options is refused before anything is sent", async () => 
   // @ts-expect-error The option is `retries`.
   expect(() => task("job", { retry: 3 })).toThrow('has no option "retry"');
   // @ts-expect-error A number has no unit.
-  expect(() => task("job", { timeout: 60 })).toThrow("timeout must be a duration");
+  expect(() => task("job", { timeout: 60 })).toThrow("timeout must be a non-negative duration");
   // @ts-expect-error The unit is `minutes`.
-  await expect(client.submit("job", 1, { delay: { minute: 1 } })).rejects.toThrow("delay must be a duration");
+  await expect(client.submit("job", 1, { delay: { minute: 1 } })).rejects.toThrow(
+    "delay must be a non-negative duration",
+  );
   // @ts-expect-error The payload is a number.
   await expect(client.submit(task<number>("job"), "x".repeat(1 << 20))).rejects.toThrow("pass a reference");
   await expect(client.submit("job", 1, { singleton: "a", replacing: "a" })).rejects.toThrow(

@@ -169,9 +169,9 @@ test("objects of an older server have no owner, and go only after an adoption", 
   const unused = shelf.names();
   await put(older, LARGE);
   expect([await shelf.monthLater(older), await shelf.monthLater(older), shelf.objects.size]).toEqual([[], [], 2]);
-  await expect(shelf.monthLater(older, { adopt: true })).rejects.toThrow("upgrade it");
+  await expect(shelf.monthLater(older, { adopt: true })).rejects.toThrow("upgrade the server");
   expect([await shelf.monthLater(client), await shelf.monthLater(client)]).toEqual([[], []]);
-  expect(lines.join()).toMatch(/upgrade it.*2 objects have no owner/);
+  expect(lines.join()).toMatch(/upgrade the server.*2 objects have no owner/);
   expect((await codecUsage(client)).unowned).toBe(2);
   expect([await shelf.monthLater(client, { adopt: true }), (await codecUsage(client)).unowned]).toEqual([[], 0]);
   expect([await shelf.monthLater(client), shelf.names().length]).toEqual([unused, 1]);

@@ -148,7 +148,7 @@ test.each([
   await run.replay();
   expect([await run.wait(), charges.size]).toEqual(["failed", count]);
   const isWarned = before !== after && after === "both";
-  await until(() => expect(w.lines.join().includes("from before the encryption")).toBe(isWarned));
+  await until(() => expect(w.lines.join().includes("predates encryption")).toBe(isWarned));
 });
 
 test.each([

@@ -146,9 +146,9 @@ describe.for(["postgres", "sqlite"])("transact on %s", (dialect) => {
     const runs = await Promise.all(scripts.map(([, ...script]) => e.client.submit("book", script)));
     for (const [at, run] of runs.entries()) expect(await run.wait(), String(scripts[at])).toBe(scripts[at]![0]);
     await runs[0]!.replay();
-    await expect(runs[0]!.result()).rejects.toThrow("an earlier try has committed");
+    await expect(runs[0]!.result()).rejects.toThrow("an earlier try committed");
     expect(await seats()).toEqual([..."adefghi"]);
-    expect(w.lines.filter((line) => line.includes("has committed before its result"))).toHaveLength(2);
+    expect(w.lines.filter((line) => line.includes("committed before its result"))).toHaveLength(2);
   });
 
   test("an adapter without a transaction is misuse, and so are missing tables behind a wrapped error", async () => {
@@ -171,7 +171,7 @@ describe.for(["postgres", "sqlite"])("transact on %s", (dialect) => {
     await expect(book((work) => db.transaction((tx) => work(tx, wrapped(tx))))).rejects.toThrow("call createTables");
     await createTables(db);
     const autocommit = book((work) => startingWith(db, "COMMIT").transaction(work));
-    await expect(autocommit).rejects.toThrow("opens no transaction");
+    await expect(autocommit).rejects.toThrow("did not begin a transaction");
     expect(await seats()).toEqual([]);
   });
 
@@ -326,9 +326,13 @@ test.for(["postgres", "sqlite"])(
     const policy = { lane: "post", tags, retries: 2, backoff: { initial: { seconds: 2 } }, timeout: { hours: 1 } };
     const create = async (order: string, end: string) => {
       await within.query("BEGIN", []);
-      await expect(client.submit("ship", 1, { within, tags: { order } })).rejects.toThrow("the tag order");
-      await expect(client.submit("ship", 1, { within, retention: { milliseconds: 5 } })).rejects.toThrow("a second");
-      await expect(client.submit("ship", 1, { within, policy: { max_retries: 1 } })).rejects.toThrow("cannot check");
+      await expect(client.submit("ship", 1, { within, tags: { order } })).rejects.toThrow(
+        'invalid key "order" in tags',
+      );
+      await expect(client.submit("ship", 1, { within, retention: { milliseconds: 5 } })).rejects.toThrow(
+        "at least 1 s",
+      );
+      await expect(client.submit("ship", 1, { within, policy: { max_retries: 1 } })).rejects.toThrow("a raw policy");
       const run = await client.submit("ship", order, { within, idempotencyKey: order, ...policy });
       await within.query(end, []);
       return run;

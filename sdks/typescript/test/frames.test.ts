@@ -91,7 +91,7 @@ test.for([
     const body = async ({ retryCount }: { retryCount: number }) => {
       await ctx.emit(String(retryCount));
       if (retryCount) return;
-      await until(() => expect(w.lines.join()).toContain('"talk" has failed'));
+      await until(() => expect(w.lines.join()).toContain('"talk" failed'));
       await ctx.emit(" late");
       if (fails) throw new Transient("late");
     };

@@ -10,7 +10,7 @@ test("a time limit ends a process that hangs in a regular expression", async () 
   const app = frozen({ url });
   const run = await client.submit("match", `${"word".repeat(12)}!`, { timeout: { seconds: 2 } });
   expect(await app.closed).toBe("SIGKILL");
-  expect(app.stderr).toContain(`beyond the grace of its last task. Running: match ${run.id}`);
+  expect(app.stderr).toContain(`beyond the grace period of its last task. Running: match ${run.id}`);
 });
 
 test("blockedMax ends a frozen process whose task has no time limit", async () => {

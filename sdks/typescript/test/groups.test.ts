@@ -31,7 +31,7 @@ test("cancelAll keeps its cursor through an outage", async () => {
 
 test("cancelAll names the remedy on an older server", async () => {
   const url = await mock((_, response) => response.writeHead(404).end('{"code":"route_not_found","error":"no route"}'));
-  await expect(new Client({ url }).cancelAll({ group: "g" })).rejects.toThrow("lacks this call; upgrade it");
+  await expect(new Client({ url }).cancelAll({ group: "g" })).rejects.toThrow("does not support this call; upgrade it");
 });
 
 test("call warns once if it omits the namespace of its client", async () => {
@@ -74,7 +74,7 @@ test("a child starts at the end of its delay", async () => {
     return steps.call("ordered", "child", null, { delay: time, orderedBy: "k" }).catch(String);
   });
   await e.start(w);
-  expect(await (await e.client.submit("t")).result()).toContain("orderedBy takes no delay");
+  expect(await (await e.client.submit("t")).result()).toContain("orderedBy cannot be combined with delay");
   for (const [at, seconds] of [3590, 10, 3600].entries()) {
     await e.advance({ seconds });
     expect(started).toEqual(["past", "duration", "time"].slice(0, at + 1));
@@ -84,13 +84,15 @@ test("a child starts at the end of its delay", async () => {
 test("wrong options name their remedy", async () => {
   const { client } = await engine();
   const startBy = new Date("2100-01-01");
-  await expect(client.cancelAll("g" as never)).rejects.toThrow("as cancelAll({ group })");
+  await expect(client.cancelAll("g" as never)).rejects.toThrow("as in cancelAll({ group })");
   await expect(client.cancelAll({} as never)).rejects.toThrow("1 to 256 bytes");
-  await expect(client.actor("cart", "k").tell("add", 1, { group: "g" } as never)).rejects.toThrow("leave group out");
+  await expect(client.actor("cart", "k").tell("add", 1, { group: "g" } as never)).rejects.toThrow(
+    "does not accept group",
+  );
   expect(() => task("t", { group: "ü".repeat(129) })).toThrow("1 to 256 bytes");
   expect(() => task("t", { startWithin: { seconds: 0 } })).toThrow("more than 0");
-  expect(() => task("t", { startBy })).toThrow("give startWithin");
-  expect(() => schedule("s", "t", null, { every: { hours: 1 }, startBy })).toThrow("give startWithin");
-  expect(() => child("t", null, { group: "g" })).toThrow("leave group out");
-  expect(() => child("t", null, { delay: startBy } as never)).toThrow("begin with steps.sleep");
+  expect(() => task("t", { startBy })).toThrow("use startWithin");
+  expect(() => schedule("s", "t", null, { every: { hours: 1 }, startBy })).toThrow("use startWithin");
+  expect(() => child("t", null, { group: "g" })).toThrow("does not accept group");
+  expect(() => child("t", null, { delay: startBy } as never)).toThrow("start its handler with steps.sleep");
 });

@@ -14,7 +14,7 @@ test.each(["budget", "quota"] as const)("the name of a %s has the id of every SD
   const text = readFileSync(`${root}/../../tests/sdks/vectors/limit_names.json`, "utf8");
   for (const row of JSON.parse(text) as { name: string; budget: string | null; quota: string | null }[]) {
     if (row[of]) expect(limitId(row.name, of)).toBe(row[of]);
-    else expect(() => limitId(row.name, of)).toThrow(`names no ${of}`);
+    else expect(() => limitId(row.name, of)).toThrow(`is not a valid ${of} name`);
   }
 });
 

@@ -40,7 +40,7 @@ test("told methods that ask each other both end, and an undone step repeats unde
   expect([await box("a").state(), await box("b").state()]).toEqual([{ items: [1] }, { items: [1] }]);
   const repeated = Object.values(keys).find((used) => used.length > 1)!;
   expect([new Set(repeated).size, undone]).toEqual([2, [repeated[0]]]);
-  expect(w.lines).toEqual([expect.stringContaining("It gives way")]);
+  expect(w.lines).toEqual([expect.stringContaining("aborted to resolve a deadlock")]);
 });
 
 test("an ordered task reports the deadlock of its ask under that category", async () => {
@@ -137,7 +137,7 @@ test("one message tells 10,000 receivers, and many reminders get a warning once"
 test("a period counts from its first time", async () => {
   const { e, box } = await started((me) => {
     me.remind("bill", { at: new Date(me.now.getTime() + 5 * 3_600_000), every: { hours: 2 } }).put(1);
-    expect(() => me.remind("bill", { after: { days: 1 }, every: { hours: 1 } })).toThrow("or at with every");
+    expect(() => me.remind("bill", { after: { days: 1 }, every: { hours: 1 } })).toThrow("or every together with at");
   });
   await box("a").act();
   const counts = [];
@@ -163,7 +163,7 @@ test("a repeat that differs gets a warning or a refusal, and a stored error says
   expect(await new Client({ url: e.url, codec }).actor(Box, "a").put(1, { ...key, refuseDifferent: true })).toBe(1);
 
   const fail = () => box.put(-1, { idempotencyKey: "bad" });
-  await expect(fail()).rejects.toThrow(/as failed: negative$/);
+  await expect(fail()).rejects.toThrow(/in the state failed: negative$/);
   await expect(fail()).rejects.toThrow(/stored error of an earlier call.*a new key.*negative$/);
 });
 
@@ -191,5 +191,5 @@ test("an ask that overtakes a tell gets a warning", async () => {
   await box("apart").act();
   expect(w.lines).toEqual([]);
   await box("same").act();
-  expect(w.lines).toEqual([expect.stringContaining("The ask arrives first")]);
+  expect(w.lines).toEqual([expect.stringContaining("the ask arrives first")]);
 });

@@ -48,7 +48,7 @@ test.for(["race", "any"] as const)("Promise.%s keeps its winner in later runs an
   await Promise.all(runs.map((run) => run.replay()));
   await e.advance();
   expect([...winners].sort()).toEqual(names.sort());
-  expect(w.lines.filter((line) => !line.includes("has failed"))).toEqual([]);
+  expect(w.lines.filter((line) => !line.includes(" failed: "))).toEqual([]);
 });
 
 test("a replay repeats every failure of a join, and a body that nobody awaits still runs", async () => {
@@ -87,9 +87,9 @@ test("a second open receive, another path, a branch that a park cuts off and an 
   await e.advance({ hours: 1, minutes: 1 });
   await until(() => expect(w.lines.join()).toContain("parked before"));
   expect(w.lines.sort()).toEqual([
-    expect.stringMatching(/parked before step "ask" at .*order\.test\.ts.*steps\.busy/),
-    expect.stringContaining('1 untaken message of the topic "spare"'),
-    expect.stringMatching(/"primary" at .*passed over the stored step "fallback"/),
+    expect.stringMatching(/parked before it reached step "ask" at .*order\.test\.ts.*steps\.busy/),
+    expect.stringContaining('1 unread message on the topic "spare"'),
+    expect.stringMatching(/"primary" at .*skipped the stored step "fallback"/),
     expect.stringMatching(/"get\/2" at .*while "get\/1" still waits/),
   ]);
 });
@@ -137,7 +137,7 @@ test("a run without a body or a wait is logged after a minute", async () => {
   await begun;
   const clock = vi.spyOn(performance, "now").mockImplementation(() => now() + 60_000);
   onTestFinished(() => clock.mockRestore());
-  await until(() => expect(w.lines).toEqual([expect.stringMatching(/^\[locked .*no body and no wait/)]));
+  await until(() => expect(w.lines).toEqual([expect.stringMatching(/^\[locked .*outside any step or wait/)]));
   lock.resolve();
 });
 

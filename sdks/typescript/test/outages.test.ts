@@ -67,9 +67,9 @@ test.for<Reply>([[502, ""], busy("store", 50)])("finished work outlasts %i and i
   await until(() => expect(runs).toHaveLength(7));
   isDown = true;
   outage.resolve();
-  await until(() => expect(w.lines.filter((line) => line.includes("has lapsed"))).toHaveLength(6));
-  expect(w.lines.join("\n")).toMatch(/\[long .* Its handler is cancelled\./);
-  expect(w.lines.join("\n")).toMatch(/\[result .* Its outcome is kept until the server answers\./);
+  await until(() => expect(w.lines.filter((line) => line.includes("lease has expired"))).toHaveLength(6));
+  expect(w.lines.join("\n")).toMatch(/\[long .* The handler is cancelled\./);
+  expect(w.lines.join("\n")).toMatch(/\[result .* The outcome is kept until the server responds\./);
   isDown = false;
   await expect(failure!.result()).rejects.toThrow("failed: failure");
   await until(async () => expect((await waiting!.status()).public_state).toBe("suspended"));
@@ -112,7 +112,7 @@ test("work that cannot have noticed the expiry of its lease is still renewed, an
   await until(() => expect(runs).toHaveLength(6));
 
   isDown = true;
-  await until(() => expect(w.lines.filter((line) => line.includes("has lapsed"))).toHaveLength(6));
+  await until(() => expect(w.lines.filter((line) => line.includes("lease has expired"))).toHaveLength(6));
   renewals = "";
   isDown = false;
   await until(() => expect(renewals).toContain(all[0].id));

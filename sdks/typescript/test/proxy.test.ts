@@ -67,7 +67,7 @@ test.for(["http", "https"])("a wrong password for %s is named, and the submit ha
   const { options } = await behindProxy(scheme);
   const submit = new Client({ ...options, proxy: options.proxy.replace("p%40ss", "100%") }).submit("t");
   await expect(submit).rejects.toThrow(Unreachable);
-  await expect(submit).rejects.toThrow("the proxy answered 407; check the user and password");
+  await expect(submit).rejects.toThrow("the proxy returned HTTP 407; check the user and password");
 });
 
 test("the server's certificate is verified in a tunnel", async () => {
@@ -81,9 +81,9 @@ test("an unusable proxy is refused without its password, and the environment nam
   const { url } = await engine();
   const proxy = await mock((_, response) => response.destroy());
   for (const wrong of ["ann:hidden@", "socks5://ann:hidden@", ""].map((start) => proxy.replace("http://", start))) {
-    await expect(new Client({ url, proxy: wrong }).submit("t")).rejects.toThrow(/^The option proxy must(?!.*hidden)/);
+    await expect(new Client({ url, proxy: wrong }).submit("t")).rejects.toThrow(/^The proxy option must(?!.*hidden)/);
   }
-  await expect(new Client({ url, proxy, fetch }).submit("t")).rejects.toThrow("no effect on fetch");
+  await expect(new Client({ url, proxy, fetch }).submit("t")).rejects.toThrow("not supported with a custom fetch");
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv("HTTP_PROXY", proxy);
   await expect(new Client({ url, proxy: "" }).submit("t")).resolves.toBeDefined();

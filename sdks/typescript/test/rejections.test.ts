@@ -18,7 +18,7 @@ async function application(env = {}) {
 test("a failed branch ends nothing, and is logged only if it is never awaited", async () => {
   const { app, result } = await application();
   expect([await result("late"), await app.line(), await result("never")]).toEqual(["sold out", "flight", "done"]);
-  const logged = () => app.stderr.match(/(?<=without awaiting a failure: step ")\w+/g)?.sort();
+  const logged = () => app.stderr.match(/(?<=without awaiting a failed step: step ")\w+/g)?.sort();
   await until(() => expect(logged()).toEqual(["boat", "car"]));
   expect(app.stderr).not.toContain("Warning");
 });

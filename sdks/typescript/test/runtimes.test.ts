@@ -161,7 +161,7 @@ test("a method cannot ask its own actor through the client of another copy", asy
   const handle = new copy.Client({ url: e.url }).actor(Loop, "key");
   await e.start(worker().actor(Loop, { run: () => handle.run() }));
 
-  await expect(handle.run()).rejects.toThrow("a client asks the method's own actor");
+  await expect(handle.run()).rejects.toThrow("asks its own actor through a client");
 });
 
 test("another copy knows that it runs inside a step", async () => {

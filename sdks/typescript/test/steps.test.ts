@@ -78,8 +78,8 @@ test("a value that JSON would lose fails its step", async () => {
   });
   await e.start(w);
   expect(await (await e.client.submit("lossy")).result()).toEqual([
-    'step_refused: the value is no JSON: "ids" is a Set',
-    'step_refused: the value is no JSON: "ratio" is NaN',
+    'step_refused: the value is not JSON serializable: "ids" is a Set',
+    'step_refused: the value is not JSON serializable: "ratio" is NaN',
     expect.stringMatching(/step_refused: .*BigInt/),
   ]);
 });

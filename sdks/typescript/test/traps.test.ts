@@ -72,7 +72,7 @@ test.for(["body", "child"])("a second delay on the stored failure of a %s gets a
   await e.advance({ minutes: 30 });
   expect(warnings()).toEqual([]);
   await e.advance({ hours: 3 });
-  expect(warnings()).toEqual([expect.stringContaining('delays again after the failure of the step "call"')]);
+  expect(warnings()).toEqual([expect.stringContaining('delays again on the stored error of step "call"')]);
 });
 
 test("a task waits twice as long for its codec each time, up to five minutes", async () => {
@@ -83,7 +83,7 @@ test("a task waits twice as long for its codec each time, up to five minutes", a
   await e.start(w);
   await e.client.submit("plain", "secret");
   await e.advance({ minutes: 12 });
-  expect(w.lines.flatMap((line) => /back for (\d+) s/.exec(line)?.[1] ?? []).join()).toBe("5,10,20,40,80,160,300,300");
+  expect(w.lines.flatMap((line) => /queue for (\d+) s/.exec(line)?.[1] ?? []).join()).toBe("5,10,20,40,80,160,300,300");
 });
 
 test("a worker that replaces one with other lanes warns", async () => {
@@ -94,7 +94,7 @@ test("a worker that replaces one with other lanes warns", async () => {
     onTestFinished(() => w.stop());
     await w.start();
   }
-  expect(lines).toEqual([expect.stringContaining("lacks its lanes mail.")]);
+  expect(lines).toEqual([expect.stringContaining("does not poll its lanes mail.")]);
 });
 
 test("a step that reverses another drops its undo", async () => {
@@ -118,10 +118,10 @@ test("a step that reverses another drops its undo", async () => {
 test.for(
   Object.entries<(steps: Steps, body: () => number) => unknown>({
     "has no result in this run": (steps, body) => steps.run("release", body, { undoes: "reserved" }),
-    "both undo and undoes": (steps, body) =>
+    "undo and undoes cannot be combined": (steps, body) =>
       steps.run("release", body, { undoes: "reserve", undo: () => child("a", 0) }),
   }),
-)("undoes is misuse before the body if it %s", async ([fault, release]) => {
+)("undoes is misuse before the body: %s", async ([fault, release]) => {
   const e = await engine();
   let calls = 0;
   const w = worker().on("order", async (_, steps) => {
@@ -129,7 +129,9 @@ test.for(
     await release(steps, () => ++calls);
   });
   await e.start(w);
-  await expect((await e.client.submit("order")).result()).rejects.toThrow(new RegExp(`^Misuse of .*: it .*${fault}`));
+  await expect((await e.client.submit("order")).result()).rejects.toThrow(
+    new RegExp(`^Misuse of steps: step .*: .*${fault}`),
+  );
   expect(calls).toBe(0);
 });
 
@@ -163,7 +165,10 @@ test("the retries of a task get a warning where a step ignores them", async () =
     w.on(one, async (_, steps) => [await steps.run("a", () => 0), await steps.run("b", () => 0)]);
   await e.start(w.on(stepless, (_, _steps, ctx) => ctx.id));
   for (const one of [...tasks, stepless]) await (await e.client.submit(one)).result();
-  expect(w.lines).toEqual([expect.stringContaining("never has retries: 0"), expect.stringContaining("often has")]);
+  expect(w.lines).toEqual([
+    expect.stringContaining("retries: 0 on the task never"),
+    expect.stringContaining("on the task often"),
+  ]);
 });
 
 test("putQuota creates a quota, and replaces its limits", async () => {
@@ -214,7 +219,7 @@ test.for([
   await after.start();
   await until(() => run.replay());
   expect(await run.result()).toBe(100);
-  const warnings = after.lines.filter((line) => /"pay".*from before the encryption/.test(line));
+  const warnings = after.lines.filter((line) => /"pay".*predates encryption/.test(line));
   expect(warnings).toHaveLength(wasEncrypted ? 0 : 1);
 });
 
@@ -262,7 +267,7 @@ test("a vote through a key is refused while an earlier holder waits at that step
   const first = await submit();
   const second = await submit();
   const found = (await e.client.find("publish", { singleton: "doc" }))!;
-  await expect(found.approve("review")).rejects.toThrow("also waits");
+  await expect(found.approve("review")).rejects.toThrow("also waiting");
   await first.reject("review");
   await found.approve("review");
   expect([await first.result(), await second.result()]).toEqual([false, true]);

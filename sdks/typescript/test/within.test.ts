@@ -93,9 +93,11 @@ test("a message exists only after its commit, and has the defaults of one over H
   db.exec("ROLLBACK; BEGIN");
   const told = await log.tell.add(2, { within, idempotencyKey: "k" });
   const asked = await log.submit.add(3, { within });
-  await expect(log.ask("add", 4, { within } as object)).rejects.toThrow("its own commit");
-  await expect(log.tell.add(4, { within, fairKey: CUT })).rejects.toThrow("inside a character");
-  await expect(log.tell.add(4, { within, refuseDifferent: true })).rejects.toThrow("cannot compare");
+  await expect(log.ask("add", 4, { within } as object)).rejects.toThrow("its own transaction");
+  await expect(log.tell.add(4, { within, fairKey: CUT })).rejects.toThrow("unpaired surrogate");
+  await expect(log.tell.add(4, { within, refuseDifferent: true })).rejects.toThrow(
+    "cannot be combined with refuseDifferent",
+  );
   db.exec("COMMIT");
   await until(() => asked.status());
   expect([await asked.result(), await log.state()]).toEqual([2, { lines: [2, 3] }]);

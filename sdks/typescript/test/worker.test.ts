@@ -73,7 +73,7 @@ test("SIGTERM leaves no handler running that ignores its signal", async () => {
   expect(await app.line()).toBe("waits");
   app.child.kill("SIGTERM");
   expect(await app.closed).toBe(1);
-  expect(app.stderr).toMatch(new RegExp(`${run.id}.* has not stopped in time`));
+  expect(app.stderr).toMatch(new RegExp(`${run.id}.* did not stop in time`));
 });
 
 test("a second start under one name stops the first worker", async () => {
@@ -160,14 +160,14 @@ test("a failure names its class or its field, and only a transient one is retrie
     [
       { items: [{ cents: "7" }] },
       "extractor_payload_decode",
-      /^the payload does not fit its schema: items\.0\.cents: /,
+      /^the payload does not match its schema: items\.0\.cents: /,
       3,
     ],
-    [Buffer.from("\ufeff{}", "utf16le"), "extractor_payload_decode", /no JSON in UTF-8/, 3],
+    [Buffer.from("\ufeff{}", "utf16le"), "extractor_payload_decode", /not valid UTF-8 JSON/, 3],
     [
       Buffer.from('\ufeff{"items":[{"cents":7}]}\r\n'),
       "handler_result",
-      /^the result does not fit its schema: paid: /,
+      /^the result does not match its schema: paid: /,
       1,
     ],
     [
@@ -201,7 +201,7 @@ test("a category that retryOn lacks is logged, for a step and for a task", async
   });
   await e.start(w);
   expect(await (await e.client.submit(call)).wait()).toBe("failed");
-  expect(w.lines.filter((line) => line.includes("retryOn lacks"))).toEqual([
+  expect(w.lines.filter((line) => line.includes("retryOn does not include"))).toEqual([
     expect.stringMatching(/step api.*"t".*RateLimited/),
     expect.stringContaining('"RangeError"'),
   ]);

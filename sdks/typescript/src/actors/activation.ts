@@ -10,7 +10,8 @@ import { outcomeOf } from "../worker/outcome.js";
 import { type AnyAddress, MESSAGE_BYTES_MAX } from "./actor.js";
 import { type Draft, dump, STATE_BYTES_MAX, type Stored } from "./state.js";
 
-const OUTSIDE = "which a later run skips; return the value, and use it outside the body";
+const OUTSIDE =
+  "which is skipped when the method resumes; return a value from the step, and make the change outside it";
 
 /** The outcome of one message as JSON, with the state that it leaves. */
 export interface Ended {
@@ -59,7 +60,10 @@ export class Activation {
   ) {
     const unknown = Object.keys(draft.unknown).join(", ");
     if (unknown)
-      lease.host.warnOnce(`The state of ${address.actor.name} keeps members that this code lacks: ${unknown}.`);
+      lease.host.warnOnce(
+        `The stored state of ${address.actor.name} has fields that this code does not declare, which are preserved: ` +
+          `${unknown}.`,
+      );
   }
 
   async run(execution_id: string, call: () => Promise<Encoded>): Promise<Ended> {
@@ -67,7 +71,10 @@ export class Activation {
     this.#isOver = true;
     if (settled.status === "rejected") throw this.fault ?? settled.reason;
     for (const name of this.unfinished) {
-      this.misuse("it has no method; write me.remind(name, time).method()", `reminder ${JSON.stringify(name)}`);
+      this.misuse(
+        "no method was called on the reminder; write me.remind(name, time).method()",
+        `reminder ${JSON.stringify(name)}`,
+      );
     }
     if (this.fault) throw this.fault;
     const stored = await this.#check(settled.value);
@@ -86,13 +93,13 @@ export class Activation {
     const { codec } = this.lease;
     let subject = "result";
     try {
-      if (typeof result === "object") throw new TypeError("it is bytes; return JSON");
+      if (typeof result === "object") throw new TypeError("an actor method cannot return bytes; return a JSON value");
       checkSize("it", codec.size(sizeOf(result)), MESSAGE_BYTES_MAX);
       subject = "state";
       const stored = await this.draft.result(codec);
       const { actor, key } = this.address;
       if (codec.size(sizeOf(stored?.text)) > STATE_BYTES_MAX / 2) {
-        const fault = `has over half of its ${STATE_BYTES_MAX} bytes; spread it over more keys`;
+        const fault = `uses over half of the limit of ${STATE_BYTES_MAX} bytes; split the state across more actor keys`;
         this.lease.host.warnOnce(`The state of ${JSON.stringify(`${actor.name}/${key}`)} ${fault}.`);
       }
       return stored;
@@ -123,8 +130,8 @@ export class Activation {
   checkAsk({ actor, key }: AnyAddress): void {
     if (!this.#told.has(`${actor.name}/${key}`)) return;
     this.lease.host.warnOnce(
-      `${this.kind} asks a key of ${actor.name} that it has told before. The ask arrives first, because tells leave ` +
-        "when the method ends; ask both times if their order matters.",
+      `${this.kind} asks ${actor.name} after a tell to the same key, but the ask arrives first; ` +
+        "tells are only sent when the method returns, so use two asks or two tells if the order matters.",
     );
   }
 
@@ -147,18 +154,21 @@ export class Activation {
 
   #checkPlace(deed: string): void {
     // The body goes on, so that its result and its undo are stored.
-    if (currentBody()) this.misuse(`it ${deed} in the body of a step, ${OUTSIDE}`);
-    else if (this.#isOver) throw new TypeError(`${this.kind} ${deed} after its end; await that work in the method`);
+    if (currentBody()) this.misuse(`the method ${deed} in the body of a step, ${OUTSIDE}`);
+    else if (this.#isOver)
+      throw new TypeError(`${this.kind} ${deed} after the method has returned; await that work in the method`);
   }
 
   /** Refuses a client's send that would outlive a failure, or would wait for this very message. */
   checkSend(to: AnyAddress, waits: boolean, namespace = this.lease.task.namespace): void {
     if (this.#isOver) return;
     if (waits && this.#isOwn(to) && namespace === this.lease.task.namespace) {
-      throw this.misuse("a client asks the method's own actor, which waits for it; call the function directly");
+      throw this.misuse(
+        "the method asks its own actor through a client, which would deadlock; call the function directly",
+      );
     }
     if (!currentBody())
-      throw this.misuse("a client sends a message, which each run would repeat; use me.tell or steps.ask");
+      throw this.misuse("a message sent through a client would be repeated on each run; use me.tell or steps.ask");
   }
 
   mark(): void {
@@ -176,7 +186,7 @@ export class Activation {
       return await body();
     } finally {
       const hasChanged = this.#mark !== undefined && this.#mark !== this.#snapshot();
-      if (hasChanged || this.fault) this.forbid(site, `the state changes in its body, ${OUTSIDE}`);
+      if (hasChanged || this.fault) this.forbid(site, `the state changes in the body of this step, ${OUTSIDE}`);
     }
   }
 

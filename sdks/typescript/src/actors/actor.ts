@@ -123,15 +123,16 @@ export function actor(name: string): AnyActor;
 export function actor(name: string, options?: ActorOptions<Methods> & { state?: object }): AnyActor {
   const { state, methods: given, schema = 1, migrate, ...shared } = options ?? { methods: {} };
   checkMailbox(name, "key");
-  if (name === ORDERED) throw new TypeError('The name "ordered" is reserved; give the actor another');
+  if (name === ORDERED) throw new TypeError('The name "ordered" is reserved; choose a different actor name');
   if (options && !(state && given)) throw new TypeError(`The actor ${name} needs a state and methods`);
-  if (!Number.isInteger(schema) || schema < 1) throw new TypeError("schema must be a whole number of 1 or more");
+  if (!Number.isInteger(schema) || schema < 1)
+    throw new TypeError(`schema must be a positive integer, got ${String(schema)}`);
   const methods = {} as Methods;
   const tasks = new Map<string, Task>();
   for (const [member, own] of Object.entries(given)) {
-    if (RESERVED.includes(member)) throw new TypeError(`Every actor has a member "${member}"; rename that method`);
+    if (RESERVED.includes(member)) throw new TypeError(`The name "${member}" is reserved on actors; rename the method`);
     if (typeof own !== "object")
-      throw new TypeError(`Declare ${member} as method(), and give its code to worker.actor`);
+      throw new TypeError(`Declare ${member} with method(), and pass its implementation to worker.actor`);
     methods[member] = { ...shared, ...withoutUndefined(own), tags: { ...shared.tags, ...own.tags } };
     const { pure, holdsKey, ...rest } = methods[member];
     tasks.set(member, task(`${name}.${member}`, rest));
@@ -157,7 +158,7 @@ export function taskOf({ name, state, tasks }: AnyActor, method: string): Task {
   const found = state ? tasks.get(method) : toTask(`${name}.${method}`);
   if (found && typeof method === "string") return found;
   throw new TypeError(
-    `${JSON.stringify(method)} is no method of the actor ${name}; it has ${[...tasks.keys()].join(", ")}`,
+    `${JSON.stringify(method)} is not a method of the actor ${name}; its methods are ${[...tasks.keys()].join(", ")}`,
   );
 }
 
@@ -167,7 +168,8 @@ export function calls<Typed, Options>(
   call: (method: string, argument: unknown, options: Partial<Options>) => unknown,
 ): Typed {
   const byName = (method: string, argument?: unknown, options: Partial<Options> = {}) => {
-    if (typeof options !== "object") throw new TypeError(`${method} takes one argument; put several into an object`);
+    if (typeof options !== "object")
+      throw new TypeError(`${method} takes one argument; put several values into one object`);
     return call(method, argument, options);
   };
   for (const name of tasks.keys()) {
@@ -187,12 +189,16 @@ export function message(
 ): Request {
   const task = taskOf(actor, method);
   const made = posted(request(task, argument, childPolicy(options), log, codec), codec);
-  if (made.policy?.mailbox) throw new TypeError("A message has its actor's mailbox; leave orderedBy out");
+  if (made.policy?.mailbox)
+    throw new TypeError("An actor message does not accept orderedBy: it is always queued in the actor's mailbox");
   if (made.policy?.group)
-    throw new TypeError("A message takes no group, because its actor serves others too; leave group out");
-  if (made.input_payload !== undefined) throw new TypeError(`The argument of ${task.kind} is bytes; send JSON`);
+    throw new TypeError(
+      "An actor message does not accept group, because other callers share the actor; remove the option",
+    );
+  if (made.input_payload !== undefined)
+    throw new TypeError(`The argument of ${task.kind} cannot be bytes; send a JSON value`);
   if (idempotencyKey !== undefined && (typeof idempotencyKey !== "string" || !idempotencyKey)) {
-    throw new TypeError("idempotencyKey needs a text as key");
+    throw new TypeError("idempotencyKey must be a non-empty string");
   }
   const on_failure = options.onFailure ?? task.policy.onFailure;
   const mailbox = { name: actor.name, key, actor: true, on_failure, idempotency_key: idempotencyKey };

@@ -34,7 +34,8 @@ import { read, storedOf } from "./state.js";
 /** The life of the random key that makes any send safe to repeat. */
 const REPEAT_WINDOW_MS = 3_600_000;
 
-const STORED_ERROR = "this is the stored error of an earlier call with this idempotencyKey; a new key tries again";
+const STORED_ERROR =
+  "this is the stored error of an earlier call with this idempotency key; use a new key to try again";
 
 /** The options of a client's message to an actor. */
 export interface SendOptions extends TellOptions {
@@ -93,8 +94,8 @@ function itemOf(made: Request, verb: Verb, method: string, key: string | undefin
 
 /** Returns the refusal that a submit gets from the server. A duplicate has stored nothing, so the client can decide. */
 function conflict(key: string, { id, differs }: Execution): Refused {
-  const fault = `The key ${JSON.stringify(key)} stands for ${id}, which differs in ${differs.join(", ")}`;
-  return new Refused(`${fault}; give another message another key.`, "idempotency_conflict", 409, { id, differs });
+  const fault = `The idempotency key ${JSON.stringify(key)} belongs to ${id}, which differs in ${differs.join(", ")}`;
+  return new Refused(`${fault}; use a new key for a different message.`, "idempotency_conflict", 409, { id, differs });
 }
 
 /** The actors of one client. */
@@ -146,7 +147,10 @@ export class Actors {
   async #ask(to: AnyAddress, method: string, argument: unknown, options: AskOptions): Promise<unknown> {
     const { timeout = { seconds: 60 }, signal, ...rest } = options;
     if ((rest as SendOptions).within) {
-      throw new TypeError("An ask within a transaction would wait for its own commit; use submit or tell");
+      throw new TypeError(
+        "Ask does not accept within, because it would wait for its own transaction; " +
+          "use submit, and get the result after the commit",
+      );
     }
     signal?.throwIfAborted();
     const sending = this.#send(to, "ask", method, argument, rest, toMs(timeout, "timeout"));

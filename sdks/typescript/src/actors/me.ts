@@ -64,7 +64,10 @@ function timeOf(time: ReminderTime): Partial<Wire["ReminderChange"]> {
     return { ...timeOf({ every: time.every }), ...(time.at !== undefined && timeOf({ at: time.at })) };
   }
   if (more.length > 0 || !["after", "at", "within", "every"].includes(word)) {
-    throw new TypeError("remind takes one of after, at, within and every, as { after: { days: 1 } }, or at with every");
+    throw new TypeError(
+      "remind() needs exactly one of after, within, every (durations) or at (a Date), or every together with at; " +
+        "for example { after: { days: 1 } }",
+    );
   }
   if ("at" in time) return { at: epochMs(time.at!, "at") };
   return { [`${word}_ms`]: toMs(ifNegative(Object.values(time as Record<string, Duration>)[0] ?? {}, 0), word) };
@@ -88,7 +91,7 @@ export function meOf(activation: Activation, sentAt: number | null | undefined, 
       draft.value = value;
     },
     get ctx() {
-      if (!ctx) throw activation.misuse("it uses ctx in a batch");
+      if (!ctx) throw activation.misuse("ctx is not available in a batched call");
       return ctx;
     },
     key: address.key,
@@ -100,7 +103,8 @@ export function meOf(activation: Activation, sentAt: number | null | undefined, 
       const change = { ...timeOf(time), name };
       activation.unfinished.add(name);
       return calls(address.actor, (method, argument, options: TellOptions) => {
-        if (options.idempotencyKey !== undefined) throw new TypeError("A reminder has its name, and no idempotencyKey");
+        if (options.idempotencyKey !== undefined)
+          throw new TypeError("remind() does not accept idempotencyKey: reminders are unique by name");
         activation.remind({ ...change, message: message(address, method, argument, options, lease.log, lease.codec) });
       });
     },

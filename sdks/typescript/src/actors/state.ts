@@ -24,7 +24,7 @@ export function checkNumbers({ name }: AnyActor, json: string): void {
   if (!/[:,[]\s*-?\d{16}/.test(json)) return;
   for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|\d[\d.eE+-]*/g)) {
     if (/^\d{16,}$/.test(token) && String(Number(token)) !== token) {
-      throw new Unreadable(`the state of ${name} has a number that JavaScript would round; store it as text`);
+      throw new Unreadable(`the state of ${name} has a number that JavaScript would round; store it as a string`);
     }
   }
 }
@@ -39,12 +39,12 @@ async function migrated(actor: AnyActor, stored: Stored): Promise<string> {
   const { text, schema } = stored ?? { text: "{}", schema: actor.schema };
   if (schema === actor.schema) return text;
   if (schema > actor.schema) {
-    const fault = `has the schema ${schema}, and this code ${actor.schema}`;
+    const fault = `has schema version ${schema}, but this code only supports ${actor.schema}`;
     throw new Unreadable(`the state of ${actor.name} ${fault}; deploy the newer code`);
   }
   try {
     const state = await actor.migrate?.(schema, JSON.parse(text) as Members);
-    if (!isObject(state)) throw new TypeError("no function migrate returns an object");
+    if (!isObject(state)) throw new TypeError("migrate is missing, or did not return an object");
     return JSON.stringify(state);
   } catch (cause) {
     throw unreadable(actor, stored, cause);
@@ -60,9 +60,9 @@ async function parse<State>(actor: Actor<State, unknown>, stored: Stored, json: 
 }
 
 function unreadable(actor: AnyActor, stored: Stored, cause: unknown): Unreadable {
-  const subject = `the state of ${actor.name} of schema ${stored?.schema ?? actor.schema}`;
+  const subject = `the state of ${actor.name} with schema version ${stored?.schema ?? actor.schema}`;
   const remedy = stored
-    ? "raise its schema and convert it in migrate, or correct it with `leasehold actor edit`"
+    ? "increase the actor's schema and convert the state in migrate, or fix it with `leasehold actor edit`"
     : "give each field a default";
   return new Unreadable(`${subject} cannot be read (${messageOf(cause)}); ${remedy}`, { cause });
 }
@@ -124,7 +124,8 @@ export class Draft {
     const kept = JSON.parse(this.#begun) as Members;
     this.unknown = Object.fromEntries(Object.entries(found).filter(([name]) => !Object.hasOwn(kept, name)));
     const path = lost(found, { ...kept, ...this.unknown });
-    const remedy = "deploy the code that knows it, or raise the schema and drop it in migrate";
+    const remedy =
+      "deploy code that declares this field, or increase the actor's schema and remove the field in migrate";
     if (path) throw new Unreadable(`the state of ${actor.name} would lose ${path.join(".")}; ${remedy}`);
   }
 
@@ -164,14 +165,16 @@ export class Draft {
     // A plain state from before the encryption may be too large now, and can still be read.
     if (size > STATE_BYTES_MAX && text !== stored?.text) {
       const [largest] = Object.keys(value).sort((a, b) => sizeOf(dump(value[b])) - sizeOf(dump(value[a])));
-      const fault = `it has ${size} bytes, at most ${STATE_BYTES_MAX}, and its largest field is ${largest}`;
-      throw new RangeError(`payload_too_large: ${fault}; spread it over more keys, or store that elsewhere`);
+      const fault = `it is ${size} bytes, but the limit is ${STATE_BYTES_MAX}; its largest field is ${largest}`;
+      throw new RangeError(
+        `payload_too_large: ${fault}; split the state across more actor keys, or store that field elsewhere`,
+      );
     }
     // Also with the same JSON: a Map that has changed is still `{}`.
     const path = difference(value, await decode(text, actor.state, "it"));
     if (path)
       throw new TypeError(
-        `${path.join(".")} would be read back as another value; give it a schema that reads its JSON`,
+        `${path.join(".")} would be read back as a different value; give the field a schema that restores it from JSON`,
       );
     const changed = { text, schema: actor.schema };
     if (own !== this.#begun || (this.#hasAssigned && (this.#isDeleted || text !== stored?.text))) return changed;

@@ -46,7 +46,7 @@ export interface AgentOptions {
 export function checkOptions(options: AgentOptions): void {
   const { name, budget, reserve = 1, approval, showArguments, stream, ...rest } = options;
   refuseUnknown(rest, "An agent");
-  if (!(reserve >= 1)) throw new RangeError("reserve must be at least 1, or a spent budget would stop nothing");
+  if (!(reserve >= 1)) throw new RangeError("reserve must be at least 1, so that an exhausted budget stops the agent");
 }
 
 /** Makes one call of a model. It reports the tokens of each response, and writes its text if it gets `words`. */
@@ -159,7 +159,7 @@ export class Calls {
     const isShown = !!this.#steps && stream !== false;
     const isHeld = isShown && isChecked && !stream;
     if (isHeld) {
-      const remedy = "set stream: true if the transform blocks nothing, as with smoothStream";
+      const remedy = "set stream: true if the transform does not filter the text, as with smoothStream";
       this.warnOnce(
         `has an agent with a stream transform, so readers get each text only once it is complete; ${remedy}`,
       );
@@ -175,8 +175,8 @@ export class Calls {
       throw error;
     });
     if (stored.prompt !== this.input.prompt) {
-      const remedy = "make the prompt from steps, and give each parallel run its own name";
-      this.warnOnce(`gives the agent "${this.#name}" responses to another prompt; ${remedy}`);
+      const remedy = "build the prompt from step results, and give each parallel run its own name";
+      this.warnOnce(`resumes the agent "${this.#name}" with stored responses to a different prompt; ${remedy}`);
     }
     this.isLegacy = stored.settings === undefined;
     this.#isHeld = !!stored.isHeld;
@@ -189,7 +189,8 @@ export class Calls {
     let tokens = 0;
     try {
       const response = await ask((more) => (tokens += more), words);
-      if (reserved && !tokens) this.warnOnce("calls a model that reports no usage, so its budget limits nothing");
+      if (reserved && !tokens)
+        this.warnOnce("calls a model that does not report token usage, so the budget is not enforced");
       return response;
     } catch (error) {
       const retryCount = this.#inner && Math.min(this.#inner.outer.retryCount, INNER_PAUSES_MS.length - 1);
@@ -214,8 +215,8 @@ export class Calls {
       throw new Permanent(reason, { category: "wait_refused" });
     }
     if (showArguments === undefined && this.handler.lease.codec.layers.length > 0 && !("subject" in approval.rules)) {
-      const remedy = "give the agent showArguments: false, or true to accept that";
-      this.warnOnce(`stores the arguments of "${tool}" unencrypted for its voters; ${remedy}`);
+      const remedy = "set showArguments: false on the agent to hide them, or true to silence this warning";
+      this.warnOnce(`stores the arguments of "${tool}" unencrypted, so that approvers can read them; ${remedy}`);
     }
     const name = [this.#name, this.#names.take(`${tool}/${id}/approval`)] as const;
     const whole = showArguments === false ? tool : `${tool} ${JSON.stringify(input)}`;

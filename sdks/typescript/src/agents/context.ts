@@ -138,7 +138,7 @@ export function restore(context: unknown, change: Change): string | undefined {
   const holder = holderOf(context, change);
   const old = path.reduce(fieldOf, context);
   const next = value && unpack(value);
-  if (!holder || (appends && !Array.isArray(old))) return "this run's context has no such place";
+  if (!holder || (appends && !Array.isArray(old))) return "that path does not exist in this run's context";
   // Other code may hold the same collection.
   if (old instanceof Map && next instanceof Map) {
     old.clear();
@@ -150,7 +150,7 @@ export function restore(context: unknown, change: Change): string | undefined {
     if (!Object.isExtensible(old)) return FROZEN;
     for (const item of next as unknown[]) (old as unknown[]).push(item);
   } else if (path.length === 0) {
-    return "it has no members";
+    return "the context itself cannot be replaced";
   } else {
     const key = path.at(-1)!;
     const sum = from !== undefined && typeof old === "number" && old !== from ? old + ((next as number) - from) : next;

@@ -41,7 +41,7 @@ const doubts = new WeakMap<object, Map<string, number>>();
 export async function durableModel(calls: Calls, model: Model, rules: Rules): Promise<Model> {
   const { specificationVersion, provider, modelId } = model;
   if (specificationVersion !== "v4") {
-    const remedy = "use version 7 of the package ai, and let prepareStep return such a model and no name";
+    const remedy = "use version 7 of the ai package, and return a model object from prepareStep, not a model name";
     throw new Permanent(`a durable agent needs a model of specification v4; ${remedy}`, { category: "step_refused" });
   }
   await calls.claimed;
@@ -102,7 +102,7 @@ class Call {
     words?.withdraw();
     const second = await (isWrapped ? this.#stream() : this.#generate());
     if (isWrapped && !hasEnded(second) && seen.get(key) === -Infinity) {
-      throw new Transient("the model's stream has ended early", { category: "model_error" });
+      throw new Transient("the model's stream ended early", { category: "model_error" });
     }
     seen.set(key, isWrapped && hasEnded(second) ? -Infinity : (seen.get(key) ?? 0) + 1);
     return second;

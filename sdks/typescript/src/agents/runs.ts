@@ -16,9 +16,10 @@ import { mark, Starts } from "./starts.js";
 /** How long a run with a known prompt waits for other branches, unless one of them is in `steps.busy`. */
 const SHORT_WAIT_MS = 1000;
 
-const TAKEN = "went to a run with different input that started earlier";
+const TAKEN = "were already used by a run with different input that started earlier";
 const AMBIGUOUS = "may belong to a parallel run with equal input, because the runs do not start in a fixed order";
-const MOVED = "belong to a branch that is late or has moved; if a deploy moved it, restore its position";
+const MOVED =
+  "belong to a branch that has not reached the agent yet, or has moved; if a deploy moved it, restore its position";
 
 const DIGESTS = ["prompt", "settings", "context", "model", "options"] as const;
 

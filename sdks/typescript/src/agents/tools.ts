@@ -199,7 +199,8 @@ export class Tools {
     }
     const plain = (value: Packed) => unpack(JSON.parse(JSON.stringify(value)) as Packed);
     if (builtin("node:util").isDeepStrictEqual(plain(pack(input)), plain(first))) return;
-    const reason = `the input of ${toolName} differs from the stored one; let its schema give the same in each run`;
+    const reason =
+      `the input of ${toolName} differs from the stored input; ` + "make its schema return the same value on each run";
     throw new Permanent(reason, { category: "step_refused" });
   }
 
@@ -272,7 +273,8 @@ export class Tools {
       noteTool();
       const outcome = await tries.run(currentStep()!, work);
       for (const change of outcome.changes ?? [])
-        if (change.lost) calls.warnOnce(`can run no further tool with a context after a wait: ${lossOf(name, change)}`);
+        if (change.lost)
+          calls.warnOnce(`cannot run further tools with this context after a wait: ${lossOf(name, change)}`);
       return outcome;
     };
     try {

@@ -56,7 +56,7 @@ export function pack(value: unknown, isExact = false): Packed {
     if (Object(given) !== given) return given;
     const object = given as { toJSON?: unknown };
     if (isExact && (typeof given === "function" || !isPlain(object))) {
-      throw new TypeError(`it has a ${object.constructor.name}`);
+      throw new TypeError(`it contains a ${object.constructor.name}`);
     }
     if (typeof given === "function") return undefined;
     const within = [...parents, given];

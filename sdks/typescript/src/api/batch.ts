@@ -11,7 +11,9 @@ const LENGTH_MAX = 400_000;
 /** Returns the error for a call that has waited behind a failed one. */
 export function unsent(error: unknown): Error {
   return error instanceof OutcomeUnknown
-    ? new Unreachable("It was not sent, because an earlier request has no answer.", { cause: error })
+    ? new Unreachable("This request was not sent, because the outcome of an earlier request is unknown.", {
+        cause: error,
+      })
     : (error as Error);
 }
 

@@ -177,9 +177,9 @@ export class Connection {
       if (error instanceof SyntaxError) return this.#judge(url, call, 200, undefined);
       const { cause, wasSent, isTls } = diagnose(error);
       const remedy = isTls
-        ? "check that it serves TLS under that name, and set LEASEHOLD_CA_FILE for a private authority"
-        : "start a server with `leasehold dev`, or set LEASEHOLD_URL to the right address";
-      const message = `No answer from ${url} (${cause}); ${wasSent ? "check the server and the network" : remedy}.`;
+        ? "check that the server uses TLS with this host name, and set LEASEHOLD_CA_FILE if you use a private CA"
+        : "start a server with `leasehold dev`, or check LEASEHOLD_URL";
+      const message = `No response from ${url} (${cause}); ${wasSent ? "check the server and the network" : remedy}.`;
       return { error: new Unreachable(message, { cause: error }), mayHaveRun: wasSent };
     }
   }
@@ -197,11 +197,18 @@ export class Connection {
     // A proxy's own page is not repeated: it may echo the request's headers.
     const isPassing = [200, 408].includes(status) || (status === 404 && !call.isOptional);
     if (status >= 500 || (this.isProven && isPassing)) {
-      const error = new Unreachable(`A proxy at ${url} answered ${status}; check that a server runs behind it.`);
+      const error = new Unreachable(
+        `A proxy at ${url} returned HTTP ${status}; check that the server behind it is running.`,
+      );
       return { error, mayHaveRun: true };
     }
-    const remedy = status === 413 ? "raise its limit on bodies" : "set LEASEHOLD_URL to the server's address";
-    const error = new Refused(`${url} answered ${status}, but not as Leasehold does; ${remedy}.`, "foreign", status);
+    const remedy =
+      status === 413 ? "raise the proxy's limit on request body size" : "check LEASEHOLD_URL and any proxy in between";
+    const error = new Refused(
+      `${url} returned HTTP ${status}, but the response is not from a Leasehold server; ${remedy}.`,
+      "foreign",
+      status,
+    );
     return { error, mayHaveRun: false, isFinal: true };
   }
 }
@@ -254,11 +261,17 @@ export function refusal(url: string, envelope: Wire["ItemError"]): Refused {
   let message = envelope.message ?? envelope.error;
   const fault = envelope.fault ?? olderFault(code, message);
   if (status === 401) {
-    message = `The server at ${url} refuses the token; set LEASEHOLD_TOKEN to a valid key or its http.token.`;
+    message =
+      `The server at ${url} rejected the token; ` +
+      "set LEASEHOLD_TOKEN to a valid API key or the server's http.token.";
   } else if (code === "route_not_found") {
-    message = `The server at ${url} lacks this call; upgrade it to ${VERSION}, or take a wrong path off LEASEHOLD_URL.`;
+    message =
+      `The server at ${url} does not support this call; ` +
+      `upgrade it to ${VERSION}, or check the path in LEASEHOLD_URL.`;
   } else if (fault?.cause === "unknown_field" && NEWER_FIELDS.includes(fault.field)) {
-    message = `The server at ${url} is older than this SDK, and lacks ${fault.field}; upgrade it to ${VERSION}.`;
+    message =
+      `The server at ${url} is older than this SDK, and does not support ${fault.field}; ` +
+      `upgrade it to ${VERSION}.`;
   }
   return new Refused(message, code, status, details ?? facts ?? undefined, retry_after_ms ?? undefined, fault);
 }
@@ -274,7 +287,9 @@ function readSettings(options: ConnectionOptions): {
   const urls = given.filter((url, index) => url || index === 0).map(addressOf);
   const token = options.token?.trim() ?? env("LEASEHOLD_TOKEN");
   if (token && /[^ -~]/.test(token)) {
-    throw new LeaseholdError("The token has a character that no header can carry; correct LEASEHOLD_TOKEN.");
+    throw new LeaseholdError(
+      "The token contains a character that is not allowed in an HTTP header; check LEASEHOLD_TOKEN.",
+    );
   }
   const headers = { "content-type": "application/json", ...(token && { authorization: `Bearer ${token}` }) };
   const caFile = options.caFile ?? env("LEASEHOLD_CA_FILE");
@@ -288,8 +303,8 @@ function addressOf(text: string): string {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (!url || !/^https?:$/.test(url.protocol) || url.username || url.password || url.search) {
     const shown = JSON.stringify(text.replace(/[^/]*@/, "").replace(/\?.*/, "?"));
-    const remedy = "set LEASEHOLD_URL to one like http://127.0.0.1:7420, without a user or a query";
-    throw new LeaseholdError(`${shown} is no usable address; ${remedy}.`);
+    const remedy = "set LEASEHOLD_URL to http://host:port or https://host:port, without a user, password or query";
+    throw new LeaseholdError(`${shown} is not a valid server URL; ${remedy}.`);
   }
   return url.origin + url.pathname.replace(/\/+$/, "");
 }
@@ -298,14 +313,17 @@ function readAuthority(file: string): string {
   try {
     return builtin("node:fs").readFileSync(file, "utf8");
   } catch (cause) {
-    throw new LeaseholdError(`The CA file cannot be read (${messageOf(cause)}); correct LEASEHOLD_CA_FILE.`, { cause });
+    throw new LeaseholdError(
+      `Cannot read the CA file (${messageOf(cause)}); set LEASEHOLD_CA_FILE or caFile to a PEM certificate file.`,
+      { cause },
+    );
   }
 }
 
 /** Escapes one part of a path. A URL cannot hold the parts that select another route. */
 export function segment(value: unknown, name: string): string {
   const text = typeof value === "string" || typeof value === "number" ? String(value) : "";
-  if (/^\.{0,2}$/.test(text)) throw new TypeError(`${name} must be a text other than "", "." and ".."`);
+  if (/^\.{0,2}$/.test(text)) throw new TypeError(`${name} must be a string other than "", "." and ".."`);
   return encodeURIComponent(text);
 }
 
@@ -319,7 +337,8 @@ export function omitsNamespace(name: Operation, args: object = {}): boolean {
 
 /** Puts each argument into the path, the query or the body. */
 export function route(name: Operation, args: object): Call {
-  if (!Object.hasOwn(routes, name)) throw new TypeError(`${name} is no operationId in the server's /v1/openapi.json`);
+  if (!Object.hasOwn(routes, name))
+    throw new TypeError(`Unknown operation ${name}; use an operationId from the server's /v1/openapi.json`);
   const [method, pattern, repeatable, inQuery]: Route = routes[name];
   const rest: Record<string, unknown> = { ...args };
   const take = (name: string) => [rest[name], delete rest[name]][0];

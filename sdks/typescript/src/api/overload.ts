@@ -30,7 +30,7 @@ export function retryAfterMs(reply: Reply): number | undefined {
 
 /** Returns the error for a proxy's own 429. Its page is left out, because it may echo the token. */
 export function rateLimited(url: string, reply: Reply): Refused {
-  const message = `A proxy at ${url} answered 429; send fewer requests, or raise its rate limit.`;
+  const message = `A proxy at ${url} returned HTTP 429; send fewer requests, or raise the proxy's rate limit.`;
   return new Refused(message, "resource_exhausted", 429, undefined, retryAfterMs(reply));
 }
 

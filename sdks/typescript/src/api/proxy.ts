@@ -14,10 +14,13 @@ export interface ForwardProxy {
 /** Reads the option `proxy`. No error repeats it, because it may have a password. */
 export function readProxy({ proxy, fetch }: { proxy?: string; fetch?: unknown }): ForwardProxy | undefined {
   if (!proxy) return undefined;
-  if (fetch || !isNode) throw new LeaseholdError("The option proxy has no effect on fetch; set the proxy there.");
+  if (fetch || !isNode)
+    throw new LeaseholdError(
+      "The proxy option is not supported with a custom fetch or outside Node; configure the proxy in fetch instead.",
+    );
   const url = URL.canParse(proxy) ? new URL(proxy) : undefined;
   if (url?.protocol !== "http:")
-    throw new LeaseholdError("The option proxy must be like http://user:secret@host:3128.");
+    throw new LeaseholdError("The proxy option must have the form http://host:port or http://user:password@host:port.");
   const login = Buffer.from(builtin("node:querystring").unescape(`${url.username}:${url.password}`));
   return {
     hostname: url.hostname.replace(/[[\]]/g, ""),
@@ -32,8 +35,8 @@ export function forwarded(proxy: ForwardProxy, url: string, headers: Record<stri
 }
 
 export function proxyRefusal(status: number | undefined): Error {
-  const remedy = status === 407 ? "; check the user and password in the option proxy" : "";
-  return new Error(`the proxy answered ${status}${remedy}`);
+  const remedy = status === 407 ? "; check the user and password in the proxy option" : "";
+  return new Error(`the proxy returned HTTP ${status}${remedy}`);
 }
 
 /** Opens a tunnel, and resolves once the server's certificate is verified. */
@@ -71,7 +74,7 @@ function via(proxy, url, options) {
     load("node:http").request(connect).on("error", done).on("connect", ({ statusCode }, socket) => {
       if (statusCode === 200) return done(null, load("node:tls").connect({ socket, host, servername, ca }));
       socket.destroy();
-      done(new Error("the proxy answered " + statusCode));
+      done(new Error("the proxy returned HTTP " + statusCode));
     }).end();
   }
   return { ...options, agent: undefined, defaultPort: 443, createConnection };

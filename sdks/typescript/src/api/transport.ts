@@ -40,7 +40,7 @@ export function diagnose(error: unknown): { cause: string; wasSent: boolean; isT
 /** The time for a connection and its TLS handshake, after the name is resolved. */
 const CONNECT_MS = 5000;
 
-const late = (ms: number) => new DOMException(`no answer within ${ms / 1000} s`, "TimeoutError");
+const late = (ms: number) => new DOMException(`the request timed out after ${ms / 1000} s`, "TimeoutError");
 
 /** Marks an error after which the server cannot have the request. */
 const unsent = (error: Error) => Object.assign(error, { syscall: "connect" });

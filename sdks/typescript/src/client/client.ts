@@ -78,7 +78,7 @@ export class Client {
   readonly #actors: Actors;
 
   constructor(options: ClientOptions = {}) {
-    if (typeof options !== "object") throw new TypeError("A client takes options, as new Client({ url })");
+    if (typeof options !== "object") throw new TypeError("Client takes an options object, as in new Client({ url })");
     const { namespace, telemetry, url, token, caFile, proxy, fetch, codec, logger = stderr, ...rest } = options;
     refuseUnknown(rest, "A client");
     const connection = new CodedConnection({ url, token, caFile, proxy, fetch }, codec);
@@ -132,14 +132,15 @@ export class Client {
     task: TaskLike<unknown, Out>,
     { idempotencyKey, singleton }: Pick<CreateOptions, "idempotencyKey" | "singleton">,
   ): Promise<Execution<Out> | undefined> {
-    if (!idempotencyKey === !singleton) throw new TypeError("Give either idempotencyKey or singleton");
+    if (!idempotencyKey === !singleton) throw new TypeError("Pass exactly one of idempotencyKey and singleton");
     const { kind } = toTask(task);
     const args = { idempotency_key: idempotencyKey || `${kind}:${singleton}`, namespace: this.#namespace };
     const holder = await this.call("find_execution", args).catch((error: unknown) => {
       if (!isRefused(error, "execution_not_found")) throw error;
     });
     if (!holder) return undefined;
-    if (holder.kind !== kind) throw new TypeError(`The key stands for ${holder.id}, which has the kind ${holder.kind}`);
+    if (holder.kind !== kind)
+      throw new TypeError(`The key belongs to ${holder.id}, which has the kind ${holder.kind}, not ${kind}`);
     return new Execution(this[link], holder.id, toTask(task).output, false, [], holder.earlier_holders);
   }
 
@@ -279,7 +280,7 @@ export class Client {
     if (this.#namespace && omitsNamespace(operation, args)) {
       this[link].warnOnce(
         `call("${operation}") does not add the client's namespace ${JSON.stringify(this.#namespace)}, ` +
-          "so it may reach others; name it in the arguments.",
+          "so it may access other namespaces; pass the namespace in the arguments.",
       );
     }
     const { timeout_ms, wait_ms, block_ms, max_wait_ms } = (args ?? {}) as Record<string, number | undefined>;
@@ -290,6 +291,6 @@ export class Client {
 
 function found<T extends { outcome: string }>(name: string, answer: T): T {
   if (answer.outcome !== "not_found") return answer;
-  const message = `No schedule has the name ${JSON.stringify(name)}; a declared one is named "owner:name".`;
+  const message = `Schedule ${JSON.stringify(name)} not found; if a worker declares it, use the name OWNER:NAME.`;
   throw new Refused(message, "not_found", 404);
 }

@@ -38,7 +38,7 @@ export type FeedEvent = (
 /** Fixes the start at once, and holds a connection only while the feed is read. */
 export async function subscribe(connection: Connection, options: EventOptions): Promise<AsyncGenerator<FeedEvent>> {
   const { cursor = "now", family, namespace, lane, kind, tag, executionId, checkpoints, signal, ...rest } = options;
-  refuseUnknown(rest, "A feed of events");
+  refuseUnknown(rest, "An event feed");
   const filters = Object.entries({ family, namespace, lane_id: lane, kind, tag, execution_id: executionId })
     .map(([name, value]) => (value === undefined ? "" : `&${name}=${encodeURIComponent(String(value))}`))
     .join("");

@@ -107,7 +107,9 @@ export class Execution<Out = unknown> {
           ({ summary, blockers }) => ` (${blockers.map(({ detail }) => detail).join("; ") || summary})`,
           () => "",
         );
-        throw new StillRunning(`${this.id} has not ended in time${cause}; \`leasehold explain ${this.id}\` shows why.`);
+        throw new StillRunning(
+          `${this.id} did not finish in time${cause}; run \`leasehold explain ${this.id}\` to see why.`,
+        );
       }
     }
   }
@@ -214,8 +216,8 @@ export class Execution<Out = unknown> {
         if (!isRefused(error, "execution_not_found")) throw error;
       });
       if (!waitpoint) continue;
-      const fault = `The earlier execution ${id} of this key also waits at ${JSON.stringify(key)}`;
-      throw new Refused(`${fault}; vote by the execution's id.`, "invalid_input", 400);
+      const fault = `The earlier execution ${id} with this key is also waiting at ${JSON.stringify(key)}`;
+      throw new Refused(`${fault}; look up the execution by id to vote.`, "invalid_input", 400);
     }
   }
 
@@ -243,7 +245,7 @@ export class Execution<Out = unknown> {
    * With `keepSteps`, a message keeps its finished steps although its actor's state has changed since.
    */
   async replay({ from, keepSteps }: { from?: string; keepSteps?: boolean } = {}): Promise<void> {
-    if (keepSteps && from !== undefined) throw new TypeError("Give either from or keepSteps");
+    if (keepSteps && from !== undefined) throw new TypeError("from and keepSteps cannot be combined; pass only one");
     const { warnings } = keepSteps
       ? await this.#api.call("replay_keeping_steps", this.#args)
       : from === undefined
@@ -267,6 +269,7 @@ function firstSeq(entries: Wire["StepEntry"][], wanted: string): number {
     }
   }
   const first = kept.values().next().value ?? forgotten;
-  if (first === undefined) throw new TypeError(`No step has the name ${JSON.stringify(wanted)}; steps() lists them`);
+  if (first === undefined)
+    throw new TypeError(`The execution has no step ${JSON.stringify(wanted)}; steps() lists its steps`);
   return first;
 }

@@ -78,16 +78,22 @@ export class Flow {
     const subject = `A member ${JSON.stringify(kind)} of the flow ${this.request.kind}`;
     const upstreams = new Set([after, takes].flat().map((member) => member.name));
     if (quorum !== undefined && quorum < upstreams.size && cancelRest === undefined) {
-      this.#link.warnOnce(`${subject} lets the upstreams beyond its quorum run on; set cancelRest to true or false.`);
+      this.#link.warnOnce(
+        `${subject} leaves its other upstreams running once its quorum is met; ` +
+          "set cancelRest to true or false to choose explicitly.",
+      );
     }
     if ([takes].flat().length > 1 && !results && quorum === undefined) {
-      this.#link.warnOnce(`${subject} takes only the result of the upstream that succeeds last; for all, set results.`);
+      this.#link.warnOnce(
+        `${subject} takes several upstreams, but gets the result of only one; set results: true to get them all.`,
+      );
     }
   }
 
   /** Stores all members. A second submit with the same `id`, a UUID, creates nothing. */
   async submit({ id = crypto.randomUUID() }: { id?: string } = {}): Promise<FlowRun> {
-    if (this.request.members.length === 0) throw new TypeError("A flow needs a member; add one before the submit");
+    if (this.request.members.length === 0)
+      throw new TypeError("A flow needs at least one member; add one before you submit it");
     for (const { policy } of this.request.members) warnOfOwnGroup(policy?.group);
     const flow = { ...this.request, flow_id: id, namespace: this.#namespace };
     const answer = await this.#link.connection.call("create_flow", flow, { repeatable: true });

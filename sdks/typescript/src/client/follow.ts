@@ -75,7 +75,7 @@ export async function* events<T extends object>(source: Source, id: string, opti
         // The server ends a stream with an error when it cannot read its store, or when the token ends.
         // The next request gets the final answer.
         if (data && !("type" in data || "version" in data || "item" in data))
-          throw new Unreachable(`The stream of ${id} has ended with ${line.slice(5).trim()}`);
+          throw new Unreachable(`The stream of ${id} ended with an error: ${line.slice(5).trim()}`);
         // A colon opens a sign of life.
         if (data || line.startsWith(":")) lostAt = undefined;
         if (!data) continue;
@@ -83,7 +83,7 @@ export async function* events<T extends object>(source: Source, id: string, opti
         failures = 0;
         yield data as T;
       }
-      throw new Unreachable(`The stream of ${id} has ended early; check the server and its proxy.`);
+      throw new Unreachable(`The stream of ${id} ended early; check the server and its proxy.`);
     } catch (error) {
       signal?.throwIfAborted();
       lostAt ??= performance.now();
@@ -105,6 +105,6 @@ async function* lines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string>
       yield* parts;
     }
   } catch (cause) {
-    throw new Unreachable("The connection of a stream broke; check the server and the network.", { cause });
+    throw new Unreachable("The stream lost its connection; check the server and the network.", { cause });
   }
 }

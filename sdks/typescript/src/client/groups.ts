@@ -28,7 +28,7 @@ export async function cancelAll(
   options: CancelAllOptions,
   namespace?: string,
 ): Promise<number> {
-  if (typeof options !== "object") throw new TypeError("cancelAll takes options, as cancelAll({ group })");
+  if (typeof options !== "object") throw new TypeError("cancelAll takes an options object, as in cancelAll({ group })");
   const { group, reason, signal, ...rest } = options;
   refuseUnknown(rest, "cancelAll");
   const args = { group: groupName(group), reason, namespace };
@@ -59,7 +59,7 @@ export function warnOfOwnGroup(group: string | null | undefined): void {
   const handler = group ? current() : undefined;
   if (!handler || handler.ctx.group !== group) return;
   handler.lease.host.warnOnce(
-    `${handler.ctx.kind} submits into its own group. A submit is no child, so a cancelAll that has begun may miss it; ` +
-      "use steps.spawn with detached.",
+    `${handler.ctx.kind} submits into its own group, so a cancelAll in progress may miss the new task; ` +
+      "use steps.spawn with detached: true instead.",
   );
 }

@@ -39,6 +39,6 @@ export class LimitCheck {
   }
 
   #warn(subject: string, remedy: string): void {
-    this.link.logger.warn(`The ${subject} does not exist, so it limits nothing; call ${remedy} first.`);
+    this.link.logger.warn(`The ${subject} does not exist, so no limit is enforced; call ${remedy} first.`);
   }
 }

@@ -17,7 +17,8 @@ export interface QuotaOptions {
 /** Returns the arguments of a create or an update. They name a total only if it is given, for older servers. */
 export function quotaTerms(id: string, { concurrency, rate, total = {}, ...rest }: QuotaOptions) {
   refuseUnknown(rest, "A quota");
-  if (typeof total !== "object") throw new TypeError("The total of a quota is an object, such as { concurrency: 20 }.");
+  if (typeof total !== "object")
+    throw new TypeError("The total of a quota must be an object, such as { concurrency: 20 }.");
   const { concurrency: totalConcurrency, rate: totalRate, ...restOfTotal } = total;
   refuseUnknown(restOfTotal, "The total of a quota");
   return {

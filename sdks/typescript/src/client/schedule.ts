@@ -43,7 +43,8 @@ export function schedule<Sent>(
 ): Schedule {
   const { cron, every, timeZone, overlap, catchUp, catchUpWindow, ...more } = options;
   const { replaceUnclaimed, jitter, startsAt, endsAt, ...policy } = more;
-  if ((cron === undefined) === (every === undefined)) throw new TypeError(`Give ${name} either cron or every`);
+  if ((cron === undefined) === (every === undefined))
+    throw new TypeError(`Schedule ${name} needs either cron or every, but not both`);
   if (task instanceof Flow) refuseUnknown(policy, "The schedule of a flow");
   refuseStartBy(policy, `the schedule ${name}`);
   const text = (time: Date | undefined, field: string) => time && new Date(epochMs(time, field)).toISOString();

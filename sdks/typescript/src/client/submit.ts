@@ -49,7 +49,8 @@ export interface Draft {
 
 /** Returns the lanes among which `fairBy` chooses: for `mail` and 16, `mail.0` to `mail.15`. */
 export function fairLanes(lane: string, count: number): string[] {
-  if (!Number.isInteger(count) || count < 1 || count > 64) throw new RangeError("A key is spread over 1 to 64 lanes");
+  if (!Number.isInteger(count) || count < 1 || count > 64)
+    throw new RangeError(`The number of fair lanes must be an integer from 1 to 64, got ${count}`);
   return Array.from({ length: count }, (_, number) => `${lane}.${number}`);
 }
 
@@ -62,9 +63,13 @@ export async function fairLane(lane: string, key: string, count: number): Promis
 export function checkWithin({ policy: declared }: Task, options: CreateOptions): void {
   const hook = options.afterFailure ?? declared.afterFailure;
   if (options.policy ?? declared.policy ?? (hook && toTask(hook).policy.policy)) {
-    throw new TypeError("within cannot check the option policy; use the other options");
+    throw new TypeError("within cannot be combined with a raw policy; use the named options instead");
   }
-  if (options.refuseDifferent) throw new TypeError("within cannot compare a duplicate; leave refuseDifferent out");
+  if (options.refuseDifferent)
+    throw new TypeError(
+      "within cannot be combined with refuseDifferent, because duplicates are only detected after the commit; " +
+        "submit after the commit instead",
+    );
 }
 
 export function warnOfDifference(
@@ -75,8 +80,9 @@ export function warnOfDifference(
 ): void {
   if (differs.every((part) => part === "unknown")) return;
   log.warn(
-    `No ${kind} was created: the key ${JSON.stringify(key)} stands for ${id}, ` +
-      `which differs in ${differs.join(", ")}. Give other work another key, or set refuseDifferent.`,
+    `The request for ${kind} was ignored as a duplicate: ` +
+      `its idempotency key ${JSON.stringify(key)} belongs to ${id}, which differs in ${differs.join(", ")}; ` +
+      "use a new key for different work, or pass refuseDifferent: true to get an error.",
   );
 }
 
@@ -106,8 +112,9 @@ export function toDraft(
   const payload = encodePayload(value, log, codec);
   const keys = Object.entries({ idempotencyKey, singleton, replacing, debounce: debounce && (debounce.key ?? "") });
   const [chosen, other] = keys.filter(([, key]) => key !== undefined);
-  if (chosen && other) throw new TypeError(`Give either ${chosen[0]} or ${other[0]}`);
-  if (chosen && (typeof chosen[1] !== "string" || !chosen[1])) throw new TypeError(`${chosen[0]} needs a text as key`);
+  if (chosen && other) throw new TypeError(`${chosen[0]} and ${other[0]} cannot be combined; pass only one`);
+  if (chosen && (typeof chosen[1] !== "string" || !chosen[1]))
+    throw new TypeError(`${chosen[0]}: the key must be a non-empty string`);
   create.idempotency_key = idempotencyKey;
   if (keepKey && idempotencyKey === undefined) throw new TypeError("keepKey needs an idempotencyKey");
   if (keepKey) create.policy = { ...create.policy, keep_key: true };
@@ -121,7 +128,7 @@ export function toDraft(
   if (debounce) {
     const { key, wait, atMost, afterEnd, ...rest } = debounce;
     refuseUnknown(rest, "debounce");
-    if (delay) throw new TypeError("Give either delay or debounce");
+    if (delay) throw new TypeError("delay and debounce cannot be combined; pass only one");
     create.policy = { ...create.policy, on_duplicate: "debounce", debounce_max_ms: toMs(atMost, "debounce.atMost") };
     if (afterEnd) create.policy.debounce_waits = true;
   }

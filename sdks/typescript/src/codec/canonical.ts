@@ -49,7 +49,7 @@ class Speller {
   constructor(private readonly json: string) {}
 
   value(depth: number): string {
-    if (depth > DEPTH_MAX) throw new RangeError("too many levels");
+    if (depth > DEPTH_MAX) throw new RangeError("the JSON is nested too deeply");
     if (this.#takes("[")) {
       const items = [];
       while (!this.#takes("]")) items.push(this.value(depth + 1));
@@ -80,7 +80,7 @@ class Speller {
     const start = this.#at;
     this.#at = closingQuote(this.json, start) + 1;
     const text = JSON.parse(this.json.slice(start, this.#at)) as string;
-    if (!text.isWellFormed()) throw new RangeError("half a surrogate pair");
+    if (!text.isWellFormed()) throw new RangeError("the string contains an unpaired surrogate");
     return text;
   }
 }

@@ -19,7 +19,7 @@ async function signer(secret: Uint8Array) {
 /** Checks a key at once, and derives its parts at their first use. */
 function deriving(name: string, hex: string | undefined) {
   if (!/^[\w.-]{1,32}$/.test(name)) {
-    throw new TypeError("The name of a key has 1 to 32 letters, digits, dots, dashes or underscores");
+    throw new TypeError("An encryption key name must be 1 to 32 letters, digits, dots, dashes or underscores");
   }
   if (typeof hex !== "string" || !/^[0-9a-f]{64}$/i.test(hex.trim())) {
     throw new TypeError(`The key "${name}" must have 64 hex digits; make one with \`openssl rand -hex 32\``);
@@ -42,7 +42,7 @@ function deriving(name: string, hex: string | undefined) {
 export function encryption({ keys, current }: { keys: Record<string, string | undefined>; current: string }): Layer {
   const known = new Map(Object.entries(keys).map(([name, hex]) => [name, deriving(name, hex)]));
   const own = known.get(current);
-  if (!own) throw new TypeError(`current must be the name of a key: ${[...known.keys()].join(", ")}`);
+  if (!own) throw new TypeError(`current must name one of the encryption keys: ${[...known.keys()].join(", ")}`);
   return {
     name: "aes-256-gcm",
     current,
@@ -68,12 +68,15 @@ export function encryption({ keys, current }: { keys: Record<string, string | un
       if (!found) throw new Error(`the key ${name} is missing; add it to this program's codec`);
       try {
         const sealed = fromBase64(data);
-        if (toBase64(sealed) !== data) throw new Error("it has bits that the decoder ignores");
+        if (toBase64(sealed) !== data) throw new Error("the data is not canonical base64");
         const iv = sealed.subarray(0, NONCE_BYTES);
         const rest = sealed.subarray(NONCE_BYTES);
         return new Uint8Array(await crypto.subtle.decrypt({ name: "AES-GCM", iv }, found.cipher, rest));
       } catch (cause) {
-        throw new Error(`it was changed, or its writer has another key under the name ${name}`, { cause });
+        throw new Error(
+          `decryption failed: the value was changed, or was encrypted with a different key named ${name}`,
+          { cause },
+        );
       }
     },
   };

@@ -13,7 +13,7 @@ export const UNDECODED = "a value cannot be decoded: ";
 
 const INLINE_BYTES_MAX = 32 << 10;
 const LAYER_BYTES = 256;
-const REMEDY = "give this program the codec of its writer";
+const REMEDY = "configure the same codec as the program that wrote the value";
 
 /** The members of an envelope, beside `codec`. */
 export type Members = Record<string, string>;
@@ -135,7 +135,7 @@ export class Codec {
       await store.put(name, data);
       return envelope("stored", { name });
     } catch (cause) {
-      throw new Unreachable(`the codec's ${part} does not take a value: ${messageOf(cause)}`, { cause });
+      throw new Unreachable(`the codec's ${part} failed to write a value: ${messageOf(cause)}`, { cause });
     }
   }
 
@@ -194,9 +194,10 @@ export class Codec {
     if (!this.store) throw new Error(`it needs a codec with a store; ${REMEDY}`);
     const store = hedged(this.store, waiter);
     const data = await store.get(name).catch((cause: unknown) => {
-      throw new Error(`the codec's store does not return ${name}: ${messageOf(cause)}`, { cause });
+      throw new Error(`the codec's store failed to read ${name}: ${messageOf(cause)}`, { cause });
     });
-    if (!name.startsWith(await hexDigest(data))) throw new Error(`the object ${name} was changed`);
+    if (!name.startsWith(await hexDigest(data)))
+      throw new Error(`the object ${name} was changed in the codec's store: its checksum does not match`);
     return data;
   }
 
@@ -210,6 +211,7 @@ export class Codec {
 export const isSet = (codec: Codec): boolean => codec.layers.length > 0 || codec.store !== undefined;
 
 export function checked(codec = new Codec()): Codec {
-  if (!Array.isArray(codec.layers) || !codec.size) throw new TypeError("codec must be a new Codec({ layers, store })");
+  if (!Array.isArray(codec.layers) || !codec.size)
+    throw new TypeError("codec must be a Codec, such as new Codec({ layers, store })");
   return codec;
 }

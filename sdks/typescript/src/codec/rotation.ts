@@ -39,7 +39,8 @@ type Outcome = "current" | "written" | "skipped";
  */
 export async function reencrypt(client: Client): Promise<Reencrypted> {
   const { connection } = client[link];
-  if (connection.codec.layers.length === 0) throw new TypeError("The client's codec has no encryption");
+  if (connection.codec.layers.length === 0)
+    throw new TypeError("The client's codec has no encryption; create the client with the codec that your workers use");
   const reader = await Reader.open(connection);
   const done: Reencrypted = { states: 0, schedules: 0, skipped: [] };
   const count = async (kind: "states" | "schedules", place: string, rewrite: Promise<Outcome>) => {

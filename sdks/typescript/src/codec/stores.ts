@@ -77,7 +77,8 @@ export const atomicPuts = new WeakSet<Store["put"]>();
 
 /** The objects below a prefix of a bucket. */
 export function s3Store(client: S3Calls, bucket: string, prefix = ""): Store {
-  if (!client.putObject) throw new TypeError("s3Store takes a new S3(...) of @aws-sdk/client-s3, not an S3Client");
+  if (!client.putObject)
+    throw new TypeError("s3Store needs an S3 instance from @aws-sdk/client-s3, not an S3Client; pass new S3(...)");
   const at = (name: string) => ({ Bucket: bucket, Key: prefix + name });
   // An unanswered request would keep one of the client's connections for ever.
   const abortable = (options?: { signal: AbortSignal }) => ({ abortSignal: options?.signal });

@@ -55,7 +55,7 @@ export function hedged(store: Store, waiter?: Waiter, wait = within): Pick<Store
     let lastFailure = "";
     try {
       while (!(await wait(CHECK_MS, outcome.promise))) {
-        if (waiter?.hasLeft(stalls)) throw new Error("the task has ended");
+        if (waiter?.hasLeft(stalls)) throw new Error("the task ended while it was waiting for the codec's store");
         // Counting the checks, and not the clock, keeps a blocked event loop from looking like a stall.
         waitedMs += CHECK_MS;
         if (waitedMs < patienceMs * GROWTH ** stalls) continue;

@@ -22,13 +22,17 @@ export async function removeUnused(
   const { connection, logger } = client[link];
   const { store } = connection.codec;
   const before = Date.now() - toMs(olderThan ?? {}, "olderThan");
-  if (!store) throw new TypeError("The client's codec has no store");
+  if (!store)
+    throw new TypeError("The client's codec has no store; create the client with the codec that your workers use");
   const reader = await Reader.open(connection);
   // It asks anew, because another engine may have taken the address.
   const owner = await storeId(connection);
   if (!owner) {
-    if (adopt) throw new TypeError("adopt needs a server that names its store; upgrade it to 0.4.0");
-    logger.warn("No object is removed, because the server does not name its store; upgrade it to 0.4.0.");
+    if (adopt)
+      throw new TypeError("adopt needs a server that reports its store id; upgrade the server to 0.4.0 or later");
+    logger.warn(
+      "No objects were removed, because the server does not report its store id; upgrade the server to 0.4.0 or later.",
+    );
     return [];
   }
   const sweep = new Sweep(store, owner, before, await usedNames(reader), adopt);
@@ -38,8 +42,13 @@ export async function removeUnused(
   const unowned = namesOf("unowned").length;
   const foreign = namesOf("foreign").length;
   if (unowned)
-    logger.warn(`${unowned} objects have no owner, and stay; if only this engine uses them, adopt them once.`);
-  if (foreign) logger.warn(`${foreign} objects belong to another engine, and stay; check the address and the folder.`);
+    logger.warn(
+      `${unowned} objects have no owner and were kept; if only this engine uses them, pass adopt: true once.`,
+    );
+  if (foreign)
+    logger.warn(
+      `${foreign} objects belong to another engine and were kept; check the server URL and the codec's store location.`,
+    );
   if (dryRun) return namesOf("delete").sort();
   for (const name of namesOf("noteUsed")) await store.put(noteOf(name, owner), utf8(USED));
   for (const name of namesOf("mark")) await store.put(noteOf(name, owner), utf8(UNUSED));

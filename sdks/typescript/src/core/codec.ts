@@ -65,7 +65,7 @@ export function sizeOf(value: Encoded): number {
 export function checkSize(subject: string, size: number, most: number): void {
   if (size <= most) return;
   const remedy = "store it elsewhere and pass a reference";
-  throw new RangeError(`payload_too_large: ${subject} has ${size} bytes, at most ${most}; ${remedy}`);
+  throw new RangeError(`payload_too_large: ${subject} is ${size} bytes, but the limit is ${most}; ${remedy}`);
 }
 
 /** Refuses what `JSON.stringify` would turn into `null` or `{}`. */
@@ -110,7 +110,7 @@ export function encode(value: unknown, subject: string, log: Logger = stderr): E
     }
     return text;
   } catch (cause) {
-    throw new TypeError(`${subject} is no JSON: ${messageOf(cause)}`, { cause });
+    throw new TypeError(`${subject} is not JSON serializable: ${messageOf(cause)}`, { cause });
   }
 }
 
@@ -119,9 +119,12 @@ export function parse(encoded: Encoded, subject: string): unknown {
   try {
     return encoded?.length ? JSON.parse(typeof encoded === "string" ? encoded : strict.decode(encoded)) : undefined;
   } catch (cause) {
-    throw new TypeError(`${subject} is no JSON in UTF-8 (other data needs the schema \`bytes\`): ${messageOf(cause)}`, {
-      cause,
-    });
+    throw new TypeError(
+      `${subject} is not valid UTF-8 JSON (for other data, use the schema \`bytes\`): ${messageOf(cause)}`,
+      {
+        cause,
+      },
+    );
   }
 }
 
@@ -139,7 +142,7 @@ export async function decode<T>(encoded: Encoded, schema: Schema<T> | undefined,
     const other = await schema["~standard"].validate(value === null ? undefined : null);
     if (!other.issues) return other.value;
   }
-  throw new TypeError(`${subject} does not fit its schema: ${checked.issues.slice(0, 10).map(describe).join("; ")}`);
+  throw new TypeError(`${subject} does not match its schema: ${checked.issues.slice(0, 10).map(describe).join("; ")}`);
 }
 
 function describe({ path = [], message }: Issue): string {

@@ -46,8 +46,8 @@ export async function checkDefaults(
       continue;
     warned.add(schema);
     log.warn(
-      `The schema makes ${JSON.stringify(field)} of ${subject} anew on each run, so a step that is named by it runs ` +
-        "again. Store that field with the value, or make it in a step.",
+      `The schema generates a new ${JSON.stringify(field)} for ${subject} on each run, ` +
+        "so a step named after that field would run again; include the field in the value, or compute it in a step.",
     );
     return;
   }

@@ -28,7 +28,8 @@ export function toMs(duration: Duration | undefined, field: string): number | un
   const total = sumMs(duration);
   if (!(total >= 0 && total <= Number.MAX_SAFE_INTEGER)) {
     throw new TypeError(
-      `${field} must be a duration of 0 or more in ${Object.keys(UNITS).join(", ")}, as { seconds: 5 }`,
+      `${field} must be a non-negative duration, such as { seconds: 5 }; ` +
+        `the units are ${Object.keys(UNITS).join(", ")}`,
     );
   }
   // 1.1 * 1000 is not quite 1100.

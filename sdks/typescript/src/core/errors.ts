@@ -81,7 +81,7 @@ export class ExecutionFailed extends LeaseholdError {
     readonly reason: string,
     remark = "",
   ) {
-    super(`${id} has ended as ${state}${remark && ` (${remark})`}${reason && `: ${reason}`}`);
+    super(`${id} finished in the state ${state}${remark && ` (${remark})`}${reason && `: ${reason}`}`);
   }
 }
 

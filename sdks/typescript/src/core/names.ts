@@ -9,12 +9,12 @@ export function isUuid(text: string): boolean {
 
 /** Returns the id for which a name stands, as `client.call` needs it. A UUID stands for itself. */
 export function limitId(name: string, of: "budget" | "quota"): string {
-  const refusal = (remedy: string) => new TypeError(`${JSON.stringify(name)} names no ${of}; ${remedy}`);
+  const refusal = (remedy: string) => new TypeError(`${JSON.stringify(name)} is not a valid ${of} name; ${remedy}`);
   if (typeof name !== "string" || !/^[^\s,\p{Cc}\p{Cs}]+$/u.test(name) || sizeOf(name) > 128) {
-    throw refusal("give a UUID, or a name of 1 to 128 bytes without comma or space");
+    throw refusal("use a UUID, or 1 to 128 bytes without commas or spaces");
   }
   if (isUuid(name)) return name.toLowerCase().replace(UUID, "$1-$2-$3-$4-$5");
-  if (/^[-\da-f]{30,}$/i.test(name) && name.split("-").length > 3) throw refusal("it looks like a damaged UUID");
+  if (/^[-\da-f]{30,}$/i.test(name) && name.split("-").length > 3) throw refusal("it looks like a malformed UUID");
   // Version 5, under the nil UUID.
   const [a, b, c, d] = sha1(utf8(`${"\0".repeat(16)}${of}/${name}`));
   const words = [a, (b & 0xffff0fff) | 0x5000, (c & 0x3fffffff) | 0x80000000, d];

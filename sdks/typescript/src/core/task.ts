@@ -154,7 +154,7 @@ export function task<In = unknown, Out = unknown, Sent = In>(
 ): Task<In, Out, Sent> {
   const { description, input, output, stepDefaults, onBug, ...policy } = options;
   for (const [name, schema] of Object.entries({ input, output })) {
-    if (schema && !schema["~standard"]) throw new TypeError(`${name} must be a Standard Schema, such as one of Zod`);
+    if (schema && !schema["~standard"]) throw new TypeError(`${name} must be a Standard Schema, such as a Zod schema`);
   }
   refuseStartBy(policy, `the task ${kind}`);
   const made = { kind, description, input, output, policy, ...stepSettings(options) };
@@ -188,8 +188,10 @@ export interface Child {
 
 /** Names the execution that undoes a step. */
 export function child<Sent>(task: TaskLike<Sent>, payload: NoInfer<Sent>, policy: Policy = {}): Child {
-  if ("delay" in policy) throw new TypeError("An undo takes no delay; let its handler begin with steps.sleep");
-  if (policy.group) throw new TypeError("An undo takes no group, because it must run after cancelAll; leave group out");
+  if ("delay" in policy)
+    throw new TypeError("An undo does not accept delay; start its handler with steps.sleep instead");
+  if (policy.group)
+    throw new TypeError("An undo does not accept group, because it must still run after cancelAll; remove the option");
   return { request: request(task, payload, { ...childPolicy(policy), group: null }, undefined, CHECKED_LATER) };
 }
 
@@ -217,7 +219,7 @@ function unlessEmpty<T extends object>(members: T): T | undefined {
 
 export function retryPolicy({ retries, backoff, retryOn }: Retries) {
   if (retries !== undefined && !(Number.isInteger(retries) && retries >= 0 && retries < 2 ** 32)) {
-    throw new TypeError("retries must be a whole number of 0 or more");
+    throw new TypeError(`retries must be a non-negative integer, got ${String(retries)}`);
   }
   return unlessEmpty({
     max_retries: retries,
@@ -246,16 +248,17 @@ function isKey(key: unknown): boolean {
 export function checkMailbox(name: string, key: string): void {
   if (typeof name !== "string" || !/^(?!\.\.?$)[^\s/,\p{Cc}]+$/u.test(name) || sizeOf(name) > 128) {
     throw new TypeError(
-      `${JSON.stringify(name)} is no name of an actor or a mailbox; give 1 to 128 bytes without slash, comma or space`,
+      `${JSON.stringify(name)} is not a valid actor or mailbox name; ` +
+        "use 1 to 128 bytes without slashes, commas or spaces",
     );
   }
   if (!isKey(key)) {
-    throw new TypeError(`The key for ${name} must be a text of 1 to 256 bytes without NUL`);
+    throw new TypeError(`The key for ${name} must be a string of 1 to 256 bytes without NUL characters`);
   }
 }
 
 export function groupName(name: string): string {
-  if (!isKey(name)) throw new TypeError("group must be a text of 1 to 256 bytes without NUL");
+  if (!isKey(name)) throw new TypeError("group must be a string of 1 to 256 bytes without NUL characters");
   return name;
 }
 
@@ -263,13 +266,17 @@ function startPolicy({ startWithin, startBy }: Policy) {
   const start_within_ms = toMs(startWithin, "startWithin");
   if (start_within_ms === 0) throw new TypeError("startWithin must be more than 0; leave it out for no limit");
   const start_by = startBy === undefined ? undefined : epochMs(startBy, "startBy");
-  if (isInSeconds(start_by ?? 0)) throw new TypeError("startBy is a time in seconds; give the Date milliseconds");
+  if (isInSeconds(start_by ?? 0))
+    throw new TypeError("startBy looks like a timestamp in seconds; pass milliseconds to new Date()");
   return { start_within_ms, start_by };
 }
 
 /** Refuses a fixed time in options that apply to many executions. */
 export function refuseStartBy({ startBy }: Policy, subject: string): void {
-  if (startBy) throw new TypeError(`startBy would expire every later run of ${subject}; give startWithin`);
+  if (startBy)
+    throw new TypeError(
+      `startBy is a fixed time, so every later run of ${subject} would expire; use startWithin instead`,
+    );
 }
 
 /** Checks the task of `afterFailure`. The server adds its payload. */
@@ -277,7 +284,7 @@ function hookOf(given: TaskLike): Wire["Hook"] {
   const { kind, policy: own } = toTask(given);
   if (!kind || !own) throw new TypeError("afterFailure takes a task or its kind");
   if (own.afterFailure ?? own.orderedBy) {
-    throw new TypeError(`The task ${kind} runs afterFailure, so it cannot have afterFailure or orderedBy`);
+    throw new TypeError(`The task ${kind} is used as afterFailure, so it cannot have afterFailure or orderedBy`);
   }
   const { execution_kind, lane_id, priority, tags, policy } = request(given, undefined, {});
   return { execution_kind, lane_id, priority, tags, policy };
@@ -312,7 +319,7 @@ export function head(task: Task, options: Policy): Request {
   const { retention, budgets, quota, quotaKey, requires, policy, afterFailure, ...order } = more;
   const { fairKey, orderedBy, mailbox, onFailure, spread, group, startWithin, startBy, ...rest } = order;
   if (orderedBy !== undefined) checkMailbox(mailbox ?? ORDERED, orderedBy);
-  else if (options.mailbox !== undefined) throw new TypeError("mailbox orders nothing without a key; give orderedBy");
+  else if (options.mailbox !== undefined) throw new TypeError("mailbox needs a key to order by; set orderedBy too");
   if (![undefined, "pause", "skip"].includes(onFailure)) throw new TypeError('onFailure must be "pause" or "skip"');
   refuseUnknown(rest, `The task ${task.kind}`);
   const named = withoutUndefined({

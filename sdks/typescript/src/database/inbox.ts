@@ -41,10 +41,14 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
   if (!query || !["postgres", "sqlite"].includes(dialect)) {
     const remedy = "on another database, submit after the commit";
     throw new TypeError(
-      `within takes an open transaction, not a pool: as postgres(client), fromPrisma(tx) or sqlite(db); ${remedy}`,
+      `within needs an open transaction, such as postgres(client), fromPrisma(tx) or sqlite(db), not a pool; ${remedy}`,
     );
   }
-  if (!/^[a-z_][a-z0-9_]{0,62}$/.test(schema)) throw new TypeError(`${JSON.stringify(schema)} is no schema of a store`);
+  if (!/^[a-z_][a-z0-9_]{0,62}$/.test(schema))
+    throw new TypeError(
+      `Invalid schema name ${JSON.stringify(schema)}; ` +
+        "use 1 to 63 lower-case ASCII letters, digits or underscores, not starting with a digit",
+    );
   check(create);
   const run = inDialect(dialect, query);
   const prefix = dialect === "postgres" ? `"${schema}".` : "";
@@ -56,8 +60,8 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
   };
   const [meta] = await readMeta().catch((cause: unknown) => {
     if (isCausedBy(cause, /database is locked/)) throw cause;
-    const remedy = "within needs the database and schema of the server's store, so elsewhere submit after the commit";
-    throw new LeaseholdError(`The store cannot be read (${messageOf(cause)}); ${remedy}.`, { cause });
+    const remedy = "connect to the server's database and schema, or submit after the commit instead";
+    throw new LeaseholdError(`Cannot read Leasehold's tables (${messageOf(cause)}); ${remedy}.`, { cause });
   });
   const given = { ...create.policy, ...(create.policy?.after_failure as Create | undefined)?.policy };
   for (const { format, sqliteVersion, members, refusal } of FORMATS) {
@@ -153,15 +157,21 @@ function isWellFormed(value: unknown): boolean {
 /** Refuses what the server would. It sees the row only after the commit, and can then only store it as failed. */
 function check(create: Create): void {
   const demand = (holds: unknown, rule: string) => {
-    if (!holds) throw new TypeError(`The create is refused: ${rule}`);
+    if (!holds) throw new TypeError(`Cannot submit the task: ${rule}`);
   };
   const text = (field: string, value: unknown, least: number, most: number) => {
     const fits = typeof value === "string" && sizeOf(value) >= least && sizeOf(value) <= most && !value.includes("\0");
-    demand(value === undefined || fits, `${field} must be a text of ${least} to ${most} bytes without NUL`);
+    demand(
+      value === undefined || fits,
+      `${field} must be a string of ${least} to ${most} bytes without NUL characters`,
+    );
   };
   const { lane_id = "default", priority = 0, tags = {}, policy = {} } = create;
   for (const [name, value] of Object.entries({ ...create, payload: undefined, policy: undefined, ...policy })) {
-    demand(isWellFormed(value), `${name} has a text that is cut inside a character, such as an emoji`);
+    demand(
+      isWellFormed(value),
+      `${name} contains an unpaired surrogate, for example from a string that was cut inside an emoji`,
+    );
   }
   text("the kind", create.execution_kind, 1, 256);
   text("namespace", create.namespace, 1, 256);
@@ -169,41 +179,56 @@ function check(create: Create): void {
   text("fairKey", policy.fair_key, 1, 256);
   demand(
     !policy.mailbox || (create.delay_until ?? policy.on_duplicate) === undefined,
-    "orderedBy takes no delay, replacing or debounce",
+    "orderedBy cannot be combined with delay, replacing or debounce",
   );
-  demand(!policy.mailbox || Object.keys(tags).length < 64, "orderedBy needs one of the 64 tags");
-  demand(!policy.group || Object.keys(tags).length < (policy.mailbox ? 63 : 64), "group needs one of the 64 tags");
+  demand(!policy.mailbox || Object.keys(tags).length < 64, "too many tags: orderedBy counts toward the limit of 64");
+  demand(
+    !policy.group || Object.keys(tags).length < (policy.mailbox ? 63 : 64),
+    "too many tags: group counts toward the limit of 64",
+  );
   if (policy.after_failure) {
     const hook = policy.after_failure as Create;
     check(hook);
     demand(
       Object.keys(hook.tags ?? {}).length < 64 && sizeOf(JSON.stringify(hook)) <= 16_000,
-      "afterFailure is too large",
+      "the afterFailure task is too large; it is limited to 63 tags and 16000 bytes",
     );
   }
   text("quotaKey", policy.quota_key, 1, 256);
-  demand(typeof lane_id === "string" && /^[ -~]{1,64}$/.test(lane_id), "lane must be 1 to 64 characters of ASCII");
-  demand(Number.isInteger(priority) && priority >= 0 && priority <= 9000, "priority must be from 0 to 9000");
-  demand(Object.keys(tags).length <= 64, "it may have 64 tags");
+  demand(
+    typeof lane_id === "string" && /^[ -~]{1,64}$/.test(lane_id),
+    "lane must be 1 to 64 printable ASCII characters",
+  );
+  demand(
+    Number.isInteger(priority) && priority >= 0 && priority <= 9000,
+    `priority must be an integer from 0 to 9000, got ${String(priority)}`,
+  );
+  demand(Object.keys(tags).length <= 64, `a task can have at most 64 tags, got ${Object.keys(tags).length}`);
   for (const [key, value] of Object.entries(tags)) {
     demand(
       key.length <= 256 && /^[a-z][a-z0-9_]*\.[a-z0-9_][a-z0-9_.]*$/.test(key),
-      `the tag ${key} is not like shop.id`,
+      `invalid key "${key}" in tags; use a lower-case dotted name, such as shop.order`,
     );
     text(`the tag ${key}`, value ?? null, 0, 1024);
   }
   const capabilities = policy.routing_requirements?.required_capabilities ?? [];
   const isWord = (name: string) => /^[^\s,\p{Cc}]+$/u.test(name);
   const areFew = capabilities.length <= 256 && sizeOf(capabilities.join()) <= 4096;
-  demand(areFew && capabilities.every(isWord), "requires takes up to 256 words without commas, 4 KiB in all");
+  demand(
+    areFew && capabilities.every(isWord),
+    "requires accepts at most 256 names without commas or spaces, up to 4096 bytes in total",
+  );
   demand(isUuid(policy.quota_policy_id ?? "") || policy.quota_policy_id == null, "quota needs a name");
   demand(policy.quota_key === undefined || policy.quota_policy_id, "quotaKey needs a quota");
-  demand(sizeOf(JSON.stringify(policy)) <= 65_536, "its policy may have 64 KiB");
-  demand((policy.retention_ms || 1000) >= 1000, "retention must be 0 or at least a second");
+  demand(sizeOf(JSON.stringify(policy)) <= 65_536, "the policy is larger than the limit of 64 KiB");
+  demand((policy.retention_ms || 1000) >= 1000, "retention must be 0 or at least 1 s");
   const categories = policy.retry_policy?.retryable_categories ?? [];
   demand(
     categories.every((category) => typeof category === "string" && !category.includes("\0")),
-    "retryOn takes texts without NUL",
+    "retryOn categories must be strings without NUL characters",
   );
-  demand(!isInSeconds(create.delay_until ?? 0), "delay is a time in seconds; give the Date milliseconds");
+  demand(
+    !isInSeconds(create.delay_until ?? 0),
+    "delay looks like a timestamp in seconds; pass milliseconds to new Date()",
+  );
 }

@@ -13,7 +13,7 @@ type Begin<Tx, Options> = (work: (tx: Tx) => Promise<unknown>, options?: Options
 const dialect = "postgres";
 
 function demandPostgres(holds: boolean, adapter: string): void {
-  if (!holds) throw new TypeError(`${adapter} takes a client of PostgreSQL; for SQLite, use sqlite(connection)`);
+  if (!holds) throw new TypeError(`${adapter} needs a PostgreSQL client; for SQLite, use sqlite(connection)`);
 }
 
 interface Prisma {
@@ -69,7 +69,9 @@ export function fromDrizzle(given: AnyDrizzle, options?: Within): Database<unkno
   };
   if ("rollback" in given) return { dialect, query: queryOf(given), ...options };
   if (sessionOf(given).client?.connectionParameters) {
-    throw new TypeError("fromDrizzle takes a database on a pool; on one client, concurrent steps share a transaction");
+    throw new TypeError(
+      "fromDrizzle needs a database that uses a pool, because concurrent steps on one client would share a transaction",
+    );
   }
   return {
     dialect,

@@ -21,7 +21,7 @@ export async function checkAdoption({ host, task }: Lease, { name, child_id }: E
   const text = new TextDecoder().decode(payload);
   if (text === "null" || (hasMark(payload) && !text.includes('"digests":["sha256:'))) return;
   host.warnOnce(
-    `${task.execution_kind} goes on with the earlier child of the step ${JSON.stringify(name)}, which keeps its ` +
-      "payload from before the encryption. Rename the step if that has changed.",
+    `${task.execution_kind} reuses the earlier child of step ${JSON.stringify(name)}, ` +
+      "whose payload predates encryption and cannot be compared; rename the step if the payload has changed.",
   );
 }

@@ -22,7 +22,10 @@ export function asks<Typed>(site: Site, to: AnyAddress): Typed {
   return calls<Typed, StepAskOptions>(to.actor, (method, argument, { undo, ...options }) => {
     if (undo === undefined) throw new TypeError("steps.ask needs the option undo: the name of a method, or null");
     if (undo !== null && options.idempotencyKey !== undefined && !site.state.journal.steps.has(site.name)) {
-      throw new TypeError("Other askers may rely on an ask with an idempotencyKey, so give it undo: null");
+      throw new TypeError(
+        "An ask with an idempotencyKey cannot have an undo, because other callers may rely on its result; " +
+          "pass undo: null",
+      );
     }
     site.claim().state.messages.add(site.name);
     site.state.activation?.checkAsk(to);
@@ -39,7 +42,10 @@ export function asks<Typed>(site: Site, to: AnyAddress): Typed {
 export function tells<Typed>(site: Site, to: AnyAddress): Typed {
   return calls<Typed, TellOptions>(to.actor, (...call) => {
     const { state, name } = site.claim();
-    state.activation?.forbid(site, "steps.tell would outlive a failure of the method; use me.tell");
+    state.activation?.forbid(
+      site,
+      "steps.tell would send the message even if the actor method later fails; use me.tell",
+    );
     state.messages.add(name);
     // Nobody may await the child, so a wrong argument is thrown here.
     const child = state.journal.steps.has(name)

@@ -89,7 +89,7 @@ export class Attempt {
       try {
         await state.opening;
       } catch (error) {
-        return void state.end(lease.isLost ? LEAVE : postpone(lease, `its journal cannot begin: ${messageOf(error)}`));
+        return void state.end(lease.isLost ? LEAVE : postpone(lease, `cannot start the journal: ${messageOf(error)}`));
       }
     }
     if (lease.reason || lease.host.isStopping) return undefined;
@@ -123,7 +123,7 @@ export class Attempt {
     // A body that was asked to stop may have returned early, with half its work.
     const isWhole = state.lease.hasLapsed && this.next.body.hasFinished;
     if (state.lease.reason && signalOf(this.next.body).aborted && !isWhole) {
-      if (state.lease.hasEnded) state.lease.writer.logLost([result], "its body has ended after the grace");
+      if (state.lease.hasEnded) state.lease.writer.logLost([result], "the step finished after the grace period");
       return undefined;
     }
     state.push(this.#timed(result));
@@ -167,7 +167,7 @@ export class Attempt {
     const outcome = state.isMisused ? LEAVE : outcomeOf(lease, error);
     if (outcome.type !== "fail") return { type: "end", outcome };
     if (isNoFault(error)) return { type: "end", outcome: postpone(lease, messageOf(error)) };
-    lease.log.warn(`A try of the step ${JSON.stringify(name)} has failed: ${outcome.reason}`);
+    lease.log.warn(`A try of step ${JSON.stringify(name)} failed: ${outcome.reason}`);
     const categories = retriedCategories(this.policy, error, outcome);
     if (!checkRetryOn(log, outcome, categories)) return { type: "final", failure: outcome };
 
@@ -225,7 +225,7 @@ export class Attempt {
   async #timeOut(running: Promise<NewEntry>, limit: AbortController, limitMs: number): Promise<Queued | undefined> {
     const { state, log } = this.site;
     const { body } = this.next;
-    const error = new Transient(`the body has not ended within ${limitMs} ms`, { category: "step_timeout" });
+    const error = new Transient(`the step timed out after ${limitMs} ms`, { category: "step_timeout" });
     const queued = this.#fail(error);
     state.endBody(body);
     state.overdue.add(body);
@@ -242,10 +242,12 @@ export class Attempt {
         ]);
         if (!body.isShielded) return undefined;
         if (result) return isFinal ? this.#hide(result) : this.#store(result);
-        log.warn("Its body has outlasted its timeout and the grace, so an effect of this try gets no undo.");
+        log.warn(
+          "The step did not finish within its timeout and the grace period, so the undo of this try will not run.",
+        );
         limit.abort(error);
       } catch (late) {
-        if (body.isShielded) log.warn(`Its body has failed after its timeout: ${messageOf(late)}`);
+        if (body.isShielded) log.warn(`The step failed after its timeout: ${messageOf(late)}`);
       } finally {
         state.endBody(body);
       }
@@ -259,9 +261,12 @@ export class Attempt {
   #hide(result: NewEntry): Queued | undefined {
     const { state, name, log } = this.site;
     if (!result.undo && !result.names)
-      log.warn("Its transaction has committed, although the handler gets its timeout.");
+      log.warn("The step committed its transaction after its timeout, so the handler still gets the timeout error.");
     if (!state.lease.hasSteps2)
-      return void state.lease.writer.logLost([result], `the server takes no result after a timeout; ${TOO_OLD}`);
+      return void state.lease.writer.logLost(
+        [result],
+        `the server is too old to store a result after a timeout; ${TOO_OLD}`,
+      );
     const error = state.finalErrors.get(name);
     state.finalErrors.delete(name);
     if (error) state.push(error);

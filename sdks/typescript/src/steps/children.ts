@@ -26,7 +26,7 @@ export interface Spawned<Out = unknown> extends Branch<Out> {
 /** Awaiting it waits until the child exists, not until it ends. */
 export type Spawning<Out> = Spawned<Out> & Promise<Spawned<Out> & { readonly id: string }>;
 
-export const CHILD_REMEDY = "let the child return what the task's output reads";
+export const CHILD_REMEDY = "make the child return the output type that its task declares";
 
 export function spawn<Out>(
   site: Site,
@@ -49,11 +49,13 @@ function childEntry(site: Site, task: Task, payload: unknown, options: SpawnOpti
   // Without the member, the child would inherit its parent's group.
   if (group === null) child.policy = { ...child.policy, group };
   if ((group ?? child.policy?.start_within_ms ?? child.policy?.start_by) && (lease.task.steps?.version ?? 1) < 3) {
-    lease.host.warnOnce("group, startWithin and startBy of a child need format 6; finish the upgrade to 0.4.0.");
+    lease.host.warnOnce("group, startWithin and startBy on a child need store format 6; finish the upgrade to 0.4.0.");
   }
   if (delay === undefined) return { child };
   if (child.policy?.mailbox) {
-    throw new TypeError("orderedBy takes no delay, which would hold up its key; sleep before the spawn");
+    throw new TypeError(
+      "orderedBy cannot be combined with delay, which would block later tasks with that key; sleep before the spawn",
+    );
   }
   if (delay instanceof Date) return { child: { ...child, delay_until: epochMs(delay, "delay") } };
   return { child, delayMs: toMs(ifNegative(delay, 0), "delay") };
@@ -118,7 +120,8 @@ export async function all(site: Site, children: readonly Spawned[]): Promise<unk
   const sources = causes.flatMap((child) => (child?.kind === "spawn" ? [{ kind: child.kind, name: child.name }] : []));
   let open = 0;
   const values = await site.until<Encoded[]>(() => {
-    if (sources.length < causes.length) throw new Misuse("give it what steps.spawn returns; others go to Promise.all");
+    if (sources.length < causes.length)
+      throw new Misuse("pass only values that steps.spawn returns; use Promise.all for other promises");
     while (open < sources.length && journal.endedBy(sources[open]!.name)) open++;
     if (open < sources.length) return { need: "all", sources, name: sources[open]!.name };
     site.reach({ seq: sources.reduce((last, { name }) => Math.max(last, journal.endedBy(name)!), 0) });

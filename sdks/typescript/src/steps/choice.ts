@@ -28,7 +28,11 @@ function sleepEntry({ state }: Site, name: string, when: Duration | Date): NewEn
   const wake_at = epochMs(when, "the time");
   // Such a sleep would be over at once.
   if (isInSeconds(wake_at))
-    return refusalEntry(state.lease, name, `the time: ${wake_at} is in seconds; give milliseconds`);
+    return refusalEntry(
+      state.lease,
+      name,
+      `the time ${wake_at} looks like a timestamp in seconds; pass milliseconds to new Date()`,
+    );
   return { kind: "sleep", name, wake_at };
 }
 
@@ -74,9 +78,11 @@ export class Choice {
     });
     if (this.#topics.length > 0) site.checkHold();
     if (causes.length === 0 || this.#rivals.length < causes.length) {
-      site.misuse("give it at least one branch, each made by steps.message, steps.timer or steps.spawn");
+      site.misuse(
+        "steps.first needs at least one branch, and each must come from steps.message, steps.timer or steps.spawn",
+      );
     } else if (!this.#rivals.every(({ source }) => isName(source.name))) {
-      site.misuse("a topic has 1 to 256 bytes");
+      site.misuse("a topic must be 1 to 256 bytes long");
     }
   }
 
@@ -105,8 +111,7 @@ export class Choice {
       const step = state.journal.steps.get(name);
       return step ? this.#won(step) : { need: "write", name };
     });
-    const remedy =
-      rival.source.kind === "spawn" ? CHILD_REMEDY : "keep the schema readable for messages that were taken";
+    const remedy = rival.source.kind === "spawn" ? CHILD_REMEDY : "keep the schema compatible with stored messages";
     return { name: rival.label, value: await site.decode(stored, rival.schema, remedy) };
   }
 
@@ -170,7 +175,7 @@ export class Choice {
       if (kind === "message" && step.of) checked = { value: state.journal.messages.get(step.of)?.value ?? "null" };
       else if (kind === "spawn" && !step.of) checked = resultOf(state.journal, source);
       else if (kind === "sleep" && !step.of && state.journal.endedBy(source)) checked = slept(state.journal, source);
-      else throw new Misuse(`the stored choice is none of its branches; ${RENAME}`);
+      else throw new Misuse(`the stored choice does not match any of the step's branches; ${RENAME}`);
     } catch (error) {
       // A replay makes the choice anew.
       const timers = this.#rivals.flatMap(({ source }) => (source.kind === "sleep" ? [source.name] : []));

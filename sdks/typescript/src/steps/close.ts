@@ -7,14 +7,15 @@ import { isName, Misuse, RENAME, type Site, unfit } from "./site.js";
 export async function close<T>(site: Site, topic: string, schema: Schema<T> | undefined): Promise<T[]> {
   const { state, name } = site;
   const { journal, lease } = site.state;
-  if (typeof topic !== "string" || !isName(topic)) site.misuse("a topic has 1 to 256 bytes");
+  if (typeof topic !== "string" || !isName(topic)) site.misuse("a topic must be 1 to 256 bytes long");
   if (!lease.hasSteps2) return site.end(postpone(lease, `steps.close needs a newer server; ${TOO_OLD}`));
   if (!journal.steps.has(name) && !state.stop) state.push({ kind: "close", name, topic });
   const rest = await site.until<number[]>(() => {
     const step = journal.steps.get(name);
     if (!step) return { need: "write", name };
     if (step.kind !== "close") throw unfit(name, step);
-    if (step.topic !== topic) throw new Misuse(`it has closed the topic ${JSON.stringify(step.topic)}; ${RENAME}`);
+    if (step.topic !== topic)
+      throw new Misuse(`an earlier run closed a different topic, ${JSON.stringify(step.topic)}; ${RENAME}`);
     site.reach({ seq: step.seq });
     return { value: [...journal.messages.keys()].filter((seq) => reserve(site, topic, seq)) };
   });
@@ -25,7 +26,9 @@ export async function close<T>(site: Site, topic: string, schema: Schema<T> | un
     await site.until(() => (journal.steps.has(taker) ? { value: undefined } : { need: "write", name: taker }));
     const stored = journal.steps.get(taker);
     if (stored?.kind !== "result" || stored.of !== seq) continue;
-    values.push(await site.decode(journal.messages.get(seq)!.value, schema, "keep its schema readable"));
+    values.push(
+      await site.decode(journal.messages.get(seq)!.value, schema, "keep the schema compatible with stored messages"),
+    );
   }
   return values;
 }
@@ -45,8 +48,9 @@ function reserve(site: Site, topic: string, seq: number): boolean {
 
 /** Parks if the workflow asks for that, because a skipped message is lost even to code that could decode it. */
 function reportUndecodable(site: Site, seq: number, error: unknown): void {
-  if (site.state.settings.onBug === "park") site.misuse(`message ${seq} needs new code: ${messageOf(error)}`);
-  else site.log.warn(`Message ${seq} stays untaken: ${messageOf(error)}`);
+  if (site.state.settings.onBug === "park")
+    site.misuse(`message ${seq} cannot be decoded by this code: ${messageOf(error)}`);
+  else site.log.warn(`Skipping message ${seq}, which cannot be decoded: ${messageOf(error)}`);
 }
 
 /** Queues a `result` for each new message. That of an unreadable one takes nothing, and makes later code skip it too. */

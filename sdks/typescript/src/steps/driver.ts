@@ -48,8 +48,8 @@ export async function drive(
   if (stop.type === "complete") logRemains(state);
   let outcome: Outcome;
   if (stop.type === "misuse") {
-    const cause = stop.failed ? "A step has failed" : "Steps are misused";
-    lease.log.error(`${cause}, so the execution waits for new code: ${stop.reason}`);
+    const cause = stop.failed ? "A step has failed" : "The handler misuses steps";
+    lease.log.error(`${cause}, so the execution is parked until you deploy a fix: ${stop.reason}`);
     settings.testing?.onMisuse(stop.reason);
     const write = misuseWrite(state, stop.reason);
     if (stop.failed) write.entries.unshift(...forgetBugs(state, stop.failed));
@@ -205,11 +205,12 @@ class Driver {
       return failure(`the journal is full; shorten it with steps.restart: ${reason}`, "step_refused", true);
     }
     if (refuse(state, write.entries, reason)) return undefined;
-    return failure(`a write to the journal is refused: ${reason}`, "step_refused", false);
+    return failure(`the server rejected a write to the journal: ${reason}`, "step_refused", false);
   }
 
   #leave(error: unknown): Outcome {
-    if (!this.lease.isLost) this.lease.log.warn(`The journal cannot be reached; it is given back: ${messageOf(error)}`);
+    if (!this.lease.isLost)
+      this.lease.log.warn(`Cannot access the journal, so the task returns to the queue: ${messageOf(error)}`);
     return LEAVE;
   }
 }

@@ -19,15 +19,18 @@ export async function observe(state: State, handler: () => Promise<Encoded>): Pr
     if (outcome.type !== "fail") return state.end(outcome);
     if (outcome.category === PAYLOAD_DECODE && state.journal.isBegun && state.named.size === 0) {
       // An earlier run has read this payload, so the deployment is at fault.
-      return state.end({ type: "misuse", reason: `the handler's arguments no longer fit: ${outcome.reason}` });
+      return state.end({
+        type: "misuse",
+        reason: `the handler's arguments no longer match the stored payload: ${outcome.reason}`,
+      });
     }
 
     const mayPark = state.settings.onBug === "park" && state.journal.isBegun;
     if (mayPark && isUncaughtStepBug(state, error)) {
-      return state.end({ type: "misuse", reason: `a step needs new code: ${outcome.reason}`, failed: state.failed });
+      return state.end({ type: "misuse", reason: `a step needs a code fix: ${outcome.reason}`, failed: state.failed });
     }
     if (mayPark && !leaves(error).every(isDeliberate) && isLast(state, outcome)) {
-      return state.end({ type: "misuse", reason: `the handler, which has thrown outside a step: ${outcome.reason}` });
+      return state.end({ type: "misuse", reason: `the handler failed outside a step: ${outcome.reason}` });
     }
 
     state.raised = state.failed.concat(error instanceof StepFailed ? error.forgets : []);
@@ -41,8 +44,8 @@ function checkDelay({ failed: [name], journal, lease }: State): void {
   if (!seq) return;
   if (journal.delayedOn === seq) {
     lease.host.warnOnce(
-      `${lease.task.execution_kind} delays again after the failure of the step ${JSON.stringify(name)}, which is ` +
-        "stored and is not tried again. Throw Delay in the body, or return it from the option onError.",
+      `${lease.task.execution_kind} delays again on the stored error of step ${JSON.stringify(name)}, ` +
+        "but that step will not be retried; throw Delay in the step's body, or return it from onError.",
     );
   }
   journal.delayedOn = seq;
@@ -74,12 +77,18 @@ export function forgetFailures(state: State): void {
 export function logRemains({ journal, lease }: State): void {
   for (const [topic, { size }] of journal.untaken) {
     if (size === 0) continue;
-    const count = `${size} untaken message${size === 1 ? "" : "s"}`;
-    lease.log.warn(`It ends with ${count} of the topic ${JSON.stringify(topic)}; steps.close returns the rest.`);
+    const count = `${size} unread message${size === 1 ? "" : "s"}`;
+    lease.log.warn(
+      `The execution completes with ${count} on the topic ${JSON.stringify(topic)}; ` +
+        "call steps.close to receive them and reject later ones.",
+    );
   }
   for (const name of journal.givenUp.keys()) {
     const step = journal.steps.get(name);
     if (step?.kind !== "result" || !step.hasUndo) continue;
-    lease.log.warn(`The step ${JSON.stringify(name)} took effect after the handler gave up on it, and is not undone.`);
+    lease.log.warn(
+      `Step ${JSON.stringify(name)} took effect after the handler stopped waiting for it; ` +
+        "its undo will not run, so reverse it yourself.",
+    );
   }
 }

@@ -60,7 +60,9 @@ function parkOrSuspend(state: State, written: number): Wire["StepPark"] | undefi
   const suspension = waits.find((need) => need.need === "suspension");
   if (suspension) {
     if (waits.filter((need) => sourcesOf(need)[0]?.kind !== "error").length > 1) {
-      const reason = `step ${JSON.stringify(suspension.step)} suspends beside another wait; put one of them into a child`;
+      const reason =
+        `step ${JSON.stringify(suspension.step)} suspends the execution, ` +
+        "so it cannot run in parallel with another wait; move one of them into a child";
       return void state.end({ type: "misuse", reason });
     }
     if (waits.length === 1) {
@@ -72,8 +74,10 @@ function parkOrSuspend(state: State, written: number): Wire["StepPark"] | undefi
   const open = [...new Map(sources.map((source) => [`${source.kind} ${source.name}`, source])).values()];
   if (open.every(({ kind, name }) => kind === "message" && journal.closedTopics.has(name))) {
     const reason = open[0]
-      ? `a receive waits on the closed topic ${JSON.stringify(open[0].name)}; give it a timeout, or close the topic later`
-      : `the handler waits for a step that it has given up on (${[...journal.givenUp.keys()].join(", ")}); rename it`;
+      ? `the handler waits on the closed topic ${JSON.stringify(open[0].name)}; ` +
+        "receive before steps.close, or set a timeout"
+      : `the handler awaits a step that it already gave up on (${[...journal.givenUp.keys()].join(", ")}); ` +
+        "give the step a new name";
     return void state.end({ type: "misuse", reason });
   }
   const more = waits.length === 1 && waits[0]!.need === "all" ? open.length : 1;
@@ -93,7 +97,10 @@ export function refuse(state: State, entries: NewEntry[], reason: string): boole
   } else if (!name) {
     return false;
   } else if (category === "step_refused") {
-    state.end({ type: "misuse", reason: `no entry of step ${JSON.stringify(name)} can be stored: ${reason}` });
+    state.end({
+      type: "misuse",
+      reason: `neither the result nor the error of step ${JSON.stringify(name)} can be stored: ${reason}`,
+    });
   } else {
     state.suspects++;
     state.queue.unshift(refusalEntry(state.lease, name, reason));

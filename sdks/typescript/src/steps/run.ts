@@ -10,7 +10,7 @@ import { type Checked, currentBody, RENAME, type Site, unfit } from "./site.js";
 import { type Body, type NewEntry, signalOf, START } from "./state.js";
 import type { StepName } from "./steps.js";
 
-const REMEDY = `${RENAME}, or keep its schema readable`;
+const REMEDY = `${RENAME}, or keep its schema compatible with stored results`;
 
 /** One try of a step, as its body sees it. */
 export interface Step {
@@ -67,9 +67,12 @@ function checkReversal(site: Site, name: string, hasUndo: boolean): void {
   const step = named.has(name) ? journal.steps.get(name) : undefined;
   const hasSucceeded = step?.kind === "result" || (step?.kind === "child" && step.endedBy && !step.failure);
   if (hasUndo) {
-    site.misuse("it has both undo and undoes; give only one");
+    site.misuse("undo and undoes cannot be combined; pass only one");
   } else if (!hasSucceeded) {
-    site.misuse(`it undoes ${JSON.stringify(name)}, which has no result in this run; await that first`);
+    site.misuse(
+      `undoes refers to ${JSON.stringify(name)}, which has no result in this run; ` +
+        "name a step in the same scope that has already returned",
+    );
   } else if ((lease.task.steps?.version ?? 1) < 3) {
     site.misuse(`undoes needs a newer server; ${TOO_OLD}`);
   }
@@ -79,8 +82,8 @@ function checkReversal(site: Site, name: string, hasUndo: boolean): void {
 function warnOfTaskRetries({ state: { settings, lease } }: Site): void {
   if (settings.taskRetries === undefined) return;
   lease.host.warnOnce(
-    `The task ${lease.task.execution_kind} has retries: ${settings.taskRetries}, which do not apply to its steps. ` +
-      "Give it stepDefaults: { retries } too.",
+    `retries: ${settings.taskRetries} on the task ${lease.task.execution_kind} does not apply to its steps; ` +
+      "set stepDefaults: { retries } too.",
   );
 }
 
@@ -90,8 +93,8 @@ function warnOfOtherPath(site: Site): void {
   if (passed === undefined) return;
   site.state.warnOnce(
     "path",
-    `The ${site.label} starts, but this run has passed over the stored step ${JSON.stringify(passed)}. Unless new code ` +
-      "has dropped that, the runs take different paths: race only steps, and limit a body with its option timeout.",
+    `The ${site.label} starts, but this run skipped the stored step ${JSON.stringify(passed)}; unless you removed ` +
+      "that step, the runs take different paths. Race only steps, and use the step's own timeout option.",
   );
 }
 

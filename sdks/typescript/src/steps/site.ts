@@ -42,9 +42,9 @@ export function unfit(name: string, step: Step): Error {
     backoff: "a failed try",
     sleep: "a sleep",
     child: "a child",
-    close: "the close of a topic",
+    close: "a steps.close call",
   };
-  return new Misuse(`the journal has ${kinds[step.kind]} under ${JSON.stringify(name)}; ${RENAME}`);
+  return new Misuse(`the journal already has ${kinds[step.kind]} under the name ${JSON.stringify(name)}; ${RENAME}`);
 }
 
 /** A promise that notices its first `await`. Only a wait that is awaited parks the run. */
@@ -117,7 +117,9 @@ export class Site implements Delivery {
     this.state.keepDefaults();
     if (this.state.bodies.size > 0) this.state.activation?.mark();
     if (!isName(name)) {
-      this.misuse(`the name has ${sizeOf(name)} bytes; use 1 to 256 of well-formed text`);
+      this.misuse(
+        `the name has ${sizeOf(name)} bytes; a step name must be 1 to 256 bytes of valid UTF-8 without NUL characters`,
+      );
     } else if (this.state.named.has(name)) {
       this.misuse(`the name ${JSON.stringify(name)} is used twice in one run; add an id, as in ["page", id]`);
     }
@@ -133,8 +135,11 @@ export class Site implements Delivery {
   checkHold(): void {
     const { activation } = this.state;
     if (!activation || activation.holdsKey || this.hasEnded) return;
-    const remedy = "note the question in the state and take the answer in another method, or declare holdsKey";
-    activation.forbid(this, `it waits for a person or a topic, which blocks all messages of its key; ${remedy}`);
+    const remedy = "save the request in the state and handle the reply in another method, or set holdsKey";
+    activation.forbid(
+      this,
+      `waiting for an approval, signal or topic would block the actor's other messages; ${remedy}`,
+    );
   }
 
   /** Sets the place of the outcome. It must be called as soon as the deciding entry is known. The first place stays. */
@@ -237,7 +242,7 @@ export class Site implements Delivery {
     const body = currentBody();
     if (state.isFrozen || state.stop?.type === "parked") state.noteLate(this.label);
     if (!body || !(state.bodies.has(body) || state.overdue.has(body))) return this;
-    this.misuse("it is called in the body of another step; move it out of that body");
+    this.misuse("a step cannot be called in the body of another step; move the call out of that body");
     body.abandon?.();
     this.state.endBody(body);
     return this;

@@ -85,7 +85,7 @@ export function signalOf({ signal, isShielded, state: { lease } }: Body): AbortS
 }
 
 export function refusalEntry(lease: Lease, name: string, reason: string): NewEntry {
-  lease.log.warn(`The step ${JSON.stringify(name)} cannot be stored, and fails: ${reason}`);
+  lease.log.warn(`Step ${JSON.stringify(name)} failed, because it cannot be stored: ${reason}`);
   return { kind: "error", name, reason: fitted(reason, 4096), category: "step_refused" };
 }
 
@@ -215,7 +215,7 @@ export class State {
   /** Ends the run whatever its earlier cause, because it can write no more. */
   break(outcome: Outcome): void {
     this.stop = outcome;
-    this.#defaults?.reject(new Error("the defaults of its state are not stored"));
+    this.#defaults?.reject(new Error("the defaults of the actor's state could not be stored"));
     // A body may wait for a write.
     this.wake("");
   }
@@ -240,8 +240,8 @@ export class State {
   noteLate(step: string): void {
     this.lateStep ??= step;
     if (this.stop?.type !== "parked") return;
-    const remedy = "Its branch awaited something that is no step; wrap that in steps.busy, or make it a step";
-    this.warnOnce("late", `The run has parked before ${step}. ${remedy}.`);
+    const remedy = "Its branch awaited something other than a step; wrap that in steps.busy, or make it a step";
+    this.warnOnce("late", `The run was parked before it reached ${step}. ${remedy}.`);
   }
 
   /** Lets steps move again after a call that has not ended the lease. */
@@ -281,8 +281,7 @@ export class State {
 
   learn(entries: Entry[]): void {
     for (const { kind, name, reason } of entries) {
-      if (kind === "spawn" && reason)
-        this.lease.log.warn(`The step ${JSON.stringify(name)} has a new child: ${reason}`);
+      if (kind === "spawn" && reason) this.lease.log.warn(`Step ${JSON.stringify(name)} starts a new child: ${reason}`);
     }
     for (const name of this.journal.extend(entries)) this.wake(name);
     if (this.journal.steps.has(DEFAULTS)) this.#defaults?.resolve();

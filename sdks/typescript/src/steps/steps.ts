@@ -47,7 +47,7 @@ export class Steps {
   run<T>(name: StepName, body: (step: Step) => unknown, given: RunOptions<T> = {}): Promise<T> {
     const site = this.#site(name).claim();
     const options = this.#scoped(given);
-    if (typeof body !== "function") site.misuse("its body must be a function, as in () => work()");
+    if (typeof body !== "function") site.misuse("the body of a step must be a function; write () => work()");
     return site.watch(
       run(site, options, async ({ step }) => resultEntry(site, encodeValue(site, await body(step)), options)),
     );
@@ -181,7 +181,7 @@ export class Steps {
   wait(name: StepName, wait: Wait): Promise<Resumed> {
     const site = this.#site(name).claim();
     site.checkHold();
-    if (!wait?.rules) site.misuse("give it a wait, such as Wait.approval()");
+    if (!wait?.rules) site.misuse("steps.wait needs a Wait, such as Wait.approval()");
     return site.watch(waitFor(site, wait));
   }
 
@@ -195,13 +195,16 @@ export class Steps {
     const site = this.#site("carried");
     const { carried } = this.#state.journal;
     if (carried === undefined) return Promise.resolve(initial);
-    return site.watch(site.decode(carried, options?.returns, "keep the schema readable for earlier restarts"));
+    return site.watch(site.decode(carried, options?.returns, "keep the schema compatible with earlier restarts"));
   }
 
   /** Runs the handler again with an empty journal, and this value as `carried`. Untaken messages stay. */
   restart(value: unknown = null): Promise<never> {
     const site = this.#site("restart");
-    this.#state.activation?.forbid(site, "it would block the key; keep the value in the state, and use me.tell");
+    this.#state.activation?.forbid(
+      site,
+      "steps.restart would block the actor's other messages; keep the value in the state, and use me.tell",
+    );
     try {
       return site.end({ type: "restart", value: encodeValue(site, value) });
     } catch (error) {
@@ -226,7 +229,7 @@ export class Steps {
     const site = new Site(this.#state, this.#fullName(name), caller);
     const isPart = (part: unknown) => ["string", "number", "bigint"].includes(typeof part);
     if (!(Array.isArray(name) ? name : [name]).every(isPart))
-      site.misuse("a name is a text, or a list of texts and numbers");
+      site.misuse("a step name must be a string, or an array of strings and numbers");
     return site.checkCaller();
   }
 }

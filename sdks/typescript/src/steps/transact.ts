@@ -35,7 +35,8 @@ export class Transact<Tx, T> {
   async commit(): Promise<NewEntry> {
     if (typeof this.db?.transaction !== "function") {
       this.#misuse(
-        "give it postgres(pool) or sqlite(db), or an ORM's client, as fromPrisma(client); not a transaction",
+        "transact needs postgres(pool), sqlite(db) or an ORM client such as fromPrisma(client), " +
+          "not an open transaction",
       );
     }
     const { lease } = this.site.state;
@@ -60,14 +61,14 @@ export class Transact<Tx, T> {
     const fence = { execution: keyOf(lease), epoch, leaseMs, key: this.next.step.key() };
     const proof = new Proof(this.db.dialect, query, fence);
     if (!(await proof.begin()))
-      this.#misuse("its database opens no transaction; run BEGIN and all queries on one connection");
+      this.#misuse("the connection did not begin a transaction; run BEGIN and all queries on one connection");
     let found: string | undefined;
     try {
       if (await proof.raiseFence()) found = await proof[find]();
       else lease.cancel("lease_lost");
     } catch (error) {
       if (!isCausedBy(error, /42P01|no such table/)) throw error;
-      this.#misuse("the database lacks the tables of transact; call createTables once");
+      this.#misuse("the tables that transact needs are missing; call createTables once");
     }
     if (found === undefined) lease.signal.throwIfAborted();
     return { proof, found };
@@ -80,14 +81,14 @@ export class Transact<Tx, T> {
     // After a cancel it rolls back, which needs no undo.
     lease.signal.throwIfAborted();
     signalOf(this.next.body).throwIfAborted();
-    if (typeof value !== "string") throw refused("the value is no JSON");
+    if (typeof value !== "string") throw refused("transact stores JSON, so it cannot return bytes");
     if (!(await proof.isInTransaction())) {
-      if (await proof.isRolledBack()) throw refused(`its changes were rolled back: ${RULE}`);
-      lease.log.warn(`The step ${JSON.stringify(this.site.name)} has committed before its result: ${RULE}.`);
+      if (await proof.isRolledBack()) throw refused(`the step's changes were rolled back: ${RULE}`);
+      lease.log.warn(`Step ${JSON.stringify(this.site.name)} committed before its result was stored: ${RULE}.`);
     }
     const entry = await resultEntry(this.site, value, this.options);
     await proof.record(value);
-    if (this.next.body.hasFailed) throw new Error("its transaction is rolled back");
+    if (this.next.body.hasFailed) throw new Error("the step has already failed, so its transaction is rolled back");
     return entry;
   }
 
@@ -108,8 +109,8 @@ export class Transact<Tx, T> {
   }
 
   async #adopt(value: string): Promise<NewEntry> {
-    if (isMark(value)) throw refused(`an earlier try has committed without a result: ${RULE}, and ${RENAME}`);
-    await decode(value, this.options.returns, "its row").catch((error) =>
+    if (isMark(value)) throw refused(`an earlier try committed without storing a result: ${RULE}, and ${RENAME}`);
+    await decode(value, this.options.returns, "the result stored in leasehold_steps").catch((error) =>
       this.#misuse(`${messageOf(error)}; ${RENAME}`),
     );
     return resultEntry(this.site, value, this.options);
@@ -125,7 +126,8 @@ export class Transact<Tx, T> {
       // The next run looks again, maybe with a connection that works.
       if (look && looks * 1000 >= lease.task.lease_ttl_ms) lease.cancel("lease_lost");
       if (look === undefined || lease.reason || this.site.state.isMisused) throw error;
-      if (looks === 0) lease.log.warn(`The outcome of a commit is unknown; looking again: ${messageOf(look.error)}`);
+      if (looks === 0)
+        lease.log.warn(`Cannot tell yet whether the step committed, and will check again: ${messageOf(look.error)}`);
     }
   }
 

@@ -52,7 +52,11 @@ export class Catalogue {
     } catch (error) {
       // The polls report an outage.
       if (signal.aborted || isOutage(error)) return;
-      if (!isOlder(error)) this.#warn("declare", `The tasks are not declared, but they run: ${messageOf(error)}`);
+      if (!isOlder(error))
+        this.#warn(
+          "declare",
+          `Cannot declare this worker's tasks to the server, but they still run: ${messageOf(error)}`,
+        );
     }
     this.#declareAt = performance.now() + DECLARE_MS;
   }
@@ -88,8 +92,11 @@ export class Catalogue {
       policy.budgets?.length && !terms.budget_ids?.length && "budgets",
     ].filter(Boolean);
     if (lacks.length === 0) return;
-    const remedy = "They travel with the submit, so submit the task itself, or use `leasehold submit --as-declared`";
-    const warning = `An execution of ${JSON.stringify(kind)} lacks its task's ${lacks.join(" and ")}. ${remedy}.`;
+    const remedy =
+      "These options are set at submit time, so submit the task object, or use `leasehold submit --as-declared`";
+    const warning =
+      `An execution of ${JSON.stringify(kind)} runs without the ${lacks.join(" and ")} that the task declares. ` +
+      `${remedy}.`;
     this.#warn(warning, warning);
   }
 
@@ -99,8 +106,8 @@ export class Catalogue {
     const lacks = `this worker has no handler for ${JSON.stringify(kind)} in the lane ${JSON.stringify(lane_id)}`;
     try {
       const { outcome, is_first, reason } = await lease.call("decline_task", { handle });
-      if (outcome === "failed") lease.log.warn(`The attempt has failed: ${reason}`);
-      else if (is_first) lease.log.warn(`The task is given back: ${reason}`);
+      if (outcome === "failed") lease.log.warn(`The attempt failed: ${reason}`);
+      else if (is_first) lease.log.warn(`Returning the task to the queue: ${reason}`);
       return { type: "parked" };
     } catch (error) {
       if (lease.isLost) return LEAVE;

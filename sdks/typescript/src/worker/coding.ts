@@ -28,7 +28,7 @@ function waiterOf(lease: Lease, operation?: string): Waiter {
       return lease.isDropped || (lease.isLost && !isNeeded);
     },
     report(stall) {
-      if (stall) lease.log.warn(`It waits: ${stall}`);
+      if (stall) lease.log.warn(`The task is waiting for the codec: ${stall}`);
       return show(lease, stall);
     },
   };
@@ -88,7 +88,7 @@ async function patiently<T>(lease: Lease, encode: () => Promise<T>): Promise<T> 
       if (lease.hasLapsed) throw new Unreachable(messageOf(error), { cause: error });
       if (lease.isLost || lease.isDropped || lease.reason === "shutdown") throw error;
       if (failures > 0) continue;
-      lease.log.warn(`It waits: ${messageOf(error)}`);
+      lease.log.warn(`The task is waiting for the codec: ${messageOf(error)}`);
       await show(lease, error);
     }
   }

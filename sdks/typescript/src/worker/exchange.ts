@@ -89,6 +89,7 @@ function tasksOf(rows: Row[], payloads: Buffer): Assignment[] {
       steps: last.steps && { ...last.steps },
     };
   });
-  if (end !== payloads.length) throw new SyntaxError("The payloads do not have the sizes of their tasks");
+  if (end !== payloads.length)
+    throw new SyntaxError("Invalid poll response: the payload sizes do not match the data received");
   return tasks;
 }

@@ -69,7 +69,9 @@ export class Frames {
     const content = typeof data === "string" ? data.toWellFormed() : (encode(data, "the frame", this.lease.log) ?? "");
     const size = sizeOf(content);
     if (mode === "summary" && this.lease.codec.layers.length > 0) {
-      this.lease.host.warnOnce("A summary stays readable, because the server merges it.");
+      this.lease.host.warnOnce(
+        "A handler writes a summary, which is stored unencrypted because the server has to merge it.",
+      );
     }
     checkSize("the frame", this.#stored(size), FRAME_BYTES_MAX);
     const frame: Wire["Frame"] =
@@ -196,7 +198,7 @@ export class Frames {
   /** As `flush`, where a failed append can no longer fail anything. */
   settle(): Promise<void> {
     return this.flush().catch((error: Error) => {
-      if (!this.lease.isLost) this.lease.log.warn(`Frames are lost: ${error.message}`);
+      if (!this.lease.isLost) this.lease.log.warn(`Cannot send stream frames, so they are lost: ${error.message}`);
     });
   }
 

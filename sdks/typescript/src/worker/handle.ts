@@ -52,7 +52,9 @@ const PATIENT_STEPS = { retries: 150, backoff: { initial: { seconds: 1 }, max: {
 export const NO_STEPS = new Proxy({} as Steps, {
   get(_, member) {
     if (typeof member !== "string" || !Object.hasOwn(Steps.prototype, member)) return undefined;
-    throw new Permanent("this handler takes no steps; declare its second parameter", { category: "step_misused" });
+    throw new Permanent("this handler was registered without steps; declare steps as its second parameter", {
+      category: "step_misused",
+    });
   },
 });
 
@@ -97,7 +99,7 @@ async function loadAndRun(
   } catch (error) {
     if (lease.isLost) return LEAVE;
     if (error instanceof CodecError) return park(lease, error, registration.takesSteps);
-    return postpone(lease, `its journal cannot be read: ${messageOf(error)}`);
+    return postpone(lease, `cannot read the journal: ${messageOf(error)}`);
   }
   if (journal) {
     const { stepDefaults, onBug = deployment.onBug } = registration.task;
@@ -130,7 +132,7 @@ async function loadAndRun(
       cache.put(lease, journal);
       return postpone(
         lease,
-        `it has steps, but this worker has no handler for ${JSON.stringify(kind)} that takes steps`,
+        `the execution has stored steps, but this worker has no handler for ${JSON.stringify(kind)} that takes steps`,
       );
     }
   }

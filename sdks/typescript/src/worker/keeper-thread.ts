@@ -123,7 +123,7 @@ async function renew(some) {
   const items = some.map(({ id, handle }) => ({ renew: { execution_id: id, handle } }));
   const [url, ca] = routes[index];
   const answer = await post(url + "/v1/batch", ca, JSON.stringify({ items })).catch((error) => error);
-  const cause = answer?.message || answer?.code || "the answer has no renewal";
+  const cause = answer?.message || answer?.code || "the response did not include a renewal";
   const open = some.filter((lease, at) => {
     const item = answer?.items?.[at];
     if (item?.outcome === "renewed") lease.renewedAt = sentAt;
@@ -149,7 +149,8 @@ async function round() {
   if (blockedMs > 5000 && running.size > 0 && !isReported) {
     isReported = true;
     const names = namesOf([...running.values()]);
-    const warning = "The event loop is blocked for over 5 s; move long computations to a thread. Running: " + names;
+    const warning =
+      "The event loop has been blocked for over 5 s; move long computations to a thread. Running: " + names;
     // The worker's logger could only write it after the block.
     if (logsToStderr) print(warning);
     else parentPort.postMessage({ warning });
@@ -249,7 +250,7 @@ function reasonToExit() {
   if (!isFrozen()) return undefined;
   if (now - tickedAt > blockedMaxMs) return "for longer than blockedMax";
   const isSpent = running.size > 0 && [...running.values()].every(({ refusedAt }) => now - refusedAt > graceMs);
-  return isSpent ? "beyond the grace of its last task" : undefined;
+  return isSpent ? "beyond the grace period of its last task" : undefined;
 }
 
 // After a pause of the whole process this thread may wake first, so a reason must hold for several looks.

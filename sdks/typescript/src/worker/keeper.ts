@@ -99,7 +99,7 @@ export class Keeper {
     this.#thread?.postMessage({ helped: { key, at } });
     if (this.#loggedCauses.has(cause)) return;
     this.#loggedCauses.add(cause);
-    const effect = "While that lasts, the event loop renews them, and a handler that blocks it may lose its lease";
+    const effect = "The event loop renews leases instead, so a handler that blocks it may lose its lease";
     this.host.logger.warn(`The thread that renews leases cannot reach the server (${cause}). ${effect}.`);
   }
 

@@ -227,7 +227,7 @@ export class Lease {
     try {
       await hook();
     } catch (error) {
-      this.log.error(`A hook of onRunEnd has failed: ${messageOf(error)}`, error);
+      this.log.error(`An onRunEnd hook failed: ${messageOf(error)}`, error);
     }
   }
 
@@ -290,8 +290,8 @@ export class Lease {
     this.hasLapsed = true;
     if (this.returnedAt === undefined || this.parking?.hasBodies) this.cancel("lease_lost");
     this.frames.release();
-    const effect = this.reason ? "Its handler is cancelled" : "Its outcome is kept until the server answers";
-    this.log.warn(`The lease has lapsed, because the server has confirmed no renewal (${cause}). ${effect}.`);
+    const effect = this.reason ? "The handler is cancelled" : "The outcome is kept until the server responds";
+    this.log.warn(`The lease has expired, because the server did not confirm a renewal (${cause}). ${effect}.`);
   }
 
   /**

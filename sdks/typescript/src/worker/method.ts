@@ -36,10 +36,14 @@ export function methodRegistration(actor: AnyActor, name: string, handlers: obje
   const task = taskOf(actor, name);
   const method = (actor.methods as Methods)[name];
   const handler = (handlers as Record<string, MethodRegistration["call"] | undefined>)[name];
-  if (!method || typeof handler !== "function") throw new TypeError(`${task.kind} needs a declaration and a function`);
+  if (!method || typeof handler !== "function")
+    throw new TypeError(`${task.kind} must be declared in actor() and implemented as a function in worker.actor()`);
   if (handler.length > 3)
-    throw new TypeError(`${task.kind} takes me, one argument and steps; put several into an object`);
-  if (method.pure && handler.length > 2) throw new TypeError(`${task.kind} is pure, so it takes no steps`);
+    throw new TypeError(
+      `${task.kind}: an actor method takes me, at most one argument, and steps; put several values into one object`,
+    );
+  if (method.pure && handler.length > 2)
+    throw new TypeError(`${task.kind}: a pure method cannot use steps; remove the steps parameter or the pure option`);
   const lane = task.policy.lane ?? laneOf(actor);
   const ignoresNull = handler.length === 1;
   return {
@@ -78,7 +82,7 @@ export class MessageRun {
     const { actor: part, id, execution_id, handle } = lease.task;
     if (part?.name !== own.actor.name || part.ordered) {
       const remedy = "send it with client.actor or `leasehold actor tell`";
-      throw new Permanent(`${own.task.kind} is a method, but was submitted as a task; ${remedy}`, {
+      throw new Permanent(`${own.task.kind} is an actor method, but was submitted as a task; ${remedy}`, {
         category: "actor_misused",
       });
     }

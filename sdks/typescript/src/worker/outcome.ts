@@ -39,7 +39,7 @@ export const LEAVE = { type: "leave" } as const;
 /** The category of a payload that does not decode. The server retries it whatever `retryOn` lists. */
 export const PAYLOAD_DECODE = "extractor_payload_decode";
 
-export const TOO_OLD = "upgrade all its nodes, and run `leasehold migrate`";
+export const TOO_OLD = "upgrade all nodes, and run `leasehold migrate`";
 
 export function failure(reason: string, category: string, isPermanent: boolean): Failure {
   return { type: "fail", reason: fitted(reason, 4096), category: fitted(category, 256), isPermanent };
@@ -67,7 +67,10 @@ export function checkRetryOn(
 ): boolean {
   if (isPermanent) return false;
   if (retryOn.length === 0 || retryOn.includes(category)) return true;
-  log.warn(`retryOn lacks the category ${JSON.stringify(category)} of this error; it has ${retryOn.join(", ")}.`);
+  log.warn(
+    `Not retrying, because retryOn does not include the error category ${JSON.stringify(category)}; ` +
+      `it lists ${retryOn.join(", ")}.`,
+  );
   return false;
 }
 
@@ -91,7 +94,7 @@ function describe(error: unknown): string {
 
 /** Gives a task back for some time, because this worker cannot run it. */
 export function postpone(lease: Lease, reason: string, seconds = 5): Outcome {
-  lease.log.warn(`The task is given back for ${seconds} s: ${reason}.`);
+  lease.log.warn(`Returning the task to the queue for ${seconds} s: ${reason}.`);
   return { type: "delay", until: lease.now() + 1000 * seconds };
 }
 
@@ -111,13 +114,17 @@ async function finishMessages(lease: Lease, body: string, hasFollowers: boolean)
     // A key may lack the right to a tell or a state. Each further run would be refused again.
     if (isOutage(error) || (isDenied(error) && !isBeyondKey(error))) lapse(lease, error);
     else if (hasFollowers) return true;
-    else await report(lease, failure(`the finish was refused: ${messageOf(error)}`, "handler_result", true));
+    else
+      await report(
+        lease,
+        failure(`the server rejected the method's outcome: ${messageOf(error)}`, "handler_result", true),
+      );
     return false;
   }
 }
 
 function lapse(lease: Lease, error: unknown): void {
-  lease.log.warn(`The outcome cannot be reported, so the lease lapses: ${messageOf(error)}`);
+  lease.log.warn(`Cannot report the outcome, so the lease will expire: ${messageOf(error)}`);
 }
 
 /**
@@ -140,14 +147,15 @@ export async function report(lease: Lease, outcome: Outcome): Promise<boolean | 
       return lapse(lease, error);
     }
     const subject = outcome.type === "complete" ? `the result of ${sizeOf(outcome.result)} bytes` : "the delay";
-    await report(lease, failure(`${subject} was refused: ${messageOf(error)}`, "handler_result", true));
+    await report(lease, failure(`the server rejected ${subject}: ${messageOf(error)}`, "handler_result", true));
   }
 }
 
 function logFailure({ log, task }: Lease, { category, reason }: Failure): void {
   // A server that sends `sent_at` runs the message again, unless an asker gets the error.
-  if (category === "deadlock" && task.actor?.sent_at) log.info(`It gives way to another message: ${reason}`);
-  else log.warn(`The attempt has failed: ${reason}`);
+  if (category === "deadlock" && task.actor?.sent_at)
+    log.info(`The attempt was aborted to resolve a deadlock: ${reason}`);
+  else log.warn(`The attempt failed: ${reason}`);
 }
 
 function send(lease: Lease, outcome: Exclude<Outcome, { type: "parked" | "finish" }>): Promise<unknown> {

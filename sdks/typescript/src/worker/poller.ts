@@ -159,7 +159,7 @@ export class Poller {
         const { tasks } = (await (isBusy && failures === 0
           ? outbox.add(poll)
           : outbox.alone(poll, { waitMs: POLL_WAIT_MS, signal }))) as { tasks: Assignment[] };
-        if (hasWarned) logger.info("The server answers again.");
+        if (hasWarned) logger.info("The server is reachable again.");
         const unreadMs = Math.max(host.blocks.measure() - blockedBeforeMs, sentAt - lostAt);
         return { tasks, ask, sentAt, waitMs, unreadMs };
       } catch (error) {

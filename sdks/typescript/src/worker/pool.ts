@@ -123,7 +123,8 @@ export class Pool implements Host {
     const actors = this.#offerFor(this.#actorSlots).lanes;
     for (const lane of tasks.filter((lane) => actors.includes(lane))) {
       this.logger.warn(
-        `The tasks of the lane ${JSON.stringify(lane)} can take all slots of its actors; give each a lane.`,
+        `Tasks and actors share the lane ${JSON.stringify(lane)}, so tasks can take all slots from the actors; ` +
+          "use separate lanes.",
       );
     }
     const { name: worker_id, namespace } = plan;
@@ -234,7 +235,7 @@ export class Pool implements Host {
       await within(CANCEL_WAIT_MS, returned);
     }
     for (const lease of this.#leases.keys()) {
-      lease.log.warn("It has not stopped in time, so its lease is left to lapse.");
+      lease.log.warn("The handler did not stop in time for the shutdown, so its lease will expire.");
       lease.isDropped = true;
       lease.lose("shutdown");
     }
@@ -261,8 +262,8 @@ export class Pool implements Host {
       if (performance.now() - lease.quietSince < STUCK_MS) continue;
       lease.quietSince = Infinity;
       lease.log.warn(
-        "The run has had no body and no wait for a minute. If it waits for a lock or a limiter, a parked run may " +
-          "hold that; release it in ctx.onRunEnd. Wrap other long work in a step or in steps.busy.",
+        "The handler has spent a minute outside any step or wait; if it is waiting for a lock or limiter that a " +
+          "parked run still holds, release that in ctx.onRunEnd. Wrap other long work in a step or in steps.busy.",
       );
     }
   }
@@ -272,7 +273,7 @@ export class Pool implements Host {
       if (!isStuck(lease) || this.#loggedAsHung.has(lease)) continue;
       this.#loggedAsHung.add(lease);
       lease.log.warn(
-        `The handler was told to stop a minute ago (${lease.reason}), but still runs and holds a slot. ` +
+        `The handler was cancelled a minute ago (${lease.reason}), but still runs and holds a slot. ` +
           "Pass ctx.signal to the calls that it awaits.",
       );
     }
@@ -283,7 +284,10 @@ export class Pool implements Host {
     for (const lease of running) if (lease.reason && lease.openCalls > 0) lease.cancelledAt = performance.now();
     if (this.isStopping || running.size < this.plan.slots) return;
     if (![...running].every(isStuck)) return;
-    this.#error = new LeaseholdError("Cancelled handlers have held all slots for a minute; make them obey ctx.signal.");
+    this.#error = new LeaseholdError(
+      "All slots are occupied by cancelled handlers that have not stopped for a minute; " +
+        "check ctx.signal in long handlers.",
+    );
     void this.stop(0);
   }
 

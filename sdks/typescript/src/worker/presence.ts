@@ -47,7 +47,9 @@ export class Presence {
       // The polls report an outage.
       if (error instanceof Refused && !isOutage(error) && !this.#hasWarned) {
         this.#hasWarned = true;
-        logger.warn(`The worker is not listed, but it works: ${error.message}`);
+        logger.warn(
+          `Cannot register this worker in the server's worker list, but it still runs tasks: ${error.message}`,
+        );
       }
     }
     await this.declareTasks(options.signal);
@@ -70,7 +72,7 @@ export class Presence {
         if (isRefused(error, "unauthorized")) throw error;
         if (!isOutage(error) && !isDenied(error) && !this.#accepted.has(owner)) throw error;
         if (error instanceof Refused)
-          logger.warn(`The schedules of ${owner} are not declared yet: ${messageOf(error)}`);
+          logger.warn(`Cannot declare the schedules of ${owner} yet, and will retry: ${messageOf(error)}`);
         this.#declareAt = 0;
       }
     }
@@ -79,11 +81,12 @@ export class Presence {
   #logAnswer(owner: string, { outcome, retired, warnings }: Wire["SchedulesDeclared"]): void {
     for (const warning of warnings ?? []) this.#warn(warning, warning);
     const subject = `The schedules of the owner ${JSON.stringify(owner)}`;
-    const remedy = "give each service its own owner.";
+    const remedy = "use a different owner for each service.";
     let news = "";
     if (outcome === "superseded") {
       news =
-        "are superseded by a newer set, so this worker's are not in force; that is normal during a deployment, otherwise";
+        "are superseded by a newer set, so this worker's schedules are ignored; " +
+        "that is normal during a deployment, otherwise";
     } else if (retired.length > 0) {
       news = `no longer include ${retired.join(", ")}, which are retired; if another service declares them,`;
     }

@@ -36,7 +36,10 @@ export class Rejections {
       return true;
     }
     if (hasListener) return false;
-    this.lease.log.error(`A promise of this run was rejected; await it or catch it: ${messageOf(error)}`, error);
+    this.lease.log.error(
+      `Unhandled promise rejection in the handler; await or catch the promise: ${messageOf(error)}`,
+      error,
+    );
     if (!this.#isClosed) this.#fail?.(error);
     return true;
   }
@@ -55,7 +58,7 @@ export class Rejections {
   close(): void {
     this.#isClosed = true;
     for (const error of this.#failedSteps.values()) {
-      this.lease.log.warn(`The handler has ended without awaiting a failure: ${messageOf(error)}`);
+      this.lease.log.warn(`The handler finished without awaiting a failed step: ${messageOf(error)}`);
     }
     this.#failedSteps.clear();
   }

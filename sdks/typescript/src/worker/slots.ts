@@ -200,7 +200,7 @@ export class Slots {
   #shorten({ host, task }: Lease): void {
     const most = (this.limits.prefetch = this.limits.slots);
     host.logger.warn(
-      `The lane ${JSON.stringify(task.lane_id)} is fair, so this worker prefetches at most ${most} tasks.`,
+      `The lane ${JSON.stringify(task.lane_id)} uses fair scheduling, so this worker prefetches at most ${most} tasks.`,
     );
     for (const lease of this.#queued.slice(most)) this.#endWait(lease, false);
   }

@@ -23,7 +23,7 @@ export async function park(lease: Lease, error: Error, takesSteps: boolean): Pro
   const { steps } = lease.task;
   await show(lease, error);
   if (!takesSteps || !steps) return awaitCodec(lease, error);
-  lease.log.error(`It waits: ${error.message}`);
+  lease.log.error(`The task is waiting for the codec: ${error.message}`);
   try {
     const { items } = await lease.call("list_steps", { after: Math.max(0, steps.length - DOUBLINGS_MAX) });
     const newest = items.slice(items.findLastIndex(({ name }) => name) + 1);
@@ -33,6 +33,6 @@ export async function park(lease: Lease, error: Error, takesSteps: boolean): Pro
     lease.lose("parked");
     return { type: "parked" };
   } catch (refusal) {
-    return postpone(lease, `it cannot park: ${messageOf(refusal)}`);
+    return postpone(lease, `cannot park the execution: ${messageOf(refusal)}`);
   }
 }

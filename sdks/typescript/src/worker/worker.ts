@@ -101,10 +101,11 @@ export class Worker {
       ...rest
     } = more;
     refuseUnknown(rest, "A worker");
-    if (typeof name !== "string" || !name) throw new TypeError('A worker needs a name, as new Worker("payments")');
-    if (!Number.isInteger(slots) || slots < 1) throw new RangeError("slots must be a whole number of 1 or more");
+    if (typeof name !== "string" || !name) throw new TypeError('A worker needs a name, as in new Worker("payments")');
+    if (!Number.isInteger(slots) || slots < 1)
+      throw new RangeError(`slots must be a positive integer, got ${String(slots)}`);
     if (prefetch !== undefined && (!Number.isInteger(prefetch) || prefetch < 0 || prefetch > 65_536)) {
-      throw new RangeError("prefetch must be a whole number from 0 to 65536");
+      throw new RangeError(`prefetch must be an integer from 0 to 65536, got ${String(prefetch)}`);
     }
     if (typeof exitWhenFrozen !== "boolean") throw new TypeError("exitWhenFrozen must be true or false");
     this[plan] = {
@@ -132,7 +133,8 @@ export class Worker {
   }
 
   #add(made: Registration | MethodRegistration): this {
-    if (this[plan].handlers.has(made.task.kind)) throw new TypeError(`${made.task.kind} has a handler already`);
+    if (this[plan].handlers.has(made.task.kind))
+      throw new TypeError(`${made.task.kind} already has a handler; give each task its own kind`);
     this[plan].handlers.set(made.task.kind, made);
     return this;
   }
@@ -152,7 +154,7 @@ export class Worker {
   /** Starts to work, and leaves signals to the application. It stops a running worker of this name and address. */
   async start(): Promise<void> {
     const pool = await this.#launch();
-    pool.done.catch((error: unknown) => pool.logger.error(`The worker has ended: ${messageOf(error)}`));
+    pool.done.catch((error: unknown) => pool.logger.error(`The worker stopped with an error: ${messageOf(error)}`));
   }
 
   /** Claims no more, and starts no further step. After `grace` it cancels its handlers and gives their tasks back. */
@@ -177,8 +179,8 @@ export class Worker {
     try {
       const pool = await this.#launch();
       const lanes = pool.offer.lanes.join(", ");
-      const job = lanes ? `works on the lanes ${lanes}` : "declares its schedules, and claims no tasks";
-      if (!pool.isStopping) pool.logger.info(`${pool.plan.name} ${job}.`);
+      const job = lanes ? `polls ${lanes}` : "only declares schedules, and does not claim tasks";
+      if (!pool.isStopping) pool.logger.info(`Worker ${pool.plan.name} ${job}.`);
       await pool.done;
     } catch (error) {
       if (!this.#pool?.hasAbandoned) throw error;
@@ -191,7 +193,8 @@ export class Worker {
 
   async #launch(): Promise<Pool> {
     const { name, handlers, schedules } = this[plan];
-    if (handlers.size + schedules.size === 0) throw new LeaseholdError(`${name} has no handler; call on() first.`);
+    if (handlers.size + schedules.size === 0)
+      throw new LeaseholdError(`The worker ${name} has no handler; add one with worker.on(task, handler).`);
     const pool = new Pool(this[plan]);
     const key = `${name} ${pool.connection.settings.urls.join()}`;
     const previous = started().get(key);
@@ -200,8 +203,8 @@ export class Worker {
       : previous?.offer.lanes.filter((lane) => !pool.offer.lanes.includes(lane));
     if (unserved?.length) {
       pool.logger.warn(
-        `The worker ${name} replaces a running one of that name, and lacks its lanes ${unserved.join(", ")}. ` +
-          "If both are meant to run, give each its own name.",
+        `The worker ${name} replaces a running worker with the same name, ` +
+          `but does not poll its lanes ${unserved.join(", ")}. If both are meant to run, give each its own name.`,
       );
     }
     started().set(key, (this.#pool = pool));

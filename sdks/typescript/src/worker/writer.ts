@@ -69,7 +69,7 @@ export class Writer {
 
   logLost(entries: NewEntry[], cause: string): void {
     for (const { name, undo } of entries) {
-      if (undo) this.lease.log.error(`The step ${JSON.stringify(name)} is not stored, so it has no undo: ${cause}`);
+      if (undo) this.lease.log.error(`Step ${JSON.stringify(name)} was not stored, so its undo will not run: ${cause}`);
     }
   }
 
