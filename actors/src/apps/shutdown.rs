@@ -79,11 +79,18 @@ impl EngineHandle {
             );
         }
         if losses.stop_hooks > 0 {
-            tracing::warn!(actors = losses.stop_hooks, "stop hooks failed or did not finish during the shutdown");
+            tracing::warn!(
+                actors = losses.stop_hooks,
+                "stop hooks failed or did not finish during the shutdown; state that they had not saved is lost"
+            );
         }
 
         if let Err(error) = self.shutdown_prepare(time_left()).await {
-            tracing::warn!(%error, "some calls were still in progress at the end of the grace period");
+            tracing::warn!(
+                %error,
+                "some calls were still in progress at the end of the grace period; shutting down anyway, so they may \
+                 fail"
+            );
         }
         self.shutdown().await;
         ShutdownReport {

@@ -93,7 +93,12 @@ pub(super) async fn listen(member: Arc<Member>, peer: Arc<Peer>) {
         member.dispatcher.forget_needs(peer.node);
         if !matches!(before, Reachability::Unreachable(_)) {
             if before != (Reachability::Up { is_leaving: true }) {
-                tracing::warn!(node = %peer.node, address = peer.address, cause, "cluster node is unreachable");
+                tracing::warn!(
+                    node = %peer.node,
+                    address = peer.address,
+                    cause,
+                    "cluster node is unreachable; this node keeps trying to reconnect"
+                );
             }
             // The peer may have deregistered, so read the roster again.
             cluster.refresh_roster();

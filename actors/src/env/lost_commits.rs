@@ -83,7 +83,12 @@ impl Env {
         }
 
         if let Some(LostCommits { from, until, .. }) = loss {
-            tracing::error!(from = %Rfc3339(from), until = %Rfc3339(until), "the store has lost acknowledged commits");
+            tracing::error!(
+                from = %Rfc3339(from),
+                until = %Rfc3339(until),
+                "the store has lost acknowledged commits; work from this period may be missing or run again. Run \
+                 `leasehold doctor --deep`"
+            );
         }
         Ok(loss)
     }

@@ -110,7 +110,8 @@ impl Drop for Reloads<'_> {
                         tracing::warn!(
                             %partition,
                             %error,
-                            "could not ask the owner of a repaired partition to reload it"
+                            "could not ask the owner of a repaired partition to reload it; the repair may not take \
+                             effect until that node restarts"
                         );
                     }
                 });

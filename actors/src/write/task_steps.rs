@@ -34,7 +34,13 @@ pub(crate) fn of_task(
 
     // Returning `None` on an error is safe: the worker gives such a task back instead of running its steps again.
     let mut steps = task_steps(execution, memory.unwrap_or(&EmptyCache))
-        .inspect_err(|error| tracing::error!(execution = %execution.id, %error, "a journal cannot be read"))
+        .inspect_err(|error| {
+            tracing::error!(
+                execution = %execution.id,
+                %error,
+                "a journal cannot be read; the workflow cannot resume. Run `leasehold doctor --deep`"
+            );
+        })
         .ok()?;
 
     let format = env.format.in_force();

@@ -111,7 +111,11 @@ impl Dialer {
             }
             Err(StoreError::Refused { message }) => {
                 if self.address.credentials.set_refused(true) {
-                    tracing::error!(cause = message, "cannot open new connections to the store");
+                    tracing::error!(
+                        cause = message,
+                        "cannot open new connections to the store; open connections are still used, but check the \
+                         store's credentials now"
+                    );
                 }
                 Err(StoreError::busy(message))
             }

@@ -42,7 +42,11 @@ pub(crate) async fn look_again(wire: &Wire, memory: &Memory) {
     match capacities(wire).await {
         Ok(servers) if servers.iter().all(|one| has_room(one.used_bytes, one.max_bytes)) => memory.set_room(),
         Ok(_) => {}
-        Err(error) => tracing::warn!(%error, "could not check whether the store's memory is still full"),
+        Err(error) => tracing::warn!(
+            %error,
+            "could not check whether the store's memory is still full; submissions are rejected until a later check \
+             finds free memory"
+        ),
     }
 }
 

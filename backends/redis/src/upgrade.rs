@@ -109,7 +109,12 @@ impl Upgrade for RedisBackend {
                 ended.or(queued.map(|member| (Kind::Index, member)))
             }
             Err(error) => {
-                tracing::warn!(%partition, %error, "a damaged execution is not indexed");
+                tracing::warn!(
+                    %partition,
+                    %error,
+                    "a damaged execution is not indexed; the upgrade continues. Run `leasehold doctor --deep` \
+                     afterwards"
+                );
                 None
             }
         };

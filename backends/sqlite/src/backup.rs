@@ -55,7 +55,11 @@ impl Backups {
             if left.exists()
                 && let Err(error) = std::fs::remove_file(&left)
             {
-                tracing::warn!(%error, path = ?left, "a partial backup could not be removed");
+                tracing::warn!(
+                    %error,
+                    path = ?left,
+                    "a partial backup could not be removed; delete the file to free its disk space"
+                );
             }
         }
         Self { database: database.to_owned(), connection: Arc::new(Mutex::new(Some((connection, Arc::new(files))))) }
@@ -124,7 +128,10 @@ impl Backups {
         if let Some((connection, _)) = self.connection.lock().await.take()
             && let Err(error) = connection.close().await
         {
-            tracing::warn!(%error, "closing the connection for backups failed");
+            tracing::warn!(
+                %error,
+                "closing the connection for backups failed; committed data is not affected"
+            );
         }
     }
 }

@@ -72,7 +72,11 @@ impl FileLock {
         let text = format!("pid {}\n{more}{INODE}{}\n", std::process::id(), self.database.inode());
         let written = self.file.write_all_at(text.as_bytes(), 0).and_then(|()| self.file.set_len(text.len() as u64));
         if let Err(error) = written {
-            tracing::warn!(%error, "locked the database, but could not write this process's id to the lock file");
+            tracing::warn!(
+                %error,
+                "locked the database, but could not write this process's id to the lock file; the lock still protects \
+                 the database"
+            );
         }
     }
 }

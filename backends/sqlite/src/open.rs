@@ -105,8 +105,15 @@ async fn reserve(options: &SqliteOptions, path: &Path) {
     let database = path.to_owned();
     match tokio::task::spawn_blocking(move || wal::reserve(&database, bytes)).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::warn!(%error, bytes, "could not preallocate disk space for the WAL"),
-        Err(error) => tracing::warn!(%error, "preallocating disk space for the WAL was interrupted"),
+        Ok(Err(error)) => tracing::warn!(
+            %error,
+            bytes,
+            "could not preallocate disk space for the WAL; the store still works, but commits may be slower"
+        ),
+        Err(error) => tracing::warn!(
+            %error,
+            "preallocating disk space for the WAL was interrupted; the store still works, but commits may be slower"
+        ),
     }
 }
 

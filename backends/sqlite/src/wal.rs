@@ -158,7 +158,11 @@ impl Wal {
                     let (copier, stage) = (Arc::clone(copier), Arc::clone(&self.stage));
                     tokio::spawn(async move {
                         if let Err(error) = copier.run().await {
-                            tracing::warn!(%error, "a background WAL checkpoint failed");
+                            tracing::warn!(
+                                %error,
+                                "a background WAL checkpoint failed; commits stay in the WAL, and the checkpoint is \
+                                 retried. If this repeats, check the disk"
+                            );
                         }
                         stage.store(REST, Relaxed);
                     });
@@ -189,7 +193,8 @@ impl Wal {
             tracing::warn!(
                 bytes = self.bytes(),
                 limit = self.limit_bytes,
-                "the WAL is still over its size limit after a checkpoint"
+                "the WAL is still over its size limit after a checkpoint; the checkpoint is retried. Check whether \
+                 another program has a long read open"
             );
         }
         self.over.store(!copied, Relaxed);
@@ -229,7 +234,11 @@ impl Wal {
     async fn copy(&self, writer: &mut Writer, sql: &'static str) -> bool {
         let answer = writer.checkpoint(sql).await;
         if let (false, Err(error)) = (self.failing.swap(answer.is_err(), Relaxed), &answer) {
-            tracing::warn!(%error, "a WAL checkpoint failed");
+            tracing::warn!(
+                %error,
+                "a WAL checkpoint failed; commits stay in the WAL, and the checkpoint is retried. If this repeats, \
+                 check the disk"
+            );
         }
         answer.is_ok_and(|row| copied_all(&row))
     }
@@ -249,7 +258,10 @@ impl Wal {
             && let Some(connection) = copier.connection.lock().await.take()
             && let Err(error) = connection.close().await
         {
-            tracing::warn!(%error, "closing the checkpoint connection failed");
+            tracing::warn!(
+                %error,
+                "closing the checkpoint connection failed; committed data is not affected"
+            );
         }
     }
 }
@@ -301,8 +313,16 @@ impl Copier {
             let flusher = Arc::clone(&self.flusher);
             match tokio::task::spawn_blocking(move || flusher.flush(pieces)).await {
                 Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::warn!(%error, "an incremental flush of the database file failed"),
-                Err(error) => tracing::warn!(%error, "an incremental flush of the database file was interrupted"),
+                Ok(Err(error)) => tracing::warn!(
+                    %error,
+                    "an incremental flush of the database file failed; the checkpoint continues and syncs the file \
+                     itself, but check the disk for errors and free space"
+                ),
+                Err(error) => tracing::warn!(
+                    %error,
+                    "an incremental flush of the database file was interrupted; the checkpoint continues and syncs \
+                     the file itself, so no action is needed"
+                ),
             }
             // How much has come during a pass is seen by what the next one finds.
             if copied - before <= REST_PAGES {

@@ -314,7 +314,10 @@ impl Writer {
         if let Some(connection) = self.connection.take()
             && let Err(error) = connection.close().await
         {
-            tracing::warn!(%error, "closing the writing connection failed");
+            tracing::warn!(
+                %error,
+                "closing the writing connection failed; committed data is not affected"
+            );
         }
     }
 }

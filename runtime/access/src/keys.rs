@@ -203,7 +203,12 @@ impl Keys {
             let store = self.store.clone();
             tokio::spawn(async move {
                 if let Err(error) = store.note_api_key_use(id).await {
-                    tracing::warn!(%error, key_id = %id, "failed to record when an API key was last used");
+                    tracing::warn!(
+                        %error,
+                        key_id = %id,
+                        "failed to record when an API key was last used; the key still works, but its last-used time \
+                         may be out of date"
+                    );
                 }
             });
         }

@@ -40,7 +40,10 @@ pub(crate) fn note_earlier_holders(answer: &RawValue) -> Result<(), CliError> {
         serde_json::from_str(answer.get()).map_err(|error| ClientError::Garbled(error.to_string()))?;
     let ids: Vec<_> = found.earlier_holders.iter().map(ExecutionId::plain).collect();
     if !ids.is_empty() {
-        output::note(&format!("earlier executions of this key are still open: {}", ids.join(", ")));
+        output::note(&format!(
+            "earlier executions submitted with the same key have not finished and may still run: {}",
+            ids.join(", ")
+        ));
     }
     Ok(())
 }

@@ -74,7 +74,11 @@ async fn restarting<F: Future<Output = ()>>(
     let mut failures = FailureWindow::new(LOOP_FAILURES_MAX, LOOP_WINDOW);
     while let Err(panic) = AssertUnwindSafe(run(pool.clone())).catch_unwind().await {
         pool.host.fleet_failed(&pool.options, &format!("{which}: {}", crate::run::panic_message(&*panic)));
-        tracing::error!(which, "an internal loop of the worker panicked");
+        tracing::error!(
+            which,
+            "an internal loop of the worker panicked; the loop restarts, but repeated panics stop the worker from \
+             claiming tasks"
+        );
         clean_up(&pool);
         if !failures.record(pool.host.clock().monotonic()) {
             // Only claiming stops. Running handlers still need their renewals.

@@ -59,6 +59,10 @@ pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
     }
     // An outage is logged once, not for each lease.
     if !lease.is_lost() && !pool.host.logs_outage() {
-        tracing::warn!(execution = %lease.claimed.execution_id, %error, "could not renew a lease");
+        tracing::warn!(
+            execution = %lease.claimed.execution_id,
+            %error,
+            "could not renew a lease; the worker keeps trying until the lease expires"
+        );
     }
 }

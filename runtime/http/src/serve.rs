@@ -210,7 +210,10 @@ pub async fn serve_on(
     close.send_replace(true);
     // The last connection drops the last receiver.
     if tokio::time::timeout(DRAIN, close.closed()).await.is_err() {
-        tracing::warn!("requests were still in progress when the server stopped");
+        tracing::warn!(
+            "requests were still in progress when the server stopped; their clients may get no response, even if a \
+             request took effect"
+        );
     }
     Ok(())
 }

@@ -42,7 +42,11 @@ pub async fn serve(endpoint: Endpoint, handler: Handler) -> Infallible {
             }
             Err(error) => {
                 if let Some(unlogged) = server.may_log(None) {
-                    tracing::warn!(%error, unlogged, "cannot accept connections from other nodes");
+                    tracing::warn!(
+                        %error,
+                        unlogged,
+                        "cannot accept connections from other nodes; the node keeps retrying"
+                    );
                 }
                 server.endpoint.clock.sleep(RETRY_PAUSE).await;
             }

@@ -208,7 +208,11 @@ fn log_start(config: &Config, listen: SocketAddr, cluster: Option<&str>, file_ha
         tracing::warn!("{warning}");
     }
     if !token_required && !listen.ip().to_canonical().is_loopback() {
-        tracing::warn!(%listen, "other machines can reach this server and no token is set");
+        tracing::warn!(
+            %listen,
+            "other machines can reach this server and no token is set; set LEASEHOLD_HTTP__TOKEN to require \
+             authentication"
+        );
     }
     if !token_required && std::env::var_os("LEASEHOLD_TOKEN").is_some_and(|token| !token.is_empty()) {
         tracing::warn!(
@@ -242,7 +246,11 @@ fn tell(args: &ServeArgs, url: &str, dashboard: Option<String>, cluster: Option<
 /// Lets what is under way end, and ends the node.
 async fn end(node: &Node, grace: Duration) {
     if let Err(error) = node.engine().shutdown_prepare(grace).await {
-        tracing::warn!(%error, "the graceful shutdown did not finish all work in progress");
+        tracing::warn!(
+            %error,
+            "the graceful shutdown did not finish all work in progress; stopping anyway, so calls in progress may \
+             fail"
+        );
     }
     node.shutdown().await;
     tracing::info!("stopped");

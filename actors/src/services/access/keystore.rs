@@ -71,7 +71,11 @@ impl Keystore for EngineHandle {
         if let Some(id) = id {
             match self.router.submit(EndAudit { id, outcome: outcome.to_owned() }).await {
                 Ok(()) => return,
-                Err(error) => tracing::warn!(audit_id = id.0, %error, "could not store the outcome of an audited call"),
+                Err(error) => tracing::warn!(
+                    audit_id = id.0,
+                    %error,
+                    "could not store the outcome of an audited call; the outcome is written to this log instead"
+                ),
             }
         }
         log(id, call, None, Some(outcome));

@@ -27,7 +27,11 @@ pub(crate) async fn check_mailboxes(engine: &EngineHandle, args: CheckMailboxes)
             && flaw_of(engine, home, &mailbox).await?.as_ref() == Some(&flaw)
             && engine.load_named::<Mailbox>(OP, home, mailbox.key()).await?.as_ref() == Some(&mailbox)
         {
-            tracing::warn!(?address, flaw, "a mailbox is damaged");
+            tracing::warn!(
+                ?address,
+                flaw,
+                "a mailbox is damaged; this check cannot repair it, so the actor's messages may be stuck"
+            );
             let place = format!("the mailbox {address} of {} ({flaw})", address.namespace);
             outcome.flaws.push(IndexFlaw::new(IndexFlawKind::Damaged, place, None, false));
         }

@@ -45,7 +45,12 @@ impl Trimmer {
         match read {
             Err(error) if error.code() == "corruption" => {
                 if self.damaged.insert(partition, (after, now + DAMAGE_PAUSE)).is_none() {
-                    tracing::warn!(%partition, %error, "cannot trim an event log that has a corrupt entry");
+                    tracing::warn!(
+                        %partition,
+                        %error,
+                        "cannot trim an event log that has a corrupt entry; the log keeps growing. Run `leasehold \
+                         doctor --deep`"
+                    );
                 }
                 Ok(None)
             }

@@ -42,7 +42,12 @@ impl EngineHandle {
             biased;
             failed = ended => {
                 for (id, error) in &failed {
-                    tracing::warn!(execution = %id, %error, "a member of a cancelled flow could not be watched");
+                    tracing::warn!(
+                        execution = %id,
+                        %error,
+                        "a member of a cancelled flow could not be watched; it may still be running. Check it with \
+                         `leasehold explain`"
+                    );
                 }
                 CancelWaited::Settled { failed: failed.into_iter().map(|(id, _)| id).collect() }
             }

@@ -40,7 +40,11 @@ pub(crate) async fn reconcile_flow_counters(
                     counts.wrong += u32::from(is_wrong);
                 }
                 Err(error) => {
-                    tracing::warn!(flow = %flow.flow_id, %error, "a flow could not be recounted");
+                    tracing::warn!(
+                        flow = %flow.flow_id,
+                        %error,
+                        "a flow could not be recounted; it was skipped, so run the check again"
+                    );
                     counts.errors += 1;
                 }
             }

@@ -185,7 +185,11 @@ impl EngineHandle {
                     .then(|| loaded.records.iter().flatten().filter_map(Record::as_execution).cloned().collect()))
             }
             Err(StoreError::Corrupt(error)) => {
-                tracing::warn!(%partition, %error, "a queue holds an execution that cannot be read");
+                tracing::warn!(
+                    %partition,
+                    %error,
+                    "a queue holds an execution that cannot be read; claims skip it. Run `leasehold doctor --deep`"
+                );
                 let mut readable = Vec::with_capacity(candidates.len());
                 for id in candidates {
                     readable.extend(self.find("claim_for_worker", *id).await.ok().flatten());

@@ -381,7 +381,12 @@ fn tell(number: i64, id: ExecutionId, reply: Reply) {
             );
         }
         Ok(AdmitOutcome::Refused { error }) => {
-            tracing::warn!(number, execution = %id, %error, "a submission in the inbox was rejected");
+            tracing::warn!(
+                number,
+                execution = %id,
+                %error,
+                "a submission in the inbox was rejected; it will not run, so fix the cause and submit it again"
+            );
         }
         Err(other) => tracing::error!(number, execution = %id, ?other, "unexpected reply type for an inbox entry"),
     }

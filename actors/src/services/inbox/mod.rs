@@ -48,7 +48,12 @@ impl EngineHandle {
             return self.await_sweep(op, id).await;
         }
         if let AdmitOutcome::Refused { error } = self.router.submit(admit).await? {
-            tracing::warn!(execution = %id, number = entry.number, %error, "a submission in the inbox was rejected");
+            tracing::warn!(
+                execution = %id,
+                number = entry.number,
+                %error,
+                "a submission in the inbox was rejected; it will not run, so fix the cause and submit it again"
+            );
         }
         Ok(())
     }

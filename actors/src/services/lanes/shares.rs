@@ -32,7 +32,8 @@ pub(crate) async fn set_lane_shares(engine: &EngineHandle, args: SetLaneShares) 
         tracing::warn!(
             lane = %order.lane_id,
             %error,
-            "a lane's new fairness settings are stored, but not every partition has confirmed them yet"
+            "a lane's new fairness settings are stored, but not every partition has confirmed them yet; the change \
+             completes in the background"
         );
         EngineError::OutcomeUnknown { op: OP }
     })?;

@@ -62,7 +62,12 @@ impl EngineHandle {
             let read = self.env.tasks.guard(Role::Request, self.env.backend.list_executions(partition, *after, PAGE));
             let page = self.env.read_order.heads.pass(read).await;
             if let Err(error @ StoreError::Corrupt(_)) = &page {
-                tracing::warn!(%partition, %error, "the search for blocked executions stopped at a damaged record");
+                tracing::warn!(
+                    %partition,
+                    %error,
+                    "the search for blocked executions stopped at a damaged record; some may stay blocked. Run \
+                     `leasehold doctor --deep`"
+                );
                 break;
             }
             let page = page.map_err(self.store_failed("unblock_execution"))?;

@@ -98,7 +98,11 @@ impl<T: Named> Family<T> {
                 }
                 Ok(None) => counts.skipped += 1,
                 Err(error) => {
-                    tracing::warn!(?limit, %error, "could not recount a budget or quota");
+                    tracing::warn!(
+                        ?limit,
+                        %error,
+                        "could not recount a budget or quota; it was skipped, so run the check again"
+                    );
                     counts.errors += 1;
                 }
             }

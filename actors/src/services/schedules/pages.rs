@@ -93,7 +93,11 @@ pub(crate) async fn reconcile_schedules(
                     counts.wrong += u32::from(outcome == ScheduleOutcome::Updated);
                 }
                 Err(error) => {
-                    tracing::warn!(schedule = schedule.address.name, %error, "a schedule could not be checked");
+                    tracing::warn!(
+                        schedule = schedule.address.name,
+                        %error,
+                        "a schedule could not be checked; it was skipped, so run the check again"
+                    );
                     counts.errors += 1;
                 }
             }

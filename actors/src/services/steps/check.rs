@@ -36,7 +36,11 @@ pub(crate) async fn check_journals(engine: &EngineHandle, args: CheckJournals) -
             if !has_none && !execution.is_being_removed() {
                 outcome.processed += 1;
                 if let Some(flaw) = lasting_flaw(engine, &execution, &mut entries).await? {
-                    tracing::warn!(execution = %execution.id, flaw, "a journal is damaged");
+                    tracing::warn!(
+                        execution = %execution.id,
+                        flaw,
+                        "a journal is damaged; this check cannot repair it, so the workflow may be unable to resume"
+                    );
                     let place = format!("the journal ({flaw})");
                     outcome.flaws.push(IndexFlaw::new(IndexFlawKind::Damaged, place, Some(execution.id), false));
                 }

@@ -48,7 +48,11 @@ pub(crate) async fn page(
     let last = match result {
         // The store's audit reports an unreadable execution. It must not hide the other partitions.
         Err(error) if error.code() == "corruption" => {
-            tracing::warn!(partition = %check.partition, %error, "the tag index of a partition could not be checked");
+            tracing::warn!(
+                partition = %check.partition,
+                %error,
+                "the tag index of a partition could not be checked; a record is damaged, so the check skips ahead"
+            );
             None
         }
         result => result?,

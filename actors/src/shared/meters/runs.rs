@@ -53,7 +53,11 @@ impl OpenRuns {
             Err(error) => {
                 // Each renewal comes here, so only the first one logs.
                 if known.is_none_or(|known| known.journal_length.is_some()) {
-                    tracing::error!(execution_id = %id, %error, "the journal of a running execution cannot be read");
+                    tracing::error!(
+                        execution_id = %id,
+                        %error,
+                        "the journal of a running execution cannot be read; run `leasehold doctor --deep`"
+                    );
                 }
                 None
             }

@@ -47,7 +47,12 @@ pub(super) async fn convert(store: &dyn Backend, partition: Partition, rows: &[R
     let mut moves = Vec::new();
     for (name, bytes) in rows {
         let records = successors(name, bytes, &owners).unwrap_or_else(|error| {
-            tracing::warn!(%partition, waitpoint = ?waitpoint_of(name), %error, "the upgrade skipped a damaged record");
+            tracing::warn!(
+                %partition,
+                waitpoint = ?waitpoint_of(name),
+                %error,
+                "the upgrade skipped a damaged record; run `leasehold doctor --deep` after the upgrade"
+            );
             Vec::new()
         });
         for record in records.into_iter().map(Record::Wait) {

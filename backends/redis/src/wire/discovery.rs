@@ -50,7 +50,11 @@ impl Wire {
         }
         let found = self.refresh().await;
         if let (false, Err(cut)) = (self.survey_fails.swap(found.is_err(), Relaxed), found) {
-            tracing::warn!(error = cut.text(), "could not discover the store's current primary");
+            tracing::warn!(
+                error = cut.text(),
+                "could not discover the store's current primary; the node uses the last known primary and keeps \
+                 trying"
+            );
         }
     }
 
@@ -73,7 +77,7 @@ impl Wire {
             // A replaced primary takes writes until a Sentinel demotes it.
             let followed = tokio::time::timeout(self.topology_builder.timeouts.reads.connect, self.follow()).await;
             if followed.is_err() && !self.survey_fails.swap(true, Relaxed) {
-                tracing::warn!("no Sentinel responded in time");
+                tracing::warn!("no Sentinel responded in time; the node uses the last known primary and keeps trying");
             }
         }
     }

@@ -168,7 +168,11 @@ impl Link {
         match failure {
             None if credentials.set_refused(false) => tracing::info!("the store accepts new connections again"),
             Some(PipelineError::Denied(cause)) if self.runs.any_met() && credentials.set_refused(true) => {
-                tracing::error!(cause, "cannot open new connections to the store");
+                tracing::error!(
+                    cause,
+                    "cannot open new connections to the store; open connections are still used, but check the store's \
+                     credentials now"
+                );
             }
             _ => {}
         }

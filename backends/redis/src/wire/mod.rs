@@ -261,7 +261,13 @@ impl Wire {
                 if again.load
                     && let Err(text) = Box::pin(self.mend_library(&group.primary, how.channel)).await
                 {
-                    tracing::warn!(text, server = group.primary.address, "the function library cannot be loaded");
+                    tracing::warn!(
+                        text,
+                        server = group.primary.address,
+                        "the function library cannot be loaded; calls to this Redis server fail without Leasehold's \
+                         Lua functions, and each one retries the load. Check that the Redis user may run FUNCTION \
+                         LOAD"
+                    );
                 }
                 if left > 0 && !again.calls.is_empty() {
                     group.give_back(&mut calls, &again.calls);

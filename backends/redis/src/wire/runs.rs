@@ -51,7 +51,10 @@ impl Runs {
     pub(crate) fn meet(&self, address: &str, run: Run) {
         let mut met = self.met.lock().unwrap_or_else(PoisonError::into_inner);
         if met.get(address).is_some_and(|before| !run.continues(before)) {
-            tracing::warn!(address, "the store's server has restarted or failed over");
+            tracing::warn!(
+                address,
+                "the store's server has restarted or failed over; the node reconnects, but recent commits may be lost"
+            );
             self.changed.store(true, Relaxed);
             self.retire_connections();
         }
@@ -65,7 +68,7 @@ impl Runs {
 
     /// Notes that another server serves what one served before.
     pub(crate) fn replaced(&self) {
-        tracing::warn!("the store has failed over to another server");
+        tracing::warn!("the store has failed over to another server; commits that had not been replicated may be lost");
         self.changed.store(true, Relaxed);
     }
 

@@ -69,7 +69,12 @@ impl Checked {
             Ok(Some(begun)) => begun.end(None).await,
             Ok(None) => {}
             Err(error) => {
-                tracing::warn!(%error, caller = self.caller.name(), operation, "failed to write an audit log entry");
+                tracing::warn!(
+                    %error,
+                    caller = self.caller.name(),
+                    operation,
+                    "failed to write an audit log entry; the change took effect, but is missing from the audit log"
+                );
             }
         }
     }

@@ -251,8 +251,8 @@ impl ScheduledMember {
             (Some(MemberRun::Always), None | Some(EdgeGroupPolicy::AllOf)) => Some(EdgeGroupPolicy::Always),
             _ => {
                 return Err(EngineError::invalid_input(
-                    "run: `always` waits for all of the member's dependencies, so it conflicts with `join`; \
-                     leave out `join`",
+                    "run: a flow member with `run` set to `always` waits for all of its dependencies, but its `join` \
+                     option asks to wait for only some; leave out `join` or `run`",
                 ));
             }
         };

@@ -44,9 +44,9 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, EngineError> {
 }
 
 fn encode_erased(value: &dyn erased_serde::Serialize) -> Result<Bytes, EngineError> {
-    rmp_serde::to_vec_named(value)
-        .map(Bytes::from)
-        .map_err(|error| EngineError::invalid_input(fault("cannot be sent to another node", &error)))
+    rmp_serde::to_vec_named(value).map(Bytes::from).map_err(|error| {
+        EngineError::invalid_input(fault("a value that fails to serialize cannot be sent to another node", &error))
+    })
 }
 
 /// Decodes an answer and ignores its unknown fields.

@@ -31,9 +31,12 @@ impl Download {
     /// Reads a chunk. Drops the copy with the last one, so a caller that has it all can start the next backup.
     fn next(mut self) -> io::Result<(Vec<u8>, Option<Self>)> {
         let mut chunk = vec![0; self.left.min(CHUNK_BYTES) as usize];
-        self.file
-            .read_exact(&mut chunk)
-            .inspect_err(|error| tracing::warn!(%error, "a backup failed before it was complete"))?;
+        self.file.read_exact(&mut chunk).inspect_err(|error| {
+            tracing::warn!(
+                %error,
+                "a backup failed before it was complete; discard the partial download and take the backup again"
+            );
+        })?;
         self.left -= chunk.len() as u64;
         Ok((chunk, (self.left > 0).then_some(self)))
     }

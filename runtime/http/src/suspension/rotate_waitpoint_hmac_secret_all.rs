@@ -56,7 +56,12 @@ pub(crate) async fn handle(
     }
     // A key that no partition takes is the caller's mistake, and the answer says so.
     if let Some(error) = first.as_ref().filter(|error| answer.rotated > 0 || error.is_retryable()) {
-        tracing::warn!(partitions = ?answer.failed, %error, "some partitions failed to rotate the signing key");
+        tracing::warn!(
+            partitions = ?answer.failed,
+            %error,
+            "some partitions failed to rotate the signing key; they may still use the old key, so send the same \
+             request again"
+        );
     }
     match first.filter(|_| !request.per_partition) {
         Some(error) if answer.rotated == 0 && error.is_retryable() => Err(error.into()),

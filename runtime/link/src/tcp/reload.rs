@@ -32,7 +32,10 @@ impl<T: Clone + Send + 'static, const N: usize> Reloading<T, N> {
     pub async fn refresh(self: &Arc<Self>) {
         let this = self.clone();
         if let Err(error) = tokio::task::spawn_blocking(move || this.reload()).await {
-            tracing::warn!(%error, "could not check the certificate files for changes");
+            tracing::warn!(
+                %error,
+                "could not check the certificate files for changes; still using the current certificate"
+            );
         }
     }
 

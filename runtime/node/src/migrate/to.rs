@@ -169,7 +169,8 @@ fn totals(Counts { executions, records, events, .. }: Counts) -> String {
 async fn explain_state(source: &dyn Transfer) {
     match source.mark().await {
         Ok(Some(mark)) if mark.stage == Stage::Frozen => output::note(
-            "the source cannot be served until you run this command again, or run `leasehold migrate --abandon`",
+            "the move is unfinished, so no server can start on the source store; run this command again to finish the \
+             move, or run `leasehold migrate --abandon` to keep using the source store",
         ),
         Ok(Some(mark)) if mark.stage == Stage::Retired => output::note(&output::printable(&format!(
             "the source is retired; if the move to {} has not finished, run it again",

@@ -30,7 +30,14 @@ pub(super) async fn review(engine: &dyn Engine, access: &Access, is_restored: bo
     }
     let keys = match live_keys(engine).await {
         Ok(keys) => keys,
-        Err(error) => return tracing::warn!(%error, is_restored, "could not check the API keys at start-up"),
+        Err(error) => {
+            return tracing::warn!(
+                %error,
+                is_restored,
+                "could not check the API keys at start-up; the server starts anyway. Review them with \
+                 `leasehold api-key list`"
+            );
+        }
     };
     if is_restored && !keys.is_empty() {
         tracing::warn!(

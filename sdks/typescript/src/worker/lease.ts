@@ -290,7 +290,9 @@ export class Lease {
     this.hasLapsed = true;
     if (this.returnedAt === undefined || this.parking?.hasBodies) this.cancel("lease_lost");
     this.frames.release();
-    const effect = this.reason ? "The handler is cancelled" : "The outcome is kept until the server responds";
+    const effect = this.reason
+      ? "The handler is cancelled. The task may run again on any worker"
+      : "The outcome is kept until the server responds. If the server rejects it, the task may run again";
     this.log.warn(`The lease has expired, because the server did not confirm a renewal (${cause}). ${effect}.`);
   }
 

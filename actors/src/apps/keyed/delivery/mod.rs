@@ -136,7 +136,13 @@ impl Target {
 
             if let Some(error) = failure {
                 let Self { kind, key } = self;
-                tracing::warn!(kind = &**kind, key = &**key, lost, %error, "messages did not reach an actor's next owner");
+                tracing::warn!(
+                    kind = &**kind,
+                    key = &**key,
+                    lost,
+                    %error,
+                    "messages did not reach an actor's next owner; they are not sent again and may be lost"
+                );
             }
             rejected
         }
@@ -339,7 +345,12 @@ pub(crate) async fn answer(engine: EngineHandle, request: ToActor) -> EngineResu
     let mode = if request.is_ask { Mode::Ask } else { request.forwarded_from.map_or(Mode::Tell, Mode::Forward) };
     let reply = target.deliver_here(&engine, &mut message, mode).await?;
     reply.map(|reply| reply.encode()).transpose().map_err(|error| {
-        tracing::error!(kind = &*target.kind, %error, "the reply of a keyed actor cannot be encoded");
+        tracing::error!(
+            kind = &*target.kind,
+            %error,
+            "the reply of a keyed actor cannot be encoded; the message was handled, but the caller gets \
+             `outcome_unknown`"
+        );
         EngineError::OutcomeUnknown { op: ASK }
     })
 }

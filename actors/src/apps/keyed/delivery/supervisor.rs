@@ -337,7 +337,12 @@ impl Supervisor {
         let Target { kind, key } = &self.target;
         let message = format!("the start hook of the actor {kind:?} with the key {key:?} failed: {error:#}");
         if failing_since.is_none() {
-            tracing::error!(%kind, %key, error = &*error, "the start hook of a keyed actor failed");
+            tracing::error!(
+                %kind,
+                %key,
+                error = &*error,
+                "the start hook of a keyed actor failed; the actor handles no messages until a later start succeeds"
+            );
             self.engine.env.tree.fail(Role::KeyedActor, Some(self.context.term.partition), &message);
         }
 
@@ -375,7 +380,12 @@ impl Supervisor {
 
         if let Err(error) = &result {
             let Target { kind, key } = &self.target;
-            tracing::error!(%kind, %key, error = &**error, "the stop hook of a keyed actor failed");
+            tracing::error!(
+                %kind,
+                %key,
+                error = &**error,
+                "the stop hook of a keyed actor failed; the actor has stopped, and the hook is not retried"
+            );
         }
         let mut state = self.activity().lock();
         state.started -= 1;

@@ -288,7 +288,8 @@ impl State {
                 tracing::error!(
                     partition = %self.partition,
                     op = command.name(),
-                    "the engine panicked while processing a command"
+                    "the engine panicked while processing a command; the command failed and changed nothing. Please \
+                     report this bug"
                 );
                 return Tried::Decided(Err(EngineError::bug(BugKind::Panic, command.name())), self.commit.durable);
             }

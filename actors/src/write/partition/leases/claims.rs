@@ -146,7 +146,10 @@ impl State {
             return CandidateOutcome::Decided(None, 0);
         }
         let Some(payload) = self.generation.cache.payload(id).cloned() else {
-            tracing::error!(execution = %id, "the payload of a ready execution is missing");
+            tracing::error!(
+                execution = %id,
+                "the payload of a ready execution is missing; the execution cannot run. Run `leasehold doctor --deep`"
+            );
             self.drop_from_windows(id);
             return CandidateOutcome::Decided(None, 0);
         };
@@ -173,9 +176,14 @@ impl State {
                 let task = self.generation.cache.execution(id).and_then(|execution| {
                     // An actor method must not run without its state, so let the lease expire.
                     let actor = ActorTask::of(execution, &self.generation.cache)
-                        .inspect_err(
-                            |error| tracing::error!(execution = %id, %error, "a claimed message is unreadable"),
-                        )
+                        .inspect_err(|error| {
+                            tracing::error!(
+                                execution = %id,
+                                %error,
+                                "a claimed message is unreadable; it is not delivered and its lease will expire. Run \
+                                 `leasehold doctor --deep`"
+                            );
+                        })
                         .ok()?;
 
                     let has_waited = execution.waits.is_some() && claimed.kind != HandleKind::Fresh;
@@ -190,7 +198,11 @@ impl State {
             }
             // The candidate is no longer claimable.
             Ok(_) => {}
-            Err(error) => tracing::error!(execution = %id, %error, "could not claim a ready execution"),
+            Err(error) => tracing::error!(
+                execution = %id,
+                %error,
+                "could not claim a ready execution; it is skipped for now. Check it with `leasehold explain`"
+            ),
         }
         self.drop_from_windows(id);
         CandidateOutcome::Decided(None, commit)

@@ -100,7 +100,8 @@ impl State {
                         tracing::error!(
                             execution = %new.id,
                             %error,
-                            "could not assign an execution its place in the fair queue"
+                            "could not assign an execution its place in the fair queue; it stays queued, but may run \
+                             out of turn"
                         );
                     }
                 }

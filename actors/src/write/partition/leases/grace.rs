@@ -24,7 +24,11 @@ impl State {
             Tried::Missing => return false,
             Tried::Decided(Ok(_), _) => {}
             Tried::Decided(Err(error), _) => {
-                tracing::error!(execution = %id, %error, "could not give a lease its grace period");
+                tracing::error!(
+                    execution = %id,
+                    %error,
+                    "could not give a lease its grace period; the lease may expire before its worker can renew it"
+                );
             }
         }
         true

@@ -19,7 +19,11 @@ impl State {
         match self.decide_at(&timeout.into_command(), now, self.env.entropy.unit()) {
             Tried::Missing => return false,
             Tried::Decided(Ok(_), _) => {}
-            Tried::Decided(Err(error), _) => tracing::error!(execution = %id, %error, "could not time out an attempt"),
+            Tried::Decided(Err(error), _) => tracing::error!(
+                execution = %id,
+                %error,
+                "could not time out an attempt; it may run past its timeout. Check it with `leasehold explain`"
+            ),
         }
         true
     }

@@ -63,7 +63,12 @@ impl State {
                 self.generation.flows.give_up(flow_id);
             }
             Tried::Decided(Err(error), _) => {
-                tracing::error!(%flow_id, %error, "could not apply the pending updates of a flow");
+                tracing::error!(
+                    %flow_id,
+                    %error,
+                    "could not apply the pending updates of a flow; its members may be stuck until the partition is \
+                     reloaded. Run `leasehold doctor --deep`"
+                );
                 self.generation.flows.give_up(flow_id);
             }
             Tried::Missing => {

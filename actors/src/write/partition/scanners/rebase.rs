@@ -88,7 +88,11 @@ impl State {
             }
             (Tried::Decided(Ok(_), _), _) => {}
             (Tried::Decided(Err(error), _), _) => {
-                tracing::error!(execution = %id, %error, "could not adjust an execution's timers after a clock jump");
+                tracing::error!(
+                    execution = %id,
+                    %error,
+                    "could not adjust an execution's timers after a clock jump; they may fire early or late"
+                );
             }
         }
         true

@@ -115,7 +115,12 @@ impl State {
                 }
                 Tried::Decided(Ok(_), _) => {}
                 Tried::Decided(Err(error), _) => {
-                    tracing::error!(execution = %id, %error, "could not process an execution's due timer");
+                    tracing::error!(
+                        execution = %id,
+                        %error,
+                        "could not process an execution's due timer; the execution may be stuck. Check it with \
+                         `leasehold explain`"
+                    );
                 }
             }
             self.generation.timers.end_settling(id);

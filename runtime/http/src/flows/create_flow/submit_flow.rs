@@ -103,8 +103,8 @@ fn node(
         (None, join) => join,
         (Some(Run::Always), Some(join)) if join.kind != "all_of" => {
             return Err(Refusal::invalid_input(
-                "run: `always` waits for all of the member's dependencies, so it conflicts with `join`; \
-                 leave out `join`",
+                "run: a flow member with `run` set to `always` waits for all of its dependencies, but its `join` \
+                 option asks to wait for only some; leave out `join` or `run`",
             ));
         }
         (Some(Run::Always), _) => Some(EdgeGroupPolicy::Always.spec()),

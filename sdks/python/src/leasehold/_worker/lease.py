@@ -222,7 +222,11 @@ class Lease:
             return
         self.has_lapsed = True
         self._interrupt_if_lapsed()
-        effect = "The handler is cancelled" if self.reason else "The outcome is kept until the server responds"
+        effect = (
+            "The handler is cancelled. The task may run again on any worker"
+            if self.reason
+            else "The outcome is kept until the server responds. If the server rejects it, the task may run again"
+        )
         self.log.warning(
             "the lease of %s has expired, because the server did not confirm a renewal. %s", self.id, effect
         )
