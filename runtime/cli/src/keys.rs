@@ -72,8 +72,8 @@ impl RotateKeyArgs {
         let answer = server.ask(server.routes().rotate_waitpoint_hmac_secret_all(&request)).await?;
         output::outcome(&json!(answer), &[&answer.new_kid, &answer.rotated], self.connection.json);
         let failed = answer.failed.len();
-        if failed > 0 && !self.connection.json {
-            output::note(&format!("the rotation failed on {failed} partitions; run the command again"));
+        if failed > 0 {
+            return Err(CliError::Failed(format!("the rotation failed on {failed} partitions; run the command again")));
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! Signals, approvals, waitpoints and keys from the command line.
 
-use crate::cli::Server;
+use crate::cli::{Server, command, fed};
+use axum::routing::{get, post};
 use leasehold_contract::{IssueGrantAndClaim, Leases, SuspendArgs, Suspension};
 use leasehold_core::ids::{AttemptId, ExecutionId, LaneId, LeaseId, SuspensionId, WaitpointId};
 use leasehold_core::record::SuspensionReason;
@@ -66,8 +67,11 @@ async fn an_approval_finds_the_only_waitpoint_and_an_operator_can_do_without() {
     let told = server.json(&["approve", &id, "--by", "ann"]).await;
     assert_eq!(told["Accepted"]["effect"], "resume_condition_satisfied");
     let none = server.refused(&["reject", &id]).await;
-    assert_eq!(none["error"], "invalid_input: waitpoint: the execution takes no signals now");
-    server.run(&["approve", &id]).await.says(1, "its state is resumable; `leasehold explain fp");
+    assert_eq!(none["error"], "invalid_input: waitpoint: the execution is not waiting for an approval or a signal");
+    server
+        .run(&["approve", &id])
+        .await
+        .says(1, "the execution's state is resumable; for details, run `leasehold explain fp");
     let (id, waitpoint, _) = suspended(&server).await;
     assert_eq!(server.refused(&["close-waitpoint", &id, &waitpoint]).await["code"], "waitpoint_not_pending");
     assert_eq!(server.json(&["expire-suspension", &id]).await["outcome"], "not_yet_due");
@@ -97,6 +101,28 @@ async fn a_vote_says_what_it_has_done() {
     let server = Server::start().await;
     let (id, waitpoint, _) = suspended(&server).await;
     let vote = ["approve", &id, &waitpoint, "--by", "ann"];
-    server.run(&vote).await.says(0, "approved by ann; the execution goes on");
-    server.run(&vote).await.says(0, "an earlier vote counts");
+    server.run(&vote).await.says(0, "approved by ann; the execution continues");
+    server.run(&vote).await.says(0, "only the earlier vote counts");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rotation_that_misses_partitions_prints_its_result_and_fails() {
+    let server = Server::start().await;
+    let engine = leasehold_client::HttpEngine::new(leasehold_client::Client::new(&server.url(), None).unwrap());
+    let capabilities = axum::Json(json!(engine.routes().capabilities().await.unwrap()));
+    let partial = axum::Json(json!({"rotated": 2, "failed": [1, 3], "new_kid": "k9"}));
+    let mock = axum::Router::new()
+        .route("/v1/capabilities", get(capabilities))
+        .route("/v1/admin/rotate-waitpoint-secret", post(move |_body: String| std::future::ready(partial.clone())));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, mock).into_future());
+
+    for (flag, printed) in [(None, "k9"), (Some("--json"), "\"failed\"")] {
+        let mut rotate = command(&["rotate-key", "k9", "--secret-file", "-", "--url", &url]);
+        rotate.args(flag);
+        let ended = fed(rotate, "ab".repeat(32).as_bytes()).await;
+        ended.says(1, "the rotation failed on 2 partitions");
+        assert!(ended.data.contains(printed), "{ended:?}");
+    }
 }
