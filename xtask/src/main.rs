@@ -52,6 +52,8 @@ usage: cargo xtask <command>
                              --all adds every other test, and fetches the servers and tools that they need
   sdks [--programs FOLDER] [python | typescript | interop | scenarios [ARGS...] | matrix [ARGS...]]
                              linters, tests and examples of both SDKs; the scenarios with all drivers
+  sdks programs [ARGS...] | django | s3
+                             generated programs with all drivers; the tests on Django 6; the tests against S3
   browser [--programs FOLDER] [readme | FILE]
                              the dashboard and `leasehold/browser` in Chromium; saves a picture of each page
   conformance [--json]       the conformance cases, by operation and target
@@ -65,7 +67,7 @@ usage: cargo xtask <command>
   sim --seeds N [--from S]   the seeded simulation
   proof NAME [--debug] [args...]
                              a test with real processes: orders, wallets, failovers,
-                             follow-ups, groups, fires, older, footprint,
+                             follow-ups, groups, fires, older, footprint, deploys,
                              or one of the next five
   kills --rounds N [--from S]
                              kill -9 of a node under load, and the account afterwards

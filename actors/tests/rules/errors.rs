@@ -149,5 +149,5 @@ async fn the_wait_for_a_message_names_an_untaken_one_on_another_topic() {
     let task = claim(&node).await;
     node.engine.write_steps(write(&task, 3, take, Some(5))).await.unwrap();
     let explanation = node.engine.explain_execution(ExplainExecution::new(id)).await.unwrap();
-    assert_eq!(explanation.blockers[0].detail, "it waits for a message; messages on \"usr\" lie untaken");
+    assert_eq!(explanation.blockers[0].detail, "it waits for a message; it has unread messages on \"usr\"");
 }

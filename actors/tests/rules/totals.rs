@@ -150,9 +150,9 @@ async fn explain_and_demand_name_the_limit_that_refuses_and_a_window_wakes_its_k
     assert_eq!(node.engine.read_lane_demand(demand).await.unwrap().blocked, 1);
     let tasks = drain(&node).await;
     let blockers = node.engine.explain_execution(ExplainExecution::new(waiter)).await.unwrap().blockers;
-    let expected = [("has 1 of 1 slots taken", "concurrent"), ("lets 1 start in 5 s", "requests-per-window")];
+    let expected = [("has 1 of 1 slots taken", "concurrent"), ("limits starts to 1 per 5 s", "requests-per-window")];
     for (blocker, (detail, option)) in blockers[..2].iter().zip(expected) {
-        assert!(blocker.detail.starts_with(&format!("the total of quota {QUOTA} {detail}")), "{blocker:?}");
+        assert!(blocker.detail.starts_with(&format!("quota {QUOTA} {detail} across all keys")), "{blocker:?}");
         assert_eq!(blocker.command, Some(format!("leasehold quota update {QUOTA} --total-max-{option} 2")));
     }
     finish(&node, &tasks).await;

@@ -114,7 +114,7 @@ def test_a_chat_keeps_its_turns_apart_and_buys_a_stored_reply_once(world, caplog
 
     world.set_state(Chat.at("ann"), Chat(history=["x" * 990_000]))
     chat.ask(Chat.say, "More")
-    assert "spread it over more keys" in caplog.text
+    assert "split the state across more actor keys" in caplog.text
     with pytest.raises(ExecutionFailed, match="its largest field is history"):
         chat.ask(Chat.say, "x" * 10_000)
     assert len(chat.state().history) == 3

@@ -281,7 +281,7 @@ mod tests {
         let mut poll = poll(None);
         poll["poll_tasks"]["prefetch"] = json!(3);
         let answer = Harness::new().await.send(Method::POST, "/v1/batch", Some(json!({"items": [poll]}))).await.body;
-        assert_eq!(answer["items"][0]["answer"]["error"], "invalid_input: prefetch: 3, at most the credits");
+        assert_eq!(answer["items"][0]["answer"]["error"], "invalid_input: prefetch: must not exceed credits, but is 3");
     }
 
     #[tokio::test]

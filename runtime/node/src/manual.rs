@@ -81,17 +81,11 @@ mod schedules {}
 #[doc = include_str!("../../../docs/search.md")]
 mod search {}
 
-#[doc = include_str!("../../../docs/states.md")]
-mod states {}
-
 #[doc = include_str!("../../../docs/steps.md")]
 mod steps {}
 
 #[doc = include_str!("../../../docs/streams.md")]
 mod streams {}
-
-#[doc = include_str!("../../../docs/tasks.md")]
-mod tasks {}
 
 #[doc = include_str!("../../../docs/testing.md")]
 mod testing {}

@@ -84,7 +84,7 @@ def test_the_example_passes_under_both_runners(database, tmp_path):
     assert "6 passed" in run(*PYTEST, cwd=copy)
 
 
-@pytest.mark.parametrize("page", ["docs/django.md", "docs/recipes/django.md"])
+@pytest.mark.parametrize("page", ["docs/django.md"])
 def test_the_manual_quotes_the_example(page):
     assert snippets(page)
     for snippet in snippets(page):

@@ -22,7 +22,7 @@ PLACES = "README.md", "sdks/*/README.md", "docs/**/*.md"
 PAGES = sorted(str(path.relative_to(ROOT)) for place in PLACES for path in ROOT.glob(place))
 
 # examples/tutorial.py, test_agents.py and test_django.py run these.
-ELSEWHERE = {"docs/tutorial.md", "docs/agents.md", "docs/django.md", "docs/recipes/django.md"}
+ELSEWHERE = {"docs/tutorial.md", "docs/agents.md", "docs/django.md"}
 
 
 def snippets(page):

@@ -144,7 +144,7 @@ def test_an_argument_reaches_no_other_option_and_nothing_votes(shop):
             for tool, arguments, cause in [
                 ("submit", {"kind": "pay", "payload_file": __file__}, "unknown argument `payload_file`"),
                 ("inspect", {"id": "--help"}, "execution_id"),
-                ("inspect", {}, "id: it is missing"),
+                ("inspect", {}, "id: this argument is required"),
                 ("search", {"since": "lately"}, "2h ago"),
             ]:
                 assert cause in (await call(client, tool, **arguments))["error"]

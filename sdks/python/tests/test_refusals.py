@@ -105,4 +105,4 @@ def test_an_approval_has_its_subject_unless_the_server_is_older(leasehold, mock_
     with working(worker):
         short, long = [eventually(lambda run=run: run.explain().get("approval")).get("subject", "") for run in runs]
     assert (short, long[:1]) == (("", "") if is_old else ('{"cents":5}', "ü"))
-    assert caplog.text.count("without its subject") == is_old
+    assert caplog.text.count("subject is ignored") == is_old

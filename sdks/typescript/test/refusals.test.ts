@@ -90,7 +90,7 @@ test.each([false, true])("an approval has its subject unless the server is older
     const run = await e.client.submit("t", subject);
     expect(await until(async () => (await run.explain()).approval!.subject)).toBe(isOld ? undefined : shown);
   }
-  expect(w.lines).toEqual(isOld ? [expect.stringContaining("without its subject")] : []);
+  expect(w.lines).toEqual(isOld ? [expect.stringContaining("subject is ignored")] : []);
 });
 
 test("a key that may not tell fails the message, and stores nothing", async () => {

@@ -137,7 +137,7 @@ pub async fn a_mailbox_is_refused_where_no_order_can_hold(case: &mut Case) {
     };
     let execution_id = case.id_in((good.execution_id.partition() + 1) % case.partitions());
     for (args, words) in [
-        (CreateExecution { execution_id, ..good.clone() }, "another partition"),
+        (CreateExecution { execution_id, ..good.clone() }, "not in the partition"),
         (CreateExecution { delay_until: Some(case.now().plus(1000)), ..good.clone() }, "reminder"),
         (with(json!({"on_duplicate": "replace"})), "break the order"),
         (with(json!({"on_duplicate": "debounce"})), "break the order"),

@@ -97,7 +97,7 @@ pub async fn an_unclaimed_run_causes_a_warning_unless_it_gives_way(case: &mut Ca
     }
     case.pass(4000).await;
     let (stuck, fresh) = (shown(case, "stuck").await, shown(case, "fresh").await);
-    assert!(stuck.warnings.concat().starts_with("stuck has dropped 3 times in a row"), "{stuck:?}");
+    assert!(stuck.warnings.concat().starts_with("stuck has skipped 3 runs in a row"), "{stuck:?}");
     assert_eq!((fresh.replace_unclaimed, fresh.counts.started, fresh.warnings.len()), (true, 4, 0));
 }
 

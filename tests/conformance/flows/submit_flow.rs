@@ -227,7 +227,7 @@ pub async fn an_encrypted_repeat_goes_on_only_with_the_same_cuts(case: &mut Case
     };
     begun(case, &encrypted(1)).await;
     let error = meets(case.engine.submit_flow(encrypted(700_000)).await, "invalid_input");
-    assert!(error.to_string().contains("under other keys"), "{error}");
+    assert!(error.to_string().contains("with different codec keys"), "{error}");
     let submitted = case.engine.submit_flow(encrypted(2)).await;
     assert_eq!(submitted, Ok(SubmitFlowOutcome::Submitted { node_count: 201, edge_count: 200 }));
 }

@@ -212,7 +212,7 @@ pub async fn bad_arguments_are_refused_by_name(case: &mut Case) {
     }
     let tag = SetExecutionTag { execution_id: id, key: GROUP_TAG.to_owned(), value: "other".to_owned() };
     let refusal = case.engine.set_execution_tag(tag).await.unwrap_err();
-    assert!(refusal.to_string().contains("only shows the group"), "{refusal}");
+    assert!(refusal.to_string().contains("this tag is read-only"), "{refusal}");
     assert_eq!(state(case, id).await, Waiting);
 }
 

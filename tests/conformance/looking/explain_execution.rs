@@ -76,7 +76,7 @@ pub async fn its_own_state_is_named(case: &mut Case) {
     }
     let id = case.created_under(r#"{"max_replay_count": 0}"#).await;
     graph::fail(case, id).await;
-    assert_eq!(names(case, id, "failed replays_exhausted", "submit it anew").await[0].command, None);
+    assert_eq!(names(case, id, "failed replays_exhausted", "submit a new execution").await[0].command, None);
     case.code(case.engine.explain_execution(ExplainExecution::new(case.id())).await, "execution_not_found");
 }
 
@@ -139,7 +139,7 @@ pub async fn its_limits_are_named_before_any_worker_has_tried(case: &mut Case) {
     let id = under(json!({"budget_ids": [budget]})).await;
     names(case, id, "queued", "").await;
     case.engine.report_usage_admin(ReportUsageAdmin::new(budget, tokens)).await.unwrap();
-    names(case, id, "budget_spent", "tokens, at 5 of 5").await;
+    names(case, id, "budget_spent", "tokens: usage is at 5 of 5").await;
 }
 
 crate::suite::cases! {

@@ -9,7 +9,7 @@ pub async fn a_new_store_keeps_executions_for_thirty_days_and_events_for_seven(c
     let id = case.completed().await.execution.execution_id;
     case.restart().await;
     let rules = case.engine.get_retention(GetRetention::default()).await.unwrap();
-    assert_eq!(rules.summary, "Ended executions are kept for 30d; events for 7d.");
+    assert_eq!(rules.summary, "Finished executions are kept for 30d; events are kept for 7d.");
     assert_eq!((rules.executions.max_age_ms, rules.executions.max_count), (Some(30 * DAY_MS), None));
     case.advance(7 * DAY_MS - 1);
     assert_eq!(trim(case).await.events, 0);

@@ -70,7 +70,7 @@ pub async fn a_policy_outranks_the_lane_and_the_lane_outranks_the_store(case: &m
     let shown = case.engine.get_retention(GetRetention { lane_id: Some(LaneId::new("audit")) }).await.unwrap();
     assert_eq!(
         (&*shown.summary, shown.lanes.len()),
-        ("Ended executions of lane audit are kept for ever; events for 7d.", 2)
+        ("Finished executions of lane audit are kept for ever; events are kept for 7d.", 2)
     );
     cancel(case, ids[6]).await;
     set(case, lane("audit", SetRetention { inherit: true, ..SetRetention::default() })).await;

@@ -24,7 +24,10 @@ pub async fn a_dry_run_changes_nothing_and_a_failure_outlasts_the_limits(case: &
     assert_eq!(case.engine.get_retention(GetRetention::default()).await, before);
 
     let rules = set(case, json!({"max_age_ms": 1000, "keep_failed_ms": 3000})).await.unwrap();
-    assert_eq!(rules.summary, "Ended executions are kept for 1s, and failed ones at least for 3s; events for 7d.");
+    assert_eq!(
+        rules.summary,
+        "Finished executions are kept for 1s, and failed ones at least for 3s; events are kept for 7d."
+    );
     assert_eq!(left(case, &ids).await, ids[..2]);
     case.advance(2000);
     assert_eq!(left(case, &ids).await, []);

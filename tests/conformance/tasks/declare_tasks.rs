@@ -49,7 +49,10 @@ pub async fn a_part_that_cannot_be_stored_is_left_out_with_a_warning(case: &mut 
     (deep.policy, deep.description) = (JsonText::new(r#"{"quota_policy_id":1}"#), Some("€".repeat(99)));
     let warnings = declare(case, "n", vec![large, deep]).await.warnings;
     assert_eq!(warnings.len(), 3, "{warnings:?}");
-    assert_eq!(warnings[2], r#"the task "large" is declared without its payload_schema: 70002 bytes, at most 32768"#);
+    assert_eq!(
+        warnings[2],
+        r#"the task "large" is declared without its payload_schema: 70002 bytes exceed the limit of 32768 bytes"#
+    );
     let [deep, large] = listed(case).await.try_into().unwrap();
     assert_eq!([deep.policy, deep.payload_schema, large.payload_schema], [None, None, None]);
     assert_eq!(deep.description, Some("€".repeat(85)));

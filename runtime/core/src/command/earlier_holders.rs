@@ -13,6 +13,7 @@ use std::sync::Arc;
 /// The maximum number of earlier holders that are recorded. The oldest are dropped first.
 const HOLDERS_MAX: usize = 16;
 
+/// The earlier executions with the same key that were still open when this one was created.
 #[derive(Default, bincode::Encode, bincode::Decode)]
 struct EarlierHolders(Vec<ExecutionId>);
 

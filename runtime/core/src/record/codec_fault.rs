@@ -6,6 +6,7 @@ use super::{Execution, Extension, Tag};
 use crate::envelope::WAITS;
 use crate::error::EngineError;
 
+/// The error that a worker's codec reported. The execution keeps it until the next claim.
 #[derive(bincode::Encode, bincode::Decode)]
 struct CodecFault(String);
 

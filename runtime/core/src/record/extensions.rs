@@ -32,7 +32,7 @@ macro_rules! tags {
     };
 }
 
-// Each line serves one type. A released format gains no tag. `docs/stores/records.md` describes the values.
+// Each line serves one type. A released format gains no tag. That type documents the value.
 tags! {
     HandedOut = 1 since FOUR,
     Lingering = 2 since FOUR,

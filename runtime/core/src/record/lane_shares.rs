@@ -43,6 +43,7 @@ impl Named for LaneShares {
     }
 }
 
+/// The fair key of an execution.
 #[derive(Encode, Decode)]
 pub(crate) struct FairKey(pub Arc<str>);
 

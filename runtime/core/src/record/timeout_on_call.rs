@@ -8,6 +8,7 @@ use crate::error::EngineError;
 use crate::ids::{AttemptId, LeaseEpoch};
 use crate::time::TimestampMs;
 
+/// A lease whose timeout takes effect at its worker's next call.
 #[derive(Clone, Copy, bincode::Encode, bincode::Decode)]
 pub(crate) struct TimeoutOnCall {
     lease_epoch: LeaseEpoch,

@@ -3,13 +3,14 @@
 use crate::fixture::{START, TTL_MS, World, refused};
 use crate::situation::{Situation as S, Staged};
 use leasehold_core::command::{
-    FenceTriple, MarkLeaseExpired, REASON_BYTES_MAX, RenewLease, StoreRenewal, UpdateProgress,
+    FenceTriple, GrantGrace, MarkLeaseExpired, REASON_BYTES_MAX, RenewLease, StoreRenewal, UpdateProgress,
 };
 use leasehold_core::envelope::WAITS;
-use leasehold_core::explain::Cause;
+use leasehold_core::explain::{Cause, Facts, explain};
 use leasehold_core::format::Format;
 use leasehold_core::ids::{AttemptIndex, ExecutionId};
 use leasehold_core::index::Queue;
+use leasehold_core::time::Rfc3339;
 
 fn renewal(id: ExecutionId, fence: FenceTriple, lease_ttl_ms: u64) -> RenewLease {
     RenewLease { execution_id: id, attempt_index: AttemptIndex(0), fence, lease_ttl_ms }
@@ -145,4 +146,20 @@ fn a_promise_that_lapsed_or_belongs_to_another_lease_is_not_stored() {
     let stored = world.run(StoreRenewal { execution_id: id, lease_epoch: claimed.lease_epoch }).unwrap();
     assert_eq!(stored.expires_at, None);
     assert_eq!(world.execution(id).lease.as_ref().unwrap().expires_at, START.plus(TTL_MS));
+}
+
+#[test]
+fn explain_names_the_grace_period_of_an_expired_lease_until_it_ends() {
+    let Staged { mut world, id, .. } = S::Leased.stage();
+    world.pass(TTL_MS);
+    let grant = GrantGrace { execution_id: id, outage_until: world.now, is_held_up: false, is_suspect: false };
+    world.run(grant).unwrap();
+    let execution = world.execution(id);
+    let until = execution.grace_until().unwrap();
+
+    let during = format!("grace period to report; another worker can reclaim the execution after {}", Rfc3339(until));
+    for (now, ending) in [(world.now, during.as_str()), (until, "expired, so a worker has to reclaim the execution")] {
+        let blockers = explain(&execution, &Facts { now, ..Facts::default() }).blockers;
+        assert!(blockers[0].detail.ends_with(ending), "{blockers:?}");
+    }
 }

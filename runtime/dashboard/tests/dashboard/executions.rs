@@ -70,9 +70,11 @@ async fn typed_terms_become_chips_and_the_words_of_a_search() {
         kinds(&root.get(&none.says("Nothing matches in the last 2 h.").link("Remove the time filter")).await),
         ["old"]
     );
-    for (text, remedy) in
-        [("since:soon", "enter an age like 2h"), ("since:5", "enter an age"), ("state:red", "is none of waiting")]
-    {
+    for (text, remedy) in [
+        ("since:soon", "enter an age like 2h"),
+        ("since:5", "enter an age"),
+        ("state:red", "is not a known state; use one of waiting"),
+    ] {
         let page = find(&root, text).await;
         assert_eq!((page.says(remedy).status, page.all(".chip").len()), (StatusCode::BAD_REQUEST, 1));
     }

@@ -101,9 +101,9 @@ async fn waiting_work_needs_attention_unless_its_lane_is_paused() {
     let page = root.get("").await;
     page.says("Two lanes need attention One lane is paused.");
     let found = [
-        "No worker serves the lane media . 2 executions wait, the oldest for 1 min.",
-        "The lane mail is behind. 1 execution waits for 1 min.",
-        "The lane reports is paused. 1 execution waits for 1 min.",
+        "No worker serves the lane media . 2 executions are waiting, the oldest for 1 min.",
+        "The lane mail is behind. 1 execution has been waiting for 1 min.",
+        "The lane reports is paused. 1 execution has been waiting for 1 min.",
     ];
     assert_eq!(page.all(".findings p"), found);
     assert_eq!(page.all(".findings b code"), ["media", "mail", "reports"]);
@@ -165,7 +165,7 @@ async fn a_lost_store_is_a_finding_and_nothing_is_called_well() {
         } else {
             backend.faults().random(Rates { read_busy: 1.0, ..Rates::NONE }, Arc::new(SeededEntropy::new(1)));
             let page = site.person("ann", &[], "viewer").get("").await;
-            let text = page.says("Calls to the store fail.").says("Schedules could not be checked.").page();
+            let text = page.says("Calls to the store are failing.").says("Schedules could not be checked.").page();
             assert!(!text.contains("keeping up") && !text.contains("Nothing is stuck"), "{text}");
         }
         gauge(&site, r#"{code="store_failing",level="failure"} 1"#).await;
@@ -274,5 +274,5 @@ async fn a_full_store_is_a_finding_before_any_call_has_failed() {
     let site = Site::on(backend.clone(), clock, |_| {}).await;
     site.submit(site.client.submit("job", "")).await;
     backend.faults().full(true);
-    site.person("ann", &[], "viewer").get("").await.says("it is full, and takes no new work");
+    site.person("ann", &[], "viewer").get("").await.says("the store is full and does not accept new work");
 }

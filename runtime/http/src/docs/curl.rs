@@ -43,12 +43,7 @@ async fn run_page(page: &str, api: Harness) {
         assert!(fits(&output, shown), "{command}\nprints {output}\nnot    {shown}");
         let answer: serde_json::Value = serde_json::from_str(&output).unwrap();
         let id = answer["Created"]["id"].as_str().or(answer["tasks"][0]["id"].as_str());
-        for (name, value) in [
-            ("ID", id),
-            ("PARTITION", id.and_then(|id| id.strip_prefix("fp")?.split('-').next())),
-            ("HANDLE", answer["tasks"][0]["handle"].as_str()),
-            ("FLOW", answer["Submitted"]["flow_id"].as_str()),
-        ] {
+        for (name, value) in [("ID", id), ("HANDLE", answer["tasks"][0]["handle"].as_str())] {
             variables.extend(value.map(|value| (name, value.to_owned())));
         }
     }

@@ -67,7 +67,11 @@ mod tests {
             (json!({"attempt_index": 0, "lease_ttl_ms": 5}), 400, "fence_required: "),
             (json!({"fence": lease["fence"], "lease_ttl_ms": 5}), 400, "invalid_input: attempt_index: missing"),
             (json!({"fence": lease["fence"], "attempt_index": 0}), 400, "invalid_input: lease_ttl_ms: missing"),
-            (json!({"handle": lease["handle"], "lease_ttl_ms": 0}), 400, "invalid_input: lease_ttl_ms: 0"),
+            (
+                json!({"handle": lease["handle"], "lease_ttl_ms": 0}),
+                400,
+                "invalid_input: lease_ttl_ms: must be from 1 to 2073600000, but is 0",
+            ),
             (json!({"fence": lease["fence"], "attempt_index": 1, "lease_ttl_ms": 5}), 409, "already_satisfied"),
         ] {
             let answer = api.post(&id, "renew", body.clone()).await;

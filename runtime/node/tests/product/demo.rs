@@ -165,7 +165,7 @@ async fn an_open_demo_serves_a_shop_with_a_past_and_new_work_until_it_is_interru
         ("/v1/bulk".to_owned(), &[r#""matched":40"#]),
         ("/v1/workers".to_owned(), &["pay-2"]),
         ("/ui/actors".to_owned(), &["cart/ann", "abandoned", "Paused by a failure"]),
-        ("/ui/actor?name=cart&key=mia&in=shop".to_owned(), &["WINTER-25", "In line", "cart.add"]),
+        ("/ui/actor?name=cart&key=mia&in=shop".to_owned(), &["WINTER-25", "Queued", "cart.add"]),
     ] {
         let answer = get(&path).await;
         assert!(parts.iter().all(|part| answer.contains(part)), "{path}: {answer}");

@@ -79,7 +79,7 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
             let outcome = match known {
                 Some(known) => known,
                 None => begin(calls(), step.key(), interrupted).await.and_then(|last| {
-                    let message = "the signals that ended the wait are gone".to_owned();
+                    let message = "the signals that ended the wait are no longer stored".to_owned();
                     resumed(last, &step).ok_or(Halt::Refused { message, retryable: true })
                 }),
             };

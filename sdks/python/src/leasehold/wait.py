@@ -54,7 +54,7 @@ class Wait:
 
     def __post_init__(self) -> None:
         for name in self.options.keys() - WaitOptions.__optional_keys__:
-            raise TypeError(f"{name!r} is no option of a wait")
+            raise TypeError(f"a wait has no option {name!r}")
 
     @classmethod
     def approval(cls, **options: Unpack[WaitOptions]) -> Wait:

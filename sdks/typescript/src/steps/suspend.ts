@@ -41,7 +41,7 @@ export async function release(state: Site["state"], request: SuspendRequest): Pr
     .call("suspend", request)
     .catch((error: unknown) => {
       if (!request.subject || !hasFault(error, "unknown_field", "subject")) throw error;
-      lease.host.warnOnce("A wait is stored without its subject, because the server is too old. Upgrade the server.");
+      lease.host.warnOnce("The wait's subject is ignored, because the server is too old. Upgrade the server.");
       return lease.call("suspend", { ...request, subject: undefined });
     })
     .then((answer) => {

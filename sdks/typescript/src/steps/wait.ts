@@ -138,13 +138,13 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
     return new Attempt(site, { ...first, body }, {}).make(async () => {
       const ended = isKnown ? last : suspend(site, wait, pointer, interruptedId(await last, pointer));
       const kept = keep(await ended, pointer);
-      if (!kept) throw new Transient("the signals that ended the wait are gone", { category: "wait_refused" });
+      if (!kept) throw new Transient("the signals that ended the wait are no longer stored", { category: "wait_refused" });
       return resultEntry(site, encodeValue(site, kept), {});
     });
   };
   const kept = await repeat<Kept | null>(site, undefined, once);
   if (!Array.isArray(kept?.signals)) {
-    site.misuse("the stored value is not that of a wait; give the changed step a new name");
+    site.misuse("the stored value does not come from a wait; give the changed step a new name");
     return site.end();
   }
   const signals = kept.signals.map(({ key, name, source_identity, accepted_at, payload: stored }): Signal => {

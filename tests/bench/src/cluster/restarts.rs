@@ -43,7 +43,7 @@ async fn measure_moves(args: &Moves, nodes: &mut Nodes, report: &mut Report) -> 
     }
     let (audit, calls) = load.finish(nodes).await?;
     spread(report, "pause", &pauses, [&[("aim", 25.0)], &[("aim", 250.0)], &[("at_most", 1000.0)]]);
-    figure(report, "moves_failed", log.matches("a move of partitions failed").count() as f64, "moves", &[]);
+    figure(report, "moves_failed", log.matches("could not move partitions").count() as f64, "moves", &[]);
     spread(report, "call", &calls.times, [&[]; 3]);
     add_failures(report, &calls, &[]);
     report.note(&audit.to_string());

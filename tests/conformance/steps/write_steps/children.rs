@@ -71,7 +71,7 @@ pub async fn children_nest_a_hundred_deep(case: &mut Case) {
         write.entries = vec![serde_json::from_str(&spawn("deeper").to_string()).unwrap()];
         let written = case.engine.write_steps(write).await;
         if depth == DEPTH_MAX {
-            assert!(meets(written, "invalid_input").to_string().contains("100 deep"));
+            assert!(meets(written, "invalid_input").to_string().contains("100 levels deep"));
         } else {
             id = written.unwrap().items[0].child_id.unwrap();
         }

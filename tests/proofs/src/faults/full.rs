@@ -114,7 +114,7 @@ impl Scene for SqliteDisk {
         let log = play.nodes[0].log();
         // The line of a failed request repeats the cause as its `error`.
         let named =
-            log.matches("cause=\"the store is full: no room on the disk of the SQLite file (0 MiB free)").count();
+            log.matches("cause=\"the store is full: no space left on the disk of the SQLite file (0 MiB free)").count();
         if named != 1 {
             return Err(format!("the log names the full disk {named} times").into());
         }

@@ -87,7 +87,7 @@ impl Scene for Rotated {
         let mut play = play.with_load(&store)?;
         self.rotate("second")?;
         play.count("rotations", 1);
-        play.logged("the store cannot make new connections")?;
+        play.logged("cannot open new connections to the store")?;
         let late = play.draw(0, 1_000);
         play.pass(late)?;
         fs::write(&file, "second\n")?;

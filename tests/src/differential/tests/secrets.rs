@@ -57,7 +57,7 @@ async fn nothing_that_is_logged_or_shown_has_a_token_or_a_secret_in_it() {
     for seed in 0..PROGRAMS {
         let transcript = on_memory(seed).await;
         let logged = log.take();
-        made |= logged.contains("gets its first waitpoint key");
+        made |= logged.contains("creating the partition's first waitpoint key");
         assert_eq!(secret_in(&logged), None, "logged by program {seed}");
         for line in &transcript.lines {
             assert_eq!(secret_in(&line.text), None, "shown by program {seed}: {}", line.text);

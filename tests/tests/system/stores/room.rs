@@ -137,7 +137,7 @@ async fn a_finding_says_when_the_memory_is_full_until_the_retention_fits() {
     limit(&server, used(&server) * 7 / 2);
     assert!(forecast(json!({"namespace": "test"})).await.is_none());
     let found = forecast(json!({})).await.unwrap();
-    assert_eq!(found.summary, "At the present rate the store is full in about 2 min.");
+    assert_eq!(found.summary, "At the current rate, the store will be full in about 2 min.");
     assert_eq!(found.command.unwrap(), "leasehold retention set --max-age=2m --dry-run");
     for (rule, advised) in [
         (json!({"max_age_ms": 120_000}), Some("--events")),

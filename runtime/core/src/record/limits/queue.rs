@@ -14,6 +14,7 @@ use bincode::{Decode, Encode};
 /// The time for which woken waiters are expected to reserve.
 const PATIENCE_MS: u64 = 1000;
 
+/// The pace at which a budget wakes the executions whose reservations it rejected.
 #[derive(Default, Encode, Decode)]
 struct Queue {
     /// The smallest amount that each dimension has refused. None is 0.

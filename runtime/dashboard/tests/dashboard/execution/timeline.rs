@@ -110,7 +110,7 @@ async fn a_replay_from_a_step_waits_for_the_undos_and_lists_what_runs_again() {
     let (root, chosen) = (site.root().await, format!("{}?row=3", path(id)));
     let undo = site.claim("undo").await;
     let page = root.get(&chosen).await;
-    assert!(!page.says("a replay must wait").page().contains("Replay…") && !page.page().contains("from here"));
+    assert!(!page.says("you can replay it once").page().contains("Replay…") && !page.page().contains("from here"));
     assert_eq!(page.all(".forgotten"), ["charge undone 0 ms"]);
     assert_eq!(rows(&page)[6..], ["Undos 1 undo · 1 open 0 ms", "charge refund 0 ms"]);
 

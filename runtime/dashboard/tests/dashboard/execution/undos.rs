@@ -51,7 +51,7 @@ async fn a_replay_that_would_skip_later_work_offers_to_start_from_the_undone_ste
         let (page, root) = (unwound(&site, id).await, site.root().await);
         assert_eq!(page.all("#why .button"), [&format!("Replay from {name}…"), "Replay…"]);
         let plain = root.get(&(path(id) + "/replay")).await;
-        let advised = root.get(&plain.says("but not the later \"firewall\"").link("Replay from")).await;
+        let advised = root.get(&plain.says("but skips the later steps \"firewall\"").link("Replay from")).await;
         assert_eq!(advised.all(".again li"), [name, "firewall"]);
         assert!(!advised.page().contains("instead") && plain.select("x-y").is_empty());
         assert_eq!(root.confirm(&advised, &[]).await.all(".forgotten .label a"), [name, "firewall"]);
@@ -71,7 +71,7 @@ async fn a_failed_undo_is_reported_until_its_replay_completes() {
     root.get(&(path(id) + "/replay?step=1")).await.says("bank down").says("Replay its undo first");
     assert!(site.engine.metrics().await.contains("leasehold_undos_failed_total{outcome=\"failed\"} 1\n"));
     let overview = root.get("").await;
-    root.get(&overview.says("1 ended execution keeps a step").link("Show the failed undos")).await.says("bank down");
+    root.get(&overview.says("1 finished execution has a step").link("Show the failed undos")).await.says("bank down");
 
     root.post(&(page.link("Show the undo") + "/replay"), &[]).await;
     site.complete("undo", "").await;
@@ -91,7 +91,7 @@ async fn a_successor_names_the_lease_and_then_the_undo_that_it_waits_for() {
     let waits = explain(&site, last).await.blockers.remove(0);
     assert_eq!(
         waits.detail,
-        format!("it starts after {}, which has ended while its handler may still run", run.id.plain())
+        format!("it starts after {}, which has ended, although its handler may still be running", run.id.plain())
     );
 
     site.advance(Duration::from_millis(waits.changes_at.unwrap().0.since(site.now()) + 1));
@@ -129,7 +129,7 @@ async fn any_end_shows_its_untaken_messages() {
             run.fail("no", Permanent).await;
         }
         let page = unwound(&site, id).await;
-        let rows = rows(page.says("It ended with 2 untaken messages on \"item\", \"itme\"")).join("\n");
+        let rows = rows(page.says("It ended with 2 unread messages on \"item\", \"itme\"")).join("\n");
         assert!(rows.contains("slow abandoned") && rows.contains("rest closed a topic"), "{rows}");
     }
 }
@@ -147,7 +147,7 @@ async fn the_children_of_a_completed_child_outlive_their_root_and_are_replayed_a
         }
         root.post(&(path(run.id) + "/cancel"), &[])
             .await
-            .says(&format!("Its descendant {} (below) goes on", leaf.plain()));
+            .says(&format!("Its descendant {} (below) was not cancelled", leaf.plain()));
         site.fail("below", "no").await;
         assert_eq!(explain(&site, run.id).await.warnings, []);
         root.confirm(&root.get(&root.get(&path(leaf)).await.link("Replay…")).await, &[]).await;
@@ -160,7 +160,7 @@ async fn a_replay_also_warns_of_the_steps_that_a_resumed_child_keeps() {
     let (create, firewall) = (reversible("create"), body("firewall"));
     for (own, of_child, warning) in [
         (json!([spawn("vm")]), json!([create, firewall]), Some("resumes the child \"vm\", which repeats the undone")),
-        (json!([create, spawn("vm")]), json!([firewall]), Some("but not the later \"vm\"")),
+        (json!([create, spawn("vm")]), json!([firewall]), Some("but skips the later steps \"vm\"")),
         (json!([create, spawn("vm")]), json!([]), None),
     ] {
         let site = Site::new().await;
@@ -198,7 +198,7 @@ async fn a_success_names_a_late_effect_beside_its_fallback() {
     let (id, gave_up) = (run.id, |name| json!({"kind": "gave_up", "name": name}));
     run.write(json!([gave_up("card"), gave_up("bank"), reversible("wallet"), reversible("card")])).await;
     run.complete("").await;
-    unwound(&site, id).await.says("Its handler gave up on \"card\", which took effect regardless");
+    unwound(&site, id).await.says("Its handler gave up on \"card\", which took effect anyway");
 }
 
 #[tokio::test]

@@ -199,7 +199,11 @@ async fn the_waiters_of_a_spent_budget_are_a_finding_and_a_metric_until_its_rese
     let root = site.root().await;
     let page = root.get("").await;
     assert!(
-        !page.says("One thing needs attention").says("is spent. 200 executions wait").page().contains("keeping up")
+        !page
+            .says("One thing needs attention")
+            .says("is spent. 200 executions are waiting")
+            .page()
+            .contains("keeping up")
     );
     gauge(&site, r#"{code="budget_spent",level="warning"} 200"#).await;
     (&site.engine as &dyn Engine).reset_budget(args(json!({"budget_id": BUDGET}))).await.unwrap();
@@ -215,17 +219,21 @@ async fn a_message_names_its_front_which_is_a_finding_after_five_minutes() {
     (&site.engine as &dyn Engine).hold_execution(args(json!({"execution_id": next}))).await.unwrap();
     let blockers = site.engine.explain_execution(ExplainExecution::new(next)).await.unwrap().blockers;
     assert_eq!([&blockers[0].cause, &blockers[1].cause], ["behind_in_mailbox", "held"]);
-    let place =
-        format!("number 2 of 2 messages in mailbox ordered/a/b, behind the front {} (no_worker)", front.plain());
+    let place = format!(
+        "number 2 of 2 messages in mailbox ordered/a/b, behind the first message {} (no_worker)",
+        front.plain()
+    );
     assert!(blockers[0].detail.ends_with(&place), "{blockers:?}");
     site.claim("default").await;
     let root = site.root().await;
     assert_eq!(codes(&root.get("").await), ["held"]);
     site.advance(Duration::from_mins(5));
     gauge(&site, r#"{code="mailbox_stuck",level="warning",kind="hook"} 1"#).await;
-    root.get(&root.get("").await.says("It holds 2 messages. Its front is hook (active).").link("Open the mailbox"))
-        .await
-        .says("a/b");
+    root.get(
+        &root.get("").await.says("It holds 2 messages. The first message is hook (active).").link("Open the mailbox"),
+    )
+    .await
+    .says("a/b");
 }
 
 #[tokio::test]
@@ -242,7 +250,10 @@ async fn a_parent_names_its_ask_and_a_cycle_of_asks_is_counted() {
     let parent = site.submit(site.client.submit("ask", "")).await;
     eventually("the ask is named", async || {
         let explained = site.engine.explain_execution(ExplainExecution::new(parent)).await.unwrap();
-        explained.blockers.iter().any(|blocker| blocker.detail.ends_with("; it has asked ordered/ann"))
+        explained
+            .blockers
+            .iter()
+            .any(|blocker| blocker.detail.ends_with("; it is waiting for a reply from ordered/ann"))
     })
     .await;
     assert!(has("leasehold_deadlocks_total{lane=\"default\"} 0\n").await);

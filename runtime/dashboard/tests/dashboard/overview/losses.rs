@@ -21,6 +21,7 @@ async fn a_refused_child_is_a_finding_that_opens_its_parent() {
     })
     .await;
     let page = root.get("").await;
-    page.says("One thing needs attention").says("1 child or step of sync refused. The last was");
+    page.says("One thing needs attention")
+        .says("1 child or step of sync could not be stored or started. The most recent was");
     assert!(page.link("Open the latest").ends_with(&id.plain()));
 }

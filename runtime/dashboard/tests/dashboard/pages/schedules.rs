@@ -140,6 +140,8 @@ fn a_backfill_and_a_search_take_milliseconds_but_no_seconds() {
         from_value::<BackfillSchedule>(json!({"name": "a", "from_at": from, "until_at": "2024-01-01T00:00:00Z"}))
     };
     assert_eq!(range(START.0).unwrap().from_at.0, START);
-    assert!(range(START.0 / 1000).unwrap_err().to_string().contains("is 1970-01-20T16:13:20.000Z as milliseconds"));
+    assert!(
+        range(START.0 / 1000).unwrap_err().to_string().contains("read as milliseconds is 1970-01-20T16:13:20.000Z")
+    );
     assert_eq!(from_value::<SearchExecutions>(json!({"since": START.to_string()})).unwrap().since.unwrap().0, START);
 }

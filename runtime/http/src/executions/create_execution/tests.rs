@@ -159,7 +159,7 @@ async fn a_mistyped_create_makes_nothing_alone_in_bulk_or_in_a_flow() {
         ("policy", json!({"retry_policy": {"retries": 5}}), "did you mean `max_retries`"),
         ("policy", json!({"retry_policy": {"max_retries": "5"}}), "max_retries: invalid type: string"),
         ("delay_until", json!(1_799_136_000), "2027-01-05T08:00:00.000Z as seconds"),
-        ("execution_deadline_at", json!(1_799_136_000.5), "give 1799136000000"),
+        ("execution_deadline_at", json!(1_799_136_000.5), "use 1799136000000"),
         ("priority", json!(-10), "0 to 9000"),
         ("priority", json!(9001), "0 to 9000"),
         ("tags", json!({"no dot": "a"}), "invalid_tag_key"),

@@ -39,7 +39,7 @@ mod claim_execution {
         for (field, value, status, error) in [
             ("worker_instance_id", json!("other"), 409, "invalid_claim_grant"),
             ("expected_attempt_index", json!(4), 409, "execution_not_leaseable"),
-            ("lease_ttl_ms", json!(0), 400, "invalid_input: lease_ttl_ms: 0, from 1 to 2073600000"),
+            ("lease_ttl_ms", json!(0), 400, "invalid_input: lease_ttl_ms: must be from 1 to 2073600000, but is 0"),
             (
                 "attempt_id",
                 json!("x"),
@@ -192,7 +192,11 @@ mod issue_grant_and_claim {
         let api = Harness::new().await;
         let id = api.create("mail").await;
         for (body, status, error) in [
-            (json!({"lane_id": "mail", "lease_duration_ms": 0}), 400, "invalid_input: lease_duration_ms: 0"),
+            (
+                json!({"lane_id": "mail", "lease_duration_ms": 0}),
+                400,
+                "invalid_input: lease_duration_ms: must be from 1 to 2073600000, but is 0",
+            ),
             (json!({"lane_id": "post", "lease_duration_ms": 9}), 409, "execution_not_in_eligible_set"),
             (json!({"lane_id": "ü", "lease_duration_ms": 9}), 400, "invalid_input: lane_id: "),
         ] {

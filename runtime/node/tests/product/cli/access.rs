@@ -26,7 +26,7 @@ async fn a_key_is_created_used_rotated_and_revoked_and_the_audit_has_it() {
     const BUDGET: &str = "6f1b2c3d-4e5f-4a6b-8c7d-9e0f1a2b3c4d";
     let server = Server::with_keys().await;
     let create = format!("api-key create checkout --role Producer --namespace shop --lane mail --limit {BUDGET}");
-    by(&server, ROOT, &create).await.says(1, "is no budget and no quota policy");
+    by(&server, ROOT, &create).await.says(1, "there is no budget or quota policy");
     by(&server, ROOT, &format!("budget create --budget {BUDGET} --json")).await.json();
     let key = secret(&server, &format!("{create} --expires 90d")).await;
     by(&server, ROOT, "api-key create other --role boss").await.says(2, "viewer");
@@ -46,8 +46,8 @@ async fn a_key_is_created_used_rotated_and_revoked_and_the_audit_has_it() {
         assert!(by(&server, secret, "whoami").await.data.contains("checkout"));
     }
     let wrong = format!("{}{}", &key[..20], "0".repeat(64));
-    by(&server, &wrong, "whoami").await.says(1, "the key is wrong, revoked or expired");
-    by(&server, &key, &format!("read-token {} --ttl 2d", id.trim())).await.says(2, "at most a day");
+    by(&server, &wrong, "whoami").await.says(1, "the API key is wrong, revoked or expired");
+    by(&server, &key, &format!("read-token {} --ttl 2d", id.trim())).await.says(2, "between 1s and 1d");
     let cancelled = by(&server, &key, &format!("cancel {} --json", id.trim())).await.json();
     let of_id = format!("audit --target {} --json", cancelled["execution_id"].as_str().unwrap());
     assert_eq!(by(&server, ROOT, &of_id).await.json()["items"][0]["call"]["operation"], "cancel_execution");
@@ -57,7 +57,7 @@ async fn a_key_is_created_used_rotated_and_revoked_and_the_audit_has_it() {
         assert!(shown.contains("checkout") && !shown.contains(&next[24..]), "{shown}");
     }
     assert_eq!(by(&server, ROOT, "api-key revoke checkout").await.data, "checkout  revoked\n");
-    by(&server, ROOT, "api-key list").await.says(0, "no keys");
+    by(&server, ROOT, "api-key list").await.says(0, "no API keys");
     let audit = by(&server, ROOT, "audit --operation revoke_api_key").await.data;
     let words: Vec<_> = audit.lines().skip(1).flat_map(str::split_whitespace).skip(2).collect();
     assert_eq!(words, ["root", "127.0.0.1", "revoke_api_key", "checkout", "ok"]);

@@ -51,7 +51,7 @@ async fn an_export_is_imported_whole_or_names_its_bad_line_first() {
     for (bad, fault) in [
         (state("x", 0), "schema"),
         (state("x", 1).replace(r#""schema":1,"#, ""), "missing field `schema`"),
-        (state("x", 1)[..40].to_owned(), "it is not JSON"),
+        (state("x", 1)[..40].to_owned(), "not JSON"),
     ] {
         old.import(&[], format!("{file}\n{bad}").as_bytes()).await.says(1, &format!("line 2101: {fault}"));
     }
@@ -66,7 +66,7 @@ async fn an_export_is_imported_whole_or_names_its_bad_line_first() {
     let exported = old.line("actor export cart --prefix 7").await;
     exported.says(0, "it leaves out open messages (1)");
     new.line("actor edit cart/7 {} --if-version=none").await.says(0, "");
-    new.import(&[], exported.data.as_bytes()).await.says(1, "1 of 112 states were refused; --overwrite");
+    new.import(&[], exported.data.as_bytes()).await.says(1, "1 of 112 states were refused; add --overwrite");
     assert_eq!(new.line("actor state cart/7").await.data, "{}\n");
     let replaced = new.import(&["--overwrite"], exported.data.as_bytes()).await;
     assert_eq!(replaced.data, "0 created, 1 replaced, 111 unchanged, 0 refused\n");
@@ -77,9 +77,9 @@ async fn an_export_is_imported_whole_or_names_its_bad_line_first() {
     old.line("actor delete cart --prefix= --yes").await.says(2, "--prefix");
     assert_eq!(old.json(&["actor", "delete", "cart", "--prefix=1", "--dry-run"]).await["changed"], 1111);
     assert_eq!(old.json(&["actor", "delete", "cart", "--prefix=1", "--yes"]).await["changed"], 1111);
-    old.line("actor delete cart --prefix=7 --yes").await.says(1, "kept: cart/7 has open messages");
+    old.line("actor delete cart --prefix=7 --yes").await.says(1, "not changed: cart/7 has open messages");
     assert_eq!(old.json(&["actor", "delete", "cart", "--all", "--cancel", "--yes"]).await["changed"], 879);
-    old.line("actor list").await.says(0, "no match");
+    old.line("actor list").await.says(0, "no actors match");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -93,8 +93,8 @@ async fn a_copied_state_keeps_its_schema_or_is_refused() {
         let edit = ["actor", "edit", "twin/b", "--state-file=-", "--if-version=none"];
         fed(server.command(&[&edit, more].concat()), shown.as_bytes()).await
     };
-    copy(&[], &[]).await.says(1, "give --schema 2");
-    copy(&[], &["--namespace=shop"]).await.says(1, "give --schema 2");
+    copy(&[], &[]).await.says(1, "pass --schema 2");
+    copy(&[], &["--namespace=shop"]).await.says(1, "pass --schema 2");
     let copied = copy(&["--json"], &["--json"]).await.json();
     assert_eq!(json!([copied["state"], copied["schema"]]), json!([{"milli": 21000}, 2]));
     let old = server.json(&["actor", "edit", "twin/c", "{}", "--if-version=none", "--schema=1"]).await;
@@ -121,8 +121,8 @@ async fn a_purge_erases_the_messages_of_one_key_and_a_filter_those_that_match() 
     };
     server.line("actor delete person/ann --purge").await.says(1, "nothing was changed; pass --yes");
     assert_eq!(server.json(&["actor", "delete", "person/ann", "--purge", "--dry-run"]).await["erased"], 1);
-    server.line("erase --yes").await.says(1, "a filter that is not empty");
-    server.line("erase --kind person.sign_up").await.says(1, "pass --yes to erase these executions (3)");
+    server.line("erase --yes").await.says(1, "at least one filter");
+    server.line("erase --kind person.sign_up").await.says(1, "pass --yes to permanently erase these executions (3)");
     assert_eq!((marked().await, server.exported().await.len()), (vec![true; 3], 3));
 
     for erased in [1, 0] {
@@ -130,9 +130,9 @@ async fn a_purge_erases_the_messages_of_one_key_and_a_filter_those_that_match() 
     }
     assert_eq!((marked().await, server.exported().await.len()), (vec![false, true, true], 2));
     let open = server.submit(&["work"]).await;
-    server.run(&["erase", &ids[1], &open, "--yes"]).await.says(1, "executions that keep their values: 1");
+    server.run(&["erase", &ids[1], &open, "--yes"]).await.says(1, "executions that were not erased: 1");
     assert_eq!(marked().await, [false, false, true]);
-    server.run(&["erase", "--kind=work", "--yes"]).await.says(1, "executions that keep their values: 1");
+    server.run(&["erase", "--kind=work", "--yes"]).await.says(1, "executions that were not erased: 1");
     let rest = server.json(&["erase", "--kind=person.sign_up", "--yes"]).await;
     assert_eq!((json!([rest["erased"], rest["already_erased"]]), marked().await), (json!([1, 2]), vec![false; 3]));
 }
@@ -170,7 +170,7 @@ async fn mailboxes_with_one_cause_are_one_finding_whose_command_repairs_only_the
     assert_eq!(paused().await, "d");
     server.line("actor resume ordered/d --skip").await.says(0, "skipped the failed message");
     server.line("actor resume ordered/d --skip").await.says(0, "nothing to skip: the mailbox has no messages");
-    server.line("actor forget ordered/d bill").await.says(1, "has none named \"bill\"");
+    server.line("actor forget ordered/d bill").await.says(1, "has no reminder named \"bill\"");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -31,15 +31,15 @@ fn text(value: &Value) -> &str {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_actor_is_called_and_a_mistyped_method_or_lane_is_refused() {
     let server = Server::start().await;
-    server.run(&["actor", "tell", "wallet/a/b", "add", "7"]).await.says(0, "no live worker");
+    server.run(&["actor", "tell", "wallet/a/b", "add", "7"]).await.says(0, "no running worker");
     let worker = server.node.worker("w").pure_method(Method::new("add"), add);
     let _worker = worker.method_with_steps(Method::new("buy"), buy).start().await.unwrap();
     let ask = async |words: &[&str]| server.run(&[&["actor", "ask", "wallet/a/b"], words].concat()).await;
     for _ in 0..2 {
         assert_eq!(ask(&["add", "-2", "--idempotency-key", "k"]).await.data, "5\n");
     }
-    ask(&["ad", "1"]).await.says(1, "lack ad, and have add, buy; --force");
-    ask(&["add", "1", "--lane", "x"]).await.says(1, "lack x, and have leasehold.actors");
+    ask(&["ad", "1"]).await.says(1, "do not serve ad (available: add, buy); add --force");
+    ask(&["add", "1", "--lane", "x"]).await.says(1, "do not serve x (available: leasehold.actors");
     ask(&["add", "tea"]).await.says(1, "double quotes");
     server.run(&["actor", "state", "wallet"]).await.says(2, "cart/ann");
     server.json(&["actor", "tell", "wallet/other", "ad", "--force"]).await;
@@ -88,7 +88,7 @@ async fn a_state_is_edited_watched_and_deleted_only_at_its_version() {
     delete(&["none", "--cancel"]).await.says(1, "nothing was cancelled");
     delete(&[text(&stored["version"]), "--cancel"]).await.says(0, "cancelled messages: 1");
     assert_eq!((next().await.as_str(), server.state(text(&told["id"])).await), ("null", json!("cancelled")));
-    server.run(&["actor", "list"]).await.says(0, "no match");
+    server.run(&["actor", "list"]).await.says(0, "no actors match");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -52,7 +52,7 @@ async fn what_limits_nothing_is_named_and_a_breach_is_a_failure() {
     let server = start().await;
     let missing = format!("quota {UNKNOWN}, which does not exist");
     let submitted = server.run(&["submit", "k", "--quota", UNKNOWN, "--budget", BUDGET]).await;
-    submitted.says(0, &format!("warning: it names {missing}"));
+    submitted.says(0, &format!("warning: the execution refers to {missing}"));
     assert!(!submitted.notes.contains(BUDGET));
     for verb in ["inspect", "explain"] {
         let shown = server.run(&[verb, submitted.data.trim()]).await.data;
@@ -71,7 +71,7 @@ async fn what_limits_nothing_is_named_and_a_breach_is_a_failure() {
     for verb in ["report", "reserve"] {
         let words = ["budget", verb, BUDGET, "--dimensions", "tokens=51", "--idempotency-key", "a"];
         let refused = server.run(&words).await;
-        refused.says(1, "no room");
+        refused.says(1, "would exceed the budget's hard limit");
         assert!(refused.data.contains("hard_breach"));
     }
     let stopped = server.json(&["budget", "stop", BUDGET]).await;
@@ -96,5 +96,8 @@ async fn limits_are_created_attached_shown_and_found_by_name() {
     assert!(server.run(&["findings"]).await.data.contains("The budget tokens/ann is stopped"));
     server.run(&["find", "ann"]).await.says(1, "KIND:KEY");
     server.run(&["submit", "job", "--budget", "tokns"]).await.says(0, "budget tokns, which does not exist");
-    server.run(&["submit", "job", "--after-failure", "alrt"]).await.says(0, "no worker has declared its after_failure");
+    server
+        .run(&["submit", "job", "--after-failure", "alrt"])
+        .await
+        .says(0, "no worker has declared the after_failure task");
 }

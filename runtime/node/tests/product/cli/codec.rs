@@ -220,10 +220,10 @@ async fn a_mistake_with_a_key_shows_no_key_and_sends_nothing_plain() {
     for (options, cause) in [
         (format!("--codec-key-file {key}"), "NAME=FILE"),
         (format!("--codec-key-file k={key}"), "cannot be read"),
-        (format!("--codec-key-file {key}=k1"), "at most 32 bytes"),
+        (format!("--codec-key-file {key}=k1"), "limited to 32 bytes"),
         ("--codec-key-file k=short".to_owned(), "64 hex digits"),
         ("--codec-key-file k=k1 --codec-key-file k=k2".to_owned(), "the same name"),
-        ("--codec-folder absent".to_owned(), "is no folder"),
+        ("--codec-folder absent".to_owned(), "is not a directory"),
     ] {
         desk.add(&format!("bad {options}")).await.says(1, cause);
     }
@@ -232,8 +232,8 @@ async fn a_mistake_with_a_key_shows_no_key_and_sends_nothing_plain() {
 
     desk.write("large", &"x".repeat(40_000));
     fs::remove_dir(desk.home.path().join("values")).unwrap();
-    desk.say("submit t --payload-file large").await.says(1, "does not take a value");
+    desk.say("submit t --payload-file large").await.says(1, "failed to write a value");
     fs::remove_file(desk.home.path().join("k1")).unwrap();
-    desk.say("submit t --payload 1").await.says(1, r#"the file of the key "k1" cannot be read"#);
+    desk.say("submit t --payload 1").await.says(1, r#"the key file for "k1" cannot be read"#);
     assert_eq!(desk.server.all().await.len(), 0);
 }

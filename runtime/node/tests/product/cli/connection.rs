@@ -29,7 +29,7 @@ async fn address_and_token_come_from_the_configuration() {
     };
     beside(&["list", "--json"]).await.json();
     run(command(&["flow", "list", "--json", "--config", file.to_str().unwrap()])).await.json();
-    beside(&["list", "--url", &other.url()]).await.says(1, "give the server's token");
+    beside(&["list", "--url", &other.url()]).await.says(1, "pass an API key or the server's token");
 
     std::fs::write(&file, "[http]\nlisten = \n").unwrap();
     beside(&["list"]).await.says(1, "cluster.toml:2");
@@ -48,7 +48,7 @@ async fn a_frozen_server_is_announced_and_given_up() {
     });
     for ended in futures::future::join_all(runs).await {
         ended.says(1, "still waiting for");
-        assert!(format!("{ended:?}").contains("did not answer in time"), "{ended:?}");
+        assert!(format!("{ended:?}").contains("did not respond in time"), "{ended:?}");
     }
     assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 0);
 }

@@ -33,11 +33,11 @@ async fn held_work_is_listed_named_and_awaited_by_a_drain() {
     server.submit(&["mail"]).await;
     server.json(&["hold", &id]).await;
     assert_eq!(server.json(&["search", "--held"]).await["items"].as_array().unwrap().len(), 1);
-    server.run(&["reschedule", &id, "--in", "1h"]).await.says(1, "it is held");
+    server.run(&["reschedule", &id, "--in", "1h"]).await.says(1, "the execution is held");
     assert_eq!(server.json(&["lane", "drain", "night"]).await["open"], 1);
     let (drain, cancel) = (["lane", "drain", "night", "--wait"], ["cancel", &id]);
     assert_eq!(tokio::join!(server.json(&drain), server.json(&cancel)).0["open"], 0);
-    server.run(&["priority", &id, "1"]).await.says(1, "it is cancelled");
+    server.run(&["priority", &id, "1"]).await.says(1, "the execution is cancelled");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -70,7 +70,7 @@ async fn a_slot_that_a_cancelled_handler_keeps_needs_no_higher_limit() {
 async fn a_lane_gets_weights_and_loses_its_turns() {
     let server = Server::start().await;
     server.run(&["lane", "fair", "mail", "--weight", "acme"]).await.says(2, "such as acme=5");
-    server.run(&["lane", "fair", "mail", "--weight", "acme=0"]).await.says(1, "give 1 to 100");
+    server.run(&["lane", "fair", "mail", "--weight", "acme=0"]).await.says(1, "must be from 1 to 100");
     assert_eq!(server.json(&["lane", "fair", "mail", "--weight", "a=b=5"]).await["weights"]["a=b"], 5);
     assert_eq!(server.json(&["describe-lane", "mail"]).await["fair"], true);
     assert_eq!(server.json(&["lane", "fair", "mail", "--off"]).await["fair"], false);
@@ -86,7 +86,7 @@ async fn a_group_is_cancelled_in_one_namespace_and_a_start_deadline_is_explained
     assert_eq!(cancelled.data.trim(), "cancelled: 1");
     server.run(&["cancel-all", "--group", ""]).await.says(1, "group");
     server.run(&["submit", "sync", "--start-by", "soon"]).await.says(1, "--start-by");
-    server.run(&["submit", "sync", "--start-within", "0s"]).await.says(1, "nothing starts within 0");
+    server.run(&["submit", "sync", "--start-within", "0s"]).await.says(1, "must be greater than 0");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -25,10 +25,12 @@ fn counts(shown: &Value) -> [u64; 2] {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fault_or_a_dry_run_submits_nothing() {
     let (server, (_port, dead)) = (Server::start().await, nobody());
-    submit(&server, "", &("{}\n".repeat(1500) + "{")).await.says(1, "line 1501: it is not JSON");
-    submit(&server, "--key-field id", "id,to\n1,a\n,b").await.says(1, "line 3: its key");
-    submit(&server, r#"--policy {"dedup_window_ms":0}"#, "{}").await.says(1, "its keys must last");
-    submit(&server, "--key-field id", &format!("id\na\n{}", "x".repeat(247))).await.says(1, "line 3: its key has 247");
+    submit(&server, "", &("{}\n".repeat(1500) + "{")).await.says(1, "line 1501: not JSON");
+    submit(&server, "--key-field id", "id,to\n1,a\n,b").await.says(1, "line 3: the row's key");
+    submit(&server, r#"--policy {"dedup_window_ms":0}"#, "{}").await.says(1, "would run rows twice");
+    submit(&server, "--key-field id", &format!("id\na\n{}", "x".repeat(247)))
+        .await
+        .says(1, "line 3: the row's key has 247");
     submit(&server, "--tag bad=1", "\n{}").await.says(1, "stopped at line 2");
     submit(&server, &format!("--url {dead}"), "{}").await.says(1, "cannot be reached");
     server.run(&["submit", "mail", "--payload", "1", "--dry-run"]).await.says(1, "--file");
@@ -53,7 +55,9 @@ async fn a_row_is_known_by_its_file_and_number_or_by_its_field() {
         assert_eq!(counts(&submit(&server, &format!("--json {options}"), text).await.json()), expected, "{text}");
     }
     submit(&server, "--key-field id", "id,to\n6,c\n6,d\n").await.says(1, "line 3: line 2 has the key `6` too");
-    submit(&server, "--key-field id", "id,to\n9,c\n9,c\n7,d\n").await.says(1, "line 4: its key stands for");
+    submit(&server, "--key-field id", "id,to\n9,c\n9,c\n7,d\n")
+        .await
+        .says(1, "line 4: the row's idempotency key belongs to");
     assert_eq!(count(&server).await, 8);
     assert_eq!(server.json(&["submit", "mail", "--singleton", "7"]).await["outcome"], "created");
 }

@@ -39,14 +39,18 @@ async fn a_submission_that_cannot_be_changes_nothing() {
         (&["--policy", r#"{"retry_policy": {"retries": 5}}"#], "invalid_policy_json", "did you mean `max_retries`"),
         (&["--priority", "-10"], "invalid_input", "9000"),
         (&["--at", "1799136000"], "invalid_input", "2027-01-05T08:00:00.000Z as seconds"),
-        (&["--at", "2027-01-05 09:00"], "invalid_input", "has no offset"),
+        (&["--at", "2027-01-05 09:00"], "invalid_input", "has no UTC offset"),
         (&["--in", "10"], "invalid_input", "with a unit"),
         (
             &["--policy", r#"{"routing_requirements": {"required_capabilities": ["a b"]}}"#],
             "invalid_capabilities",
             "invalid_capabilities: ",
         ),
-        (&["--payload-file", large.to_str().unwrap()], "invalid_input", "invalid_input: payload over 1048576 bytes"),
+        (
+            &["--payload-file", large.to_str().unwrap()],
+            "invalid_input",
+            "invalid_input: the payload exceeds the limit of 1048576 bytes",
+        ),
         (&["--lane", "a\nlane"], "invalid_input", "invalid_input: lane_id: "),
         (&["--namespace", ""], "invalid_input", "invalid_input: namespace: "),
     ] {

@@ -13,7 +13,7 @@ async fn the_ids_of_a_search_feed_other_commands() {
     let second = server.submit(&["drop"]).await;
     let ids = server.run(&["search", "--kind", "drop", "-o", "ids"]).await.data;
     assert_eq!(ids.lines().filter(|id| id.starts_with("fp")).count(), 2, "{ids}");
-    server.run(&["search", "--limit", "1", "-o", "ids"]).await.says(0, "the list is not whole");
+    server.run(&["search", "--limit", "1", "-o", "ids"]).await.says(0, "the list is incomplete");
     let lines = server.run(&["list", "-o", "jsonl"]).await.data;
     assert_eq!(
         lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect::<Vec<Value>>(),
@@ -45,8 +45,8 @@ async fn without_a_server_the_other_ids_are_not_tried() {
     let (_port, nobody) = nobody();
     let ids: Vec<_> = (10..30).map(|partition| UNKNOWN.replace("fp1", &format!("fp{partition}"))).collect();
     let ended = fed(command(&["replay", "--stdin", "--url", &nobody]), ids.join("\n").as_bytes()).await;
-    ended.says(1, "16 of 20 failed, and 4 from fp26-");
-    ended.says(1, "`leasehold dev` starts a server");
+    ended.says(1, "16 of 20 failed, and the remaining 4 were not tried, starting at fp26-");
+    ended.says(1, "start a server with `leasehold dev`");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -35,13 +35,13 @@ async fn a_token_goes_only_to_its_own_address_and_a_protected_profile_needs_a_ye
     assert_eq!(say("search --json").await.json()["items"].as_array().unwrap().len(), 1, "{id}");
     say("bulk cancel --kind mail --dry-run").await.says(0, "");
 
-    say(&format!("search --url {other_url}")).await.says(1, "give the server's token");
+    say(&format!("search --url {other_url}")).await.says(1, "pass an API key or the server's token");
     let mut elsewhere = at_home("--profile bare search");
     elsewhere.envs([("LEASEHOLD_URL", url.as_str()), ("LEASEHOLD_TOKEN", ROOT)]);
-    run(elsewhere).await.says(1, "give the server's token");
-    say(&format!("search --profile prod --url {other_url}")).await.says(2, "give one");
+    run(elsewhere).await.says(1, "pass an API key or the server's token");
+    say(&format!("search --profile prod --url {other_url}")).await.says(2, "cannot be used together");
     say("search --profile=").await.says(1, "no profile is named");
-    say("--profile prod migrate").await.says(2, "takes no --profile");
+    say("--profile prod migrate").await.says(2, "does not accept --profile");
 
     say("profile remove prod").await.says(0, "");
     let left = say("profile list --json").await.json();

@@ -48,7 +48,9 @@ async fn a_file_declares_the_same_set_however_it_is_saved() {
     apply(b"").await.says(1, "`owner` and `schedules`");
     assert!(apply(br#"{"owner": "billing", "schedules": []}"#).await.data.contains("retired"));
     apply(plain.as_bytes()).await.says(1, "to roll back");
-    apply(plain.replace("billing", "billing ").as_bytes()).await.says(0, "warning: 'billing :a' has white space");
+    apply(plain.replace("billing", "billing ").as_bytes())
+        .await
+        .says(0, "warning: 'billing :a' has leading or trailing white space");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,7 +14,7 @@ async fn the_commands_that_explain_offers_run_in_a_shell_and_clear_the_way() {
     let id = server.submit(&["mail", &format!("--lane={lane}"), "--in", "1h", "--policy", &policy]).await;
     server.json(&["hold", &id, "--reason", "\u{1b}[2J"]).await;
     server.run(&["lane", "pause", "--", lane]).await.says(0, "");
-    assert!(server.run(&["explain", &id]).await.data.contains(r"1. held: an operator holds it: \u{1b}[2J"));
+    assert!(server.run(&["explain", &id]).await.data.contains(r"1. held: an operator has put it on hold: \u{1b}[2J"));
     for cause in ["held", "delayed", "lane_paused", "budget_spent", "no_worker"] {
         let first = &server.json(&["explain", &id]).await["blockers"][0];
         assert_eq!(first["cause"], cause);
@@ -32,16 +32,16 @@ async fn a_bulk_change_needs_a_yes_and_a_search_finds_its_work() {
     for kind in ["mail", "mail", "other"] {
         server.submit(&[kind]).await;
     }
-    server.run(&["bulk", "cancel", "--yes"]).await.says(1, "filter: it is empty");
-    server.run(&["bulk", "cancel", "--kind", "mail"]).await.says(1, "--yes changes all 2");
+    server.run(&["bulk", "cancel", "--yes"]).await.says(1, "filter: a bulk job needs at least one condition");
+    server.run(&["bulk", "cancel", "--kind", "mail"]).await.says(1, "pass --yes to change all 2");
     assert_eq!(server.json(&["bulk", "cancel", "--kind", "mail", "--dry-run", "--yes"]).await["matched"], 2);
     let report = server.json(&["bulk", "cancel", "--kind", "mail", "--reason", "typo", "--yes"]).await;
     assert_eq!(report["changed"], 2);
     assert_eq!(server.json(&["bulk", "list"]).await["items"], json!([report]));
     let found = server.run(&["search", "--state", "cancelled", "--since", "2h", "--limit", "1"]).await;
-    found.says(0, "go on with --cursor=fp");
+    found.says(0, "continue with --cursor=fp");
     assert!(found.data.lines().count() == 2 && found.data.ends_with("typo\n"), "{found:?}");
-    server.run(&["search", "--error", "TYPO"]).await.says(0, "write '(?i)' before the text");
+    server.run(&["search", "--error", "TYPO"]).await.says(0, "put '(?i)' before the text");
     assert_eq!(
         server.json(&["bulk", "replay", "--state", "ended", "--error", "(?i)TYPO", "--yes"]).await["changed"],
         2

@@ -43,5 +43,5 @@ async fn open_prints_the_page_even_if_no_browser_starts() {
     execution.says(0, "cannot be started");
     assert_eq!(execution.data, format!("{url}/ui/executions/fp7-{UUID}\n"));
     assert_eq!(open(UUID).await.data, format!("{url}/ui/flows/{UUID}\n"));
-    open("../login").await.says(1, "neither an execution");
+    open("../login").await.says(1, "expected an execution id");
 }

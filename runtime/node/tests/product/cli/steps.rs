@@ -76,7 +76,10 @@ async fn a_replay_warns_of_the_steps_that_it_skips_and_a_traceback_keeps_its_lin
         shown.contains("    in publish\\u{1b}\n") && !shown.contains("\\n") && !shown.contains("Refused: Refused"),
         "{shown}"
     );
-    server.run(&["replay", &id]).await.says(0, "repeats the undone \"create\" but not the later \"firewall\"");
+    server
+        .run(&["replay", &id])
+        .await
+        .says(0, "repeats the undone steps \"create\" but skips the later steps \"firewall\"");
 }
 
 #[tokio::test(flavor = "multi_thread")]

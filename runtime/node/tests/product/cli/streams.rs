@@ -69,7 +69,7 @@ async fn the_text_lacks_a_delayed_try_and_a_pipe_gets_a_note_of_it() {
     let text = server.run(&["tail", &id, "--text"]).await;
     assert_eq!((text.code, text.data.split_at(128 << 10).1), (Some(0), "try 1;"));
     let all = server.run(&["tail", &id]).await;
-    all.says(0, "the output of step \"talk\" is withdrawn");
+    all.says(0, "the earlier output of step \"talk\" is no longer valid");
     assert_eq!(all.data.trim_start_matches('x'), "try 0;try 1;");
 }
 
@@ -82,7 +82,8 @@ async fn trimmed_payloads_are_an_error_and_trimmed_patches_are_not() {
         Ok::<_, HandlerError>(())
     };
     let _worker = server.node.worker("talker").on("talk", handler).start().await.unwrap();
-    for (kept, code, note, data) in [(3, 0, "6 frames were trimmed", "abc"), (1, 1, "lacks 2 durable frames", "c")] {
+    for (kept, code, note, data) in [(3, 0, "6 frames were trimmed", "abc"), (1, 1, "is missing 2 durable frames", "c")]
+    {
         let policy = json!({"stream_policy": {"retention_maxlen": kept}}).to_string();
         let id = server.submit(&["talk", "--policy", &policy]).await;
         server.run(&["tail", &id, "--json"]).await.says(0, "");

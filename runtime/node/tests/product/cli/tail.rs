@@ -16,7 +16,7 @@ async fn tail_prints_text_as_text_resumes_and_ends_with_its_reader() {
     server.json(&["release-hold", &id]).await;
     let later = server.run(&["tail", "--no-follow", "--from", last["cursor"].as_str().unwrap()]).await.data;
     assert!(later.lines().count() == 1 && later.contains("hold_released"), "{later}");
-    server.run(&["tail", "--from", "yesterday"]).await.says(1, "now, start");
+    server.run(&["tail", "--from", "yesterday"]).await.says(1, "`now`, `start`");
 
     let (_, closed) = std::io::pipe().unwrap();
     let tail = command(&["tail", "--from", "start", "--url", &server.url()]).stdout(closed).spawn().unwrap();

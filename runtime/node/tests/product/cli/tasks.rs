@@ -21,7 +21,7 @@ async fn declared() -> Server {
 async fn a_submit_warns_where_it_differs_from_its_task() {
     let server = declared().await;
     assert!(server.run(&["tasks"]).await.data.contains("3        Gets a page."));
-    server.run(&["submit", "fetch"]).await.says(0, "in lane (declared: web), retries, quota; --as-declared");
+    server.run(&["submit", "fetch"]).await.says(0, "in lane (declared: web), retries, quota; add --as-declared");
     let nearly = server.json(&["submit", "fetch", "--lane", "web", "--policy", r#"{"max_retries": 3}"#]).await;
     assert!(nearly["warnings"][0].as_str().unwrap().contains("fetch in quota;"), "{nearly}");
     server.run(&["submit", "mail", "--namespace", "shop"]).await.says(0, "lane (declared: eu, us)");
@@ -79,7 +79,7 @@ async fn the_declaration_of_a_tenant_does_not_hide_that_of_the_default_namespace
 async fn explain_names_the_lane_of_a_waiting_kind_and_a_missing_handler() {
     let server = declared().await;
     let id = server.submit(&["fetch"]).await;
-    assert!(server.run(&["explain", &id]).await.data.contains("its kind is served in lane web"));
+    assert!(server.run(&["explain", &id]).await.data.contains("workers handle this kind of task in lane web"));
     let held = claim(&server).await;
     server.node.engine().decline_task(DeclineTask::new(held.execution_id, held.fence())).await.unwrap();
     let shown = server.run(&["explain", &id]).await.data;

@@ -37,9 +37,9 @@ async fn a_server_that_cannot_be_trusted_gets_no_request() {
     let (own, other) = (Authority::new().unwrap(), Authority::for_names(&["other.invalid"]).unwrap());
     let (url, misnamed) = (front(&server, &own).await, front(&server, &other).await);
     for (url, ca_file, cause) in [
-        (&url, None, "no trusted authority"),
-        (&url, Some(other.certificate()), "no trusted authority"),
-        (&misnamed, Some(other.certificate()), "for another name"),
+        (&url, None, "not signed by a trusted CA"),
+        (&url, Some(other.certificate()), "not signed by a trusted CA"),
+        (&misnamed, Some(other.certificate()), "for another host name"),
         (&url, Some(own.server_key()), "contains no valid certificate"),
         (&url, Some(own.certificate().with_extension("none")), "does not exist"),
         (&format!("https://{}", server.address), None, "does not speak TLS"),

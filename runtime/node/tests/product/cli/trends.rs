@@ -27,7 +27,7 @@ async fn equal_failures_are_one_row_whose_command_finds_them() {
     let words: Vec<_> = verb.split(' ').chain(options.iter().map(String::as_str)).chain(["--dry-run"]).collect();
     assert_eq!(server.json(&words).await["matched"], 2, "{line}");
     server.run(&["bulk", "cancel", "--tag", "a.customer=7", "--tag", "a.region=eu"]).await.says(2, "multiple times");
-    server.run(&["search", "--error", "(?group)1"]).await.says(1, "16 digits");
+    server.run(&["search", "--error", "(?group)1"]).await.says(1, "16 hexadecimal digits");
     let kinds = server.run(&["kinds"]).await.data;
     let row: Vec<_> = kinds.lines().nth(1).unwrap().split_whitespace().take(7).collect();
     assert_eq!(row, ["mail", "default", "default", "2", "0", "2", "0"]);

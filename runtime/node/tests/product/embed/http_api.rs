@@ -129,7 +129,7 @@ async fn a_merge_keeps_the_routes_state_and_fallback_of_the_application() {
 #[tokio::test]
 async fn invalid_tokens_and_hosts_are_rejected() {
     let node = node().await;
-    for (token, cause) in [("", "the token is empty"), ("secret\n", "not printable")] {
+    for (token, cause) in [("", "the token is empty"), ("secret\n", "only printable")] {
         assert!(HttpApi::new(&node, token).unwrap_err().to_string().contains(cause));
     }
     assert!(HttpApi::insecure(&node).hosts(&["http://shop"]).unwrap_err().to_string().contains("http://shop"));

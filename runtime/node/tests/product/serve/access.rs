@@ -114,7 +114,10 @@ async fn a_setting_of_access_that_cannot_work_is_refused_with_its_key() {
         (format!("{proxy}{GRANT}"), "http.token: not set"),
         (format!("{TOKEN}{proxy}"), "access.grant: not set"),
         (format!("{TOKEN}{GRANT}"), "access.proxy.from: must be set"),
-        (format!("{TOKEN}{proxy}{GRANT}").replace("10.0.0.1", "proxy"), "access.proxy: from: \"proxy\" is no address"),
+        (
+            format!("{TOKEN}{proxy}{GRANT}").replace("10.0.0.1", "proxy"),
+            "access.proxy: from: \"proxy\" is not an IP address",
+        ),
         (format!("{TOKEN}{proxy}{GRANT}").replace("operator", "boss"), "access.grant, number 1: role"),
         ("[dashboard]\nprefix = \"/v1/ui\"\n".to_owned(), "conflicts with the API's paths"),
         ("[dashboard]\nframe_ancestors = [\"a; script-src *\"]\n".to_owned(), "frame_ancestors"),

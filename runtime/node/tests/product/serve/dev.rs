@@ -54,7 +54,7 @@ async fn a_test_server_waits_for_work_and_keeps_or_drops_the_leases_that_are_nam
 
     for (body, cause) in [
         (json!({"by": 1}), "by_ms"),
-        (json!({"by_ms": 1, "to_ms": 1}), "send one"),
+        (json!({"by_ms": 1, "to_ms": 1}), "give only one"),
         (json!({"by_ms": u64::MAX}), "clock cannot go past"),
         (json!({"wait_ms": 25_001}), "25000"),
         (json!({"until": "fp0-00000000-0000-0000-0000-000000000001"}), "not_found"),

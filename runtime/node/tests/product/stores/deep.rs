@@ -41,7 +41,7 @@ async fn damage_is_mended(site: Site, damage: &'static str, repair: &'static str
     let wrong: u32 = counts(&found).strip_suffix(" wrong, 1 unreadable").unwrap().parse().unwrap();
     assert!(wrong > 32, "{found:#}");
     let found = doctor(&site, &url, &["--deep", "--mend"]).await;
-    assert_eq!(counts(&found), format!("{wrong} wrong, {wrong} mended, 1 unreadable"));
+    assert_eq!(counts(&found), format!("{wrong} wrong, {wrong} repaired, 1 unreadable"));
     assert_eq!(found["indexes"]["verdict"], "failure");
     write(&site, repair).await;
     // A partition that could not load is taken again with the next heartbeat.

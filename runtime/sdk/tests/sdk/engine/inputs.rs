@@ -14,7 +14,7 @@ async fn a_mistaken_argument_is_refused_alone_in_a_flow_and_for_the_inbox() {
     for (submission, cause) in [
         (new().priority(-10), "9000"),
         (new().priority(9001), "9000"),
-        (new().keep_for(std::time::Duration::ZERO), "below 1 s"),
+        (new().keep_for(std::time::Duration::ZERO), "below the minimum of 1 s"),
         (new().delay_until(SECONDS), "as seconds"),
         (new().deadline_at(SECONDS), "as seconds"),
         (new().policy_json(r#"{"retry_policy": {"retries": 5}}"#), "did you mean `max_retries`"),

@@ -72,7 +72,7 @@ async fn a_wrong_key_is_refused_with_its_remedy() {
     let rig = Rig::start().await;
     let submit = || rig.client.submit("sync", "");
     for (submission, remedy) in [
-        (submit().singleton(""), "singleton: the key has 0 bytes; give 1 to 251"),
+        (submit().singleton(""), "singleton: the key has 0 bytes; with this task kind it must have 1 to 251"),
         (submit().replacing("x".repeat(252)), "replacing: the key has 252 bytes"),
         (submit().singleton("a").debounce("a", SECOND), "singleton and debounce cannot be combined"),
         (submit().replacing("a").idempotency_key("b"), "replacing and idempotency_key cannot be combined"),

@@ -49,7 +49,7 @@ async fn a_wrong_schedule_or_worker_starts_and_declares_nothing() {
     let rig = Rig::start().await;
     for (worker, second, words) in [
         (rig.worker(), Schedule::cron("b", "0 0 30 2 *").submit("x", &()), "never matches"),
-        (rig.worker(), daily("a"), "a is taken"),
+        (rig.worker(), daily("a"), "a appears more than once"),
         (rig.worker(), daily("b").lane(""), "schedule b: lane"),
         (rig.worker(), daily("b").ends_at(TimestampMs(1_800_000_000)), "as seconds"),
         (rig.worker(), daily("b").namespace("other"), "must use the same namespace"),

@@ -17,7 +17,7 @@ async fn all_nodes_reach_the_one_actor_at_the_owner() {
     let seen = ask(&rig.nodes[1], &key, Local).seen().await;
     assert_eq!((seen.items, seen.node, shop.living()), (vec![0, 1, 2], 1, 1));
     assert!(ask(&rig.nodes[0], &key, Local).failed().await.contains("cannot be sent to another node"));
-    assert!(ask(&rig.nodes[0], &key, Panic).failed().await.contains("has panicked"));
+    assert!(ask(&rig.nodes[0], &key, Panic).failed().await.contains("panicked"));
     let unknown = rig.nodes[0].client.actor::<CartMsg>("basket", &key).tell(Add(1)).await.unwrap_err();
     assert!(unknown.to_string().contains(r#"has not registered "basket""#), "{unknown}");
 }

@@ -31,7 +31,7 @@ async fn a_panic_fails_its_message_and_those_behind_it_get_a_new_actor() {
     let (shop, node) = (Shop::open(&rig, ActorOptions::default()), &rig.nodes[0]);
     let [before, panic, behind] = [Add(1), Panic, Add(2)].map(|message| ask(node, "a", message));
     assert_eq!(before.seen().await.items, [1]);
-    assert!(panic.failed().await.contains(r#""cart" of the key "a" has panicked"#));
+    assert!(panic.failed().await.contains(r#""cart" with the key "a" panicked"#));
     assert_eq!((behind.seen().await.items, shop.living()), (vec![2], 1));
     let tree = node.engine.describe_supervision(DescribeSupervision::default()).await.unwrap();
     let row = tree.items.into_iter().find(|row| row.kind == "partition/worker/keyed_actor").unwrap();
@@ -103,15 +103,19 @@ async fn mistakes_are_refused_by_name() {
     let (rig, mut options) = (Rig::start(1).await, ActorOptions::default());
     let (shop, node) = (Shop::open(&rig, options), &rig.nodes[0]);
     let long = "k".repeat(257);
-    for (kind, key, text) in [("cart", "", "key: 0 bytes"), ("cart", &long, "key: 257"), ("cart", "a", "cannot read")] {
+    for (kind, key, text) in [
+        ("cart", "", "key: must be 1 to 256 bytes long, but has 0 bytes"),
+        ("cart", &long, "but has 257 bytes"),
+        ("cart", "a", "cannot decode"),
+    ] {
         let error = node.client.actor::<Ping>(kind, key).ask(Ping, PATIENCE).await.unwrap_err();
         assert!(error.code() == "invalid_input" && error.to_string().contains(text), "{error}");
     }
     assert_eq!(shop.living(), 0);
     let actors = Actors::new(node.engine.clone());
-    assert!(actors.on("cart", |_| Pong).unwrap_err().to_string().contains("registered already"));
+    assert!(actors.on("cart", |_| Pong).unwrap_err().to_string().contains("already registered"));
     options.mailbox = 0;
-    assert!(actors.on_with("pong", options, |_| Pong).unwrap_err().to_string().contains("mailbox: 0"));
+    assert!(actors.on_with("pong", options, |_| Pong).unwrap_err().to_string().contains("mailbox: must be from 1"));
     actors.on("pong", |_| Pong).unwrap();
     node.client.actor::<Ping>("pong", "a").ask(Ping, Duration::MAX).await.unwrap();
 }

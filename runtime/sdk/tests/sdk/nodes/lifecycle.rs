@@ -363,7 +363,7 @@ async fn a_stop_hook_that_fails_or_hangs_is_reported_and_blocks_nothing() {
     pass(SECOND).await;
     database.hangs.store(false, Ordering::SeqCst);
     read(&rig.nodes[0], &key).await;
-    log.has(1, &["stop hook", "took too long"]);
+    log.has(1, &["stop hook", "timed out"]);
 
     for fault in [&database.is_down, &database.hangs] {
         read(&rig.nodes[0], &key).await;

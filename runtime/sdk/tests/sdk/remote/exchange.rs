@@ -198,12 +198,12 @@ async fn a_request_beyond_its_bounds_changes_nothing() {
     let row = site.claimed("a", 1).await.remove(0);
     let with = |count, size: u64| format!("{}\x1eab", json!({"completions": vec![json!([row[1], size, null]); count]}));
     for (body, cause) in [
-        (with(1, 1), "name 1 bytes"),
-        (with(1, 3), "name 3 bytes"),
-        (with(2, u64::MAX), "and 2 follow"),
-        (with(513, 0), "items: 513"),
+        (with(1, 1), "add up to 1 bytes"),
+        (with(1, 3), "add up to 3 bytes"),
+        (with(2, u64::MAX), "but 2 bytes were sent"),
+        (with(513, 0), "items: must be from 0 to 512, but is 513"),
         (with(1, 2) + &"c".repeat(3 << 19), "payload_too_large"),
-        (json!({"items": [poll("l", 0), poll("l", 0)]}).to_string(), "poll_tasks: 2"),
+        (json!({"items": [poll("l", 0), poll("l", 0)]}).to_string(), "poll_tasks: must be from 0 to 1, but is 2"),
         (json!({"items": [poll("l", 1), {"renew": {}}]}).to_string(), "cannot wait"),
     ] {
         let answer = site.post(PATH, body).await.to_string();

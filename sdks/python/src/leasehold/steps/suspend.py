@@ -42,7 +42,7 @@ class Suspension:
             try:
                 task["suspension"] = await self._read()
             except LeaseholdError as error:
-                run.end(later(self._lease, f"its suspension cannot be read: {error}"))
+                run.end(later(self._lease, f"cannot read the execution's suspension: {error}"))
             finally:
                 run.end_body(self)
         self._known = outcome_of(task.get("suspension"), step.key())
@@ -87,7 +87,7 @@ class Suspension:
             kind = Transient if is_outage(refusal) or refusal.status in (401, 403) else Permanent
             raise kind(str(refusal), category="wait_refused") from None
         if outcome is None:
-            raise Transient("the signals that ended the wait are gone", category="wait_refused")
+            raise Transient("the signals that ended the wait are no longer stored", category="wait_refused")
         return storable(outcome, Any, self._lease.codec)
 
     async def _suspend(self, pointer: str) -> Json | None:
@@ -189,7 +189,8 @@ class Suspension:
                 return dict(await self._lease.call("suspend", request))
             except Refused as refusal:
                 if refusal.cause == "unknown_field" and refusal.field == "subject" and request.pop("subject", None):
-                    self._lease.warn_once("", "%s waits without its subject, as the server is too old; upgrade it")
+                    warning = "%s: the wait's subject is ignored, because the server is too old; upgrade the server"
+                    self._lease.warn_once("", warning)
                     continue
                 if refusal.cause != "timeout_in_past":
                     raise

@@ -152,6 +152,6 @@ async fn many_deadlocks_of_told_transfers_are_a_warning_and_no_failure() {
     let offers: Vec<_> = (0..10).map(|from| (from, (from ^ 1, 5))).collect();
     transfer_all(&rig, rig.worker().method_with_steps(OFFER, offer), &offers).await;
     let found = rig.engine.list_findings(ListFindings::default()).await.unwrap().items;
-    assert!(found.iter().any(|one| one.summary.contains("has met a deadlock")), "{found:?}");
+    assert!(found.iter().any(|one| one.summary.contains("has deadlocked")), "{found:?}");
     assert!(found.iter().all(|one| one.severity != Severity::Failure), "{found:?}");
 }

@@ -43,7 +43,7 @@ async fn the_messages_of_steps_and_methods_run_once_under_one_idempotency_key() 
         let refused = steps.spawn("task", Child::json("task", &0).idempotency_key("k")).await.unwrap_err();
         assert!(refused.reason.contains("only supported on messages to actors"), "{refused}");
         let undone = steps.ask("undone", List::at("a"), PUSH, 0).idempotency_key("u").undo(PUSH).await.unwrap_err();
-        assert!(undone.reason.contains("no undo"), "{undone}");
+        assert!(undone.reason.contains("both an idempotency key and an undo"), "{undone}");
         steps.ask("relay", List::at("b"), ACT, item).no_undo().await?;
         Ok(Json(steps.ask("ask", List::at("a"), PUSH, item).idempotency_key("k").no_undo().await?))
     }
