@@ -138,7 +138,8 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
     return new Attempt(site, { ...first, body }, {}).make(async () => {
       const ended = isKnown ? last : suspend(site, wait, pointer, interruptedId(await last, pointer));
       const kept = keep(await ended, pointer);
-      if (!kept) throw new Transient("the signals that ended the wait are no longer stored", { category: "wait_refused" });
+      if (!kept)
+        throw new Transient("the signals that ended the wait are no longer stored", { category: "wait_refused" });
       return resultEntry(site, encodeValue(site, kept), {});
     });
   };
