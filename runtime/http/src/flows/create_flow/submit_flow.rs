@@ -164,7 +164,7 @@ mod tests {
             [("a", "cycle_detected", "b after a after b"), ("c", "self_referencing_edge", "c after c")]
         {
             let members = json!([member("a", &[]), member("b", &["a"]), member("c", &[after])]);
-            let message = format!("members wait in a circle: {circle}; remove one dependency");
+            let message = format!("the dependencies form a cycle: {circle}; remove one dependency");
             let answer = submit(&api, members, closing.clone()).await;
             assert_eq!(answer.body, json!({"error": code, "code": code, "message": message}));
         }
