@@ -206,7 +206,7 @@ impl Router {
         let count = self.flow_count();
         if partition.index >= count && matches!(first, Command::CreateExecution(_)) {
             let detail = format!(
-                "execution_id: partition {} does not exist; the store has {count} flow partitions",
+                "execution_id: there is no partition {}; the store has {count} flow partitions",
                 partition.index
             );
             return Err(EngineError::invalid_input(detail));

@@ -108,7 +108,7 @@ pub async fn create(
     let count: Option<i64> = row.try_get(1).map_err(failed)?;
     let count = count.unwrap_or(0);
     Err(EngineError::invalid_input(format!(
-        "execution_id: partition {} does not exist; the store has {count} flow partitions",
+        "execution_id: there is no partition {}; the store has {count} flow partitions",
         id.partition()
     )))
 }

@@ -70,7 +70,7 @@ pub async fn create(connection: &mut SqliteConnection, create: &CreateExecution)
     let row = sqlx::query(PARTITIONS).fetch_optional(&mut *connection).await.map_err(|error| failed(&error))?;
     let count: i64 = row.map(|row| row.try_get(0)).transpose().map_err(|error| failed(&error))?.unwrap_or(0);
     Err(EngineError::invalid_input(format!(
-        "execution_id: partition {} does not exist; the store has {count} flow partitions",
+        "execution_id: there is no partition {}; the store has {count} flow partitions",
         id.partition()
     )))
 }
