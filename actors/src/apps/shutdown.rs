@@ -64,7 +64,11 @@ impl EngineHandle {
             // Finishing is safer than forwarding: the next owner may run another version, or be stopping too.
             keyed::finish_messages(self, grace / 4).await;
             if let Err(error) = self.leave_cluster(time_left()).await {
-                tracing::warn!(%error, "some partitions were not handed over; other nodes take them after the shutdown");
+                tracing::warn!(
+                    %error,
+                    "some partitions were not handed over; other nodes will take over those partitions after this \
+                     node stops, so their executions may be delayed"
+                );
             }
         };
         let (fleets, ()) = join(self.drain_fleets(grace), leave).await;

@@ -80,7 +80,11 @@ impl FailureLog {
     pub(crate) fn flush(&self) {
         let Sums { failed, lapsed, workers, partitions_lost } = std::mem::take(&mut *self.sums());
         if failed > FAILURES_NAMED {
-            tracing::warn!(count = failed - FAILURES_NAMED, "more executions failed permanently");
+            tracing::warn!(
+                count = failed - FAILURES_NAMED,
+                "more executions failed permanently than were logged individually; list them with `leasehold search \
+                 --state failed`"
+            );
         }
         if lapsed > 0 {
             tracing::warn!(count = lapsed, ?workers, "leases expired because their workers stopped renewing them");

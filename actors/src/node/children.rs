@@ -66,7 +66,8 @@ impl NodeState {
             tracing::error!(
                 %partition,
                 cause,
-                "released a partition after too many failures; the next heartbeat acquires it again"
+                "released a partition after too many failures; its executions will wait until a node acquires the \
+                 partition again, which happens automatically"
             );
         } else {
             self.send_after(pause, myself, NodeMsg::Retake);

@@ -236,7 +236,11 @@ impl NodeState {
                     if let Some(node) = node
                         && let Err(error) = env.tasks.guard(Role::Ownership, env.backend.bury_node(node, true)).await
                     {
-                        tracing::warn!(%error, "could not release the node's lease; it will expire instead");
+                        tracing::warn!(
+                            %error,
+                            "could not release the node's lease; other nodes can take over this node's partitions \
+                             only after the lease expires"
+                        );
                     }
                     // Whoever asked may have gone.
                     port.send(()).unwrap_or(());
@@ -291,7 +295,10 @@ impl NodeState {
         let incarnation = match Incarnation::start(&self.args, myself, node, nonce).await {
             Ok(incarnation) => self.incarnation.insert(incarnation),
             Err(error) => {
-                tracing::error!(%error, "a node's actors could not start");
+                tracing::error!(
+                    %error,
+                    "the node's internal components could not start, so the node cannot process executions yet"
+                );
                 return self.begin_failed(myself, StoreError::busy(error.to_string()));
             }
         };
@@ -340,7 +347,11 @@ impl NodeState {
         }
         for taken in taken {
             if let Err(error) = incarnation.serve(&self.args, myself, taken).await {
-                tracing::error!(partition = %taken.partition, %error, "a partition's actor could not start");
+                tracing::error!(
+                    partition = %taken.partition,
+                    %error,
+                    "could not start serving a partition, so its executions cannot make progress for now"
+                );
             }
         }
         // What waited in the inbox for these partitions can be taken in now.

@@ -20,7 +20,7 @@ pub(crate) type Job = BoxFuture<'static, ()>;
 pub(crate) fn ended(event: SupervisionEvent) -> Option<(ActorId, String)> {
     match event {
         SupervisionEvent::ActorFailed(cell, error) => {
-            tracing::error!(%error, "an actor has failed");
+            tracing::error!(%error, "an internal component of the node has failed");
             Some((cell.get_id(), error.to_string()))
         }
         SupervisionEvent::ActorTerminated(cell, _, reason) => Some((cell.get_id(), reason.unwrap_or_default())),

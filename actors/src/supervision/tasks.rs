@@ -140,7 +140,7 @@ impl Scope {
             kind = role.path(),
             partition = partition.map(tracing::field::display),
             cause,
-            "a task panicked"
+            "a background operation of the node panicked"
         );
         self.0.tree.fail(role, partition, &cause);
         cause

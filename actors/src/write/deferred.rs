@@ -34,7 +34,10 @@ pub(crate) async fn deliver(
     intents: &[Arc<Intent>],
 ) -> EngineResult<()> {
     if !router.env().options.partitions.contains(home) {
-        tracing::warn!(partition = %home, "dropped a deferred command because its target partition does not exist");
+        tracing::warn!(
+            partition = %home,
+            "dropped an internal update between partitions because its target partition does not exist"
+        );
         return Ok(());
     }
 

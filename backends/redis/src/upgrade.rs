@@ -112,7 +112,7 @@ impl Upgrade for RedisBackend {
                 tracing::warn!(
                     %partition,
                     %error,
-                    "a damaged execution is not indexed; the upgrade continues. Run `leasehold doctor --deep` \
+                    "a damaged execution was not indexed; the upgrade will continue. Run `leasehold doctor --deep` \
                      afterwards"
                 );
                 None

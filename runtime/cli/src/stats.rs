@@ -54,13 +54,17 @@ impl StatsArgs {
             output::note(&format!("still counting: {counted} of {all} partitions are done, so counts may be too low"));
         }
         if stats.total.held > 0 {
-            output::note(&format!("{} of WAITING are held; see `leasehold search --held`", stats.total.held));
+            output::note(&format!(
+                "{} of the WAITING executions are on hold and will not start until released; see `leasehold search \
+                 --held`",
+                stats.total.held
+            ));
         }
         for (reason, count) in &stats.stuck {
-            output::note(&format!("stuck: {count} ({}); run `leasehold doctor --deep`", printable(reason)));
+            output::note(&format!("stuck executions: {count} ({}); run `leasehold doctor --deep`", printable(reason)));
         }
         if stats.next.is_some() {
-            output::note("more lanes follow; pass the last one as --cursor");
+            output::note("more lanes follow; to list them, pass the last lane's name as --cursor");
         }
         Ok(())
     }

@@ -43,7 +43,7 @@ impl StepsArgs {
             output::note(&format!("this execution is a child of {}", parent.plain()));
         }
         if page.floor > 1 {
-            output::note(&format!("a restart has deleted the entries before {}", page.floor));
+            output::note(&format!("a restart has deleted the journal entries before entry {}", page.floor));
         }
         if page.items.is_empty() {
             output::note(&format!("nothing to show; entries in the journal: {}", page.length));

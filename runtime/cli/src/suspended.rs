@@ -42,7 +42,7 @@ impl SuspendedArgs {
         }
         output::data(&table.to_string());
         if more {
-            output::note("there are more; raise --limit");
+            output::note("there are more suspended executions; raise --limit to list them");
         }
         Ok(())
     }

@@ -54,7 +54,7 @@ def test_a_body_that_a_task_group_cancels_is_stored_and_undone_or_named(leasehol
     start(leasehold, handler).wait()
     leasehold.advance()
     assert hotel.effects == ["booked", "undone"][: 1 + fails]
-    assert ("completes without step 'book'" in caplog.text) != fails
+    assert ("is completing without step 'book'" in caplog.text) != fails
 
 
 def test_a_transaction_that_commits_after_its_cancellation_is_stored(leasehold, hotel, tmp_path):

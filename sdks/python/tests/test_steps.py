@@ -290,7 +290,7 @@ def test_untaken_messages_are_logged_and_a_closed_topic_cannot_be_awaited(leaseh
     for topic in "item", "itme", "item", "go":
         runs[0].send(topic, 7)
     assert runs[0].result() == [7, 7]
-    assert "completes with 1 unread message(s) on the topic 'itme'" in caplog.text
+    assert "is completing with 1 unread message(s) on the topic 'itme'" in caplog.text
     runs[1].send("go")
     with pytest.raises(AssertionError, match="waits on the closed topic"):
         runs[1].result()
@@ -311,7 +311,7 @@ def test_close_leaves_an_unreadable_message_even_if_later_code_could_read_it(lea
         run.send("item", value)
     run.send("go")
     assert run.result() == [1, 3]
-    assert caplog.text.count("skips message") == caplog.text.count("1 unread message(s) on the topic 'item'") == 1
+    assert caplog.text.count("skipped message") == caplog.text.count("1 unread message(s) on the topic 'item'") == 1
 
 
 def test_a_result_that_loses_its_class_is_named_once(leasehold, caplog):

@@ -146,7 +146,8 @@ pub(crate) async fn await_actors(engine: &EngineHandle, request: &AwaitActors) -
         () = activity.phases.time_limit(&*engine.env.clock, FORWARDING_MAX), if !request.until_stopped => {
             tracing::warn!(
                 actor = ?request.actor,
-                "a keyed actor's handover timed out; the new owner no longer waits for it"
+                "a keyed actor's handover timed out; the actor may start on its new node before it has stopped on \
+                 this node"
             );
         }
     }

@@ -68,7 +68,7 @@ fn readable<T>(read: EngineResult<T>) -> EngineResult<Option<T>> {
     let note = |error: &EngineError| {
         tracing::warn!(
             %error,
-            "a bulk job could not read a flow, so it ignores the dependency order of the flow's members"
+            "a bulk job could not read a flow, so the job will ignore the dependency order of the flow's members"
         );
     };
     Ok(lasting(read)?.inspect_err(note).ok())

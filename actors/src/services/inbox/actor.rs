@@ -377,7 +377,7 @@ fn tell(number: i64, id: ExecutionId, reply: Reply) {
                 number,
                 execution = %id,
                 stands_for = %execution_id,
-                "an inbox entry was a duplicate submission"
+                "an inbox entry was a duplicate submission, so no new execution was created"
             );
         }
         Ok(AdmitOutcome::Refused { error }) => {
@@ -388,6 +388,11 @@ fn tell(number: i64, id: ExecutionId, reply: Reply) {
                 "a submission in the inbox was rejected; it will not run, so fix the cause and submit it again"
             );
         }
-        Err(other) => tracing::error!(number, execution = %id, ?other, "unexpected reply type for an inbox entry"),
+        Err(other) => tracing::error!(
+            number,
+            execution = %id,
+            ?other,
+            "unexpected reply type for an inbox entry; please report this bug"
+        ),
     }
 }

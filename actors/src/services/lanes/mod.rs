@@ -46,8 +46,8 @@ pub(crate) async fn set_lane_state(engine: &EngineHandle, args: SetLaneState) ->
         tracing::warn!(
             lane = %lane_id,
             %error,
-            "a lane's new state is stored, but not every partition has confirmed it yet; the change completes in the \
-             background"
+            "a lane's new state is stored, but not every partition has confirmed it yet; the change will complete in \
+             the background"
         );
         EngineError::OutcomeUnknown { op: "set_lane_state" }
     })?;

@@ -33,7 +33,7 @@ pub(crate) async fn set_lane_shares(engine: &EngineHandle, args: SetLaneShares) 
             lane = %order.lane_id,
             %error,
             "a lane's new fairness settings are stored, but not every partition has confirmed them yet; the change \
-             completes in the background"
+             will complete in the background"
         );
         EngineError::OutcomeUnknown { op: OP }
     })?;

@@ -142,7 +142,7 @@ pub(super) async fn spread(engine: &EngineHandle, id: QuotaPolicyId, pages: usiz
         tracing::warn!(
             quota_policy = %id,
             %error,
-            "could not update all quota keys; the remaining keys pick up the policy change later"
+            "could not update all quota keys; the remaining keys will pick up the policy change later"
         );
     }
 }

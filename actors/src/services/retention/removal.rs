@@ -36,7 +36,8 @@ pub(super) fn unless_corrupt<T: Default>(result: EngineResult<T>) -> EngineResul
         Err(error) if error.code() == "corruption" => {
             tracing::warn!(
                 %error,
-                "retention cannot remove a corrupt record and its neighbours; run `leasehold doctor --deep`"
+                "retention cannot remove a corrupt record or the records that were read in the same batch; run \
+                 `leasehold doctor --deep`"
             );
             Ok(T::default())
         }

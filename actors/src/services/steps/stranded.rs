@@ -44,7 +44,11 @@ pub(crate) async fn watch(engine: &EngineHandle) {
         }
 
         let is_clean = sweep(engine).await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "the search for stranded work failed, and will be retried");
+            tracing::warn!(
+                %error,
+                "could not check for workflows that are stuck because the store lost a child or its result; the \
+                 check will run again in about 5 minutes"
+            );
             false
         });
         swept_epoch = Some(head.epoch);
@@ -106,7 +110,11 @@ impl Sweep<'_> {
         if let Err(error) = &result
             && !std::mem::replace(&mut self.is_incomplete, true)
         {
-            tracing::warn!(%error, "the search for stranded work skips some executions, and will be retried");
+            tracing::warn!(
+                %error,
+                "could not check whether some workflows are stuck because the store lost a child or its result; the \
+                 check will run again in about 5 minutes"
+            );
         }
         result.ok()
     }

@@ -79,7 +79,11 @@ pub(crate) async fn run(engine: EngineHandle) {
             if std::mem::replace(&mut has_warned, true) {
                 tracing::debug!(%error, "building the tag index failed again");
             } else {
-                tracing::warn!(%error, "building the tag index failed and will be retried; searches scan until then");
+                tracing::warn!(
+                    %error,
+                    "building the tag index failed and will be retried; searches by tag will be slower until the \
+                     index is complete"
+                );
             }
         }
     }

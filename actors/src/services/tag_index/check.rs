@@ -51,7 +51,8 @@ pub(crate) async fn page(
             tracing::warn!(
                 partition = %check.partition,
                 %error,
-                "the tag index of a partition could not be checked; a record is damaged, so the check skips ahead"
+                "the tag index of a partition could not be checked; a record is damaged, so part of the index was \
+                 skipped"
             );
             None
         }

@@ -52,7 +52,7 @@ impl Wire {
         if let (false, Err(cut)) = (self.survey_fails.swap(found.is_err(), Relaxed), found) {
             tracing::warn!(
                 error = cut.text(),
-                "could not discover the store's current primary; the node uses the last known primary and keeps \
+                "could not discover the store's current primary; the node will use the last known primary and keep \
                  trying"
             );
         }

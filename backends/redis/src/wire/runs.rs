@@ -53,7 +53,8 @@ impl Runs {
         if met.get(address).is_some_and(|before| !run.continues(before)) {
             tracing::warn!(
                 address,
-                "the store's server has restarted or failed over; the node reconnects, but recent commits may be lost"
+                "the store's server has restarted or failed over; the node will reconnect, but recent commits may be \
+                 lost"
             );
             self.changed.store(true, Relaxed);
             self.retire_connections();

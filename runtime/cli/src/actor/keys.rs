@@ -142,7 +142,7 @@ impl Keys {
         loop {
             let page = change(cursor, dry_run).await.inspect_err(|_| {
                 if tally.changed > 0 && !dry_run && !self.connection.json {
-                    output::note(&format!("{done} so far: {}; run the same command again to continue", tally.changed));
+                    output::note(&format!("actors {done}: {}; run the same command again to continue", tally.changed));
                 }
             })?;
             tally.changed += page.keys.len();

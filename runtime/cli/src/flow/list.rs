@@ -49,7 +49,7 @@ impl ListFlowsArgs {
         }
         output::data(&table.to_string());
         if more {
-            output::note("there are more; raise --limit");
+            output::note("there are more flows; raise --limit to list them");
         }
         Ok(())
     }

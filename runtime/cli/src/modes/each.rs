@@ -160,9 +160,10 @@ pub(super) async fn run(invocation: &mut Invocation, connection: &Connection) ->
     let all = ids.len();
     match (failed, ids.get(tried)) {
         (0, _) => Ok(()),
-        (_, None) => Err(CliError::Failed(format!("{failed} of {all} failed"))),
+        (_, None) => Err(CliError::Failed(format!("the command failed for {failed} of {all} ids"))),
         (_, Some(next)) => Err(CliError::Failed(format!(
-            "{failed} of {all} failed, and the remaining {} were not tried, starting at {next}",
+            "the command failed for {failed} of {all} ids and stopped early; fix the errors above, then run it again \
+             for the failed ids and the {} untried ids, starting at {next}",
             all - tried
         ))),
     }

@@ -187,7 +187,7 @@ async fn trigger(server: &Server, named: &Named, idempotency_key: Option<String>
     } else {
         output::data(&id);
         if answer.outcome == ScheduleOutcome::Duplicate {
-            output::note("nothing was started: this run already exists for the idempotency key");
+            output::note("nothing was started: the schedule was already triggered with this idempotency key");
         }
     }
     output::rescue(&id);

@@ -183,7 +183,7 @@ impl Batches {
         }
         progress::show_share(done, all, "submitted");
         if done / NOTE_EVERY > before / NOTE_EVERY && !as_json && !progress::is_shown() {
-            output::note(&format!("submitted {done} of {all}"));
+            output::note(&format!("submitted {done} of {all} tasks"));
         }
 
         let busy = refusal.as_ref().filter(|error| error.status == 429);

@@ -248,7 +248,8 @@ async fn leases(node: &Node) -> Option<Vec<Held>> {
 async fn revoke_leases(node: &Node) {
     let Some(leases) = leases(node).await else {
         return tracing::warn!(
-            "the server is too busy to revoke the previous run's leases; their tasks resume when the leases expire"
+            "the server was too busy to revoke the leases of the stopped worker process; the interrupted tasks will \
+             run again when their leases expire"
         );
     };
     let revoked = leases.into_iter().map(|held| {
@@ -264,7 +265,8 @@ async fn revoke_leases(node: &Node) {
         if !matches!(error, EngineError::State { .. } | EngineError::Contention { .. }) {
             tracing::warn!(
                 %error,
-                "could not revoke a lease of the previous run; its task resumes when the lease expires"
+                "could not revoke a lease of the stopped worker process; the interrupted task will run again when \
+                 the lease expires"
             );
         }
     }

@@ -173,7 +173,8 @@ async fn explain_state(source: &dyn Transfer) {
              move, or run `leasehold migrate --abandon` to keep using the source store",
         ),
         Ok(Some(mark)) if mark.stage == Stage::Retired => output::note(&output::printable(&format!(
-            "the source is retired; if the move to {} has not finished, run it again",
+            "the source is retired, so no server can start on that store; if the move to {} has not finished, run \
+             this command again",
             mark.peer
         ))),
         Ok(_) => {}

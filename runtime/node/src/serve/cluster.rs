@@ -72,7 +72,11 @@ pub async fn leave(node: &Node, config: &Cluster) {
         match node.engine().leave_cluster(HANDOVER).await {
             Ok(()) => tracing::info!(kept = node.engine().cluster_report().map(|it| it.served), "left the cluster"),
             Err(error) => {
-                tracing::warn!(%error, "some partitions were not handed over; other nodes take them after shutdown");
+                tracing::warn!(
+                    %error,
+                    "some partitions were not handed over; other nodes will take over those partitions after this \
+                     node stops, so their executions may be delayed"
+                );
             }
         }
     };

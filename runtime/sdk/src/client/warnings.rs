@@ -54,7 +54,12 @@ impl Review {
             Ok(differs) => judge_duplicate(execution, &differs, refuses)?,
             Err(error) if refuses => return Err(error),
             Err(error) => {
-                tracing::warn!(%execution, %error, "could not compare a duplicate submission with the original");
+                tracing::warn!(
+                    %execution,
+                    %error,
+                    "could not compare a duplicate submission with the original; the duplicate was ignored, although \
+                     its payload or options may differ"
+                );
             }
         }
         Ok(submitted)

@@ -117,7 +117,14 @@ impl Registered {
             let ((state, baseline), function) = (Baseline::open::<A>(stored, drawn)?, function.clone());
             if !baseline.unknown.is_empty() {
                 let (actor, members) = (A::NAME, baseline.unknown.keys());
-                warning.call_once(|| tracing::warn!(actor, ?members, "keeping unknown fields in an actor's state"));
+                warning.call_once(|| {
+                    tracing::warn!(
+                        actor,
+                        ?members,
+                        "keeping unknown fields in an actor's state; the stored state has fields that this worker's \
+                         state type does not define"
+                    );
+                });
             }
             Ok(Box::new(move |invocation, payload| {
                 Box::pin(async move {

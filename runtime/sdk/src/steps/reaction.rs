@@ -38,6 +38,12 @@ pub(super) fn note_delay(run: &Shared, state: &mut State) {
     if *delays == 2 {
         let execution = run.context.execution_id();
         let remedy = "to retry the step, delay with on_error or give each try a new step name";
-        tracing::warn!(%execution, step, remedy, "a handler delayed again for a step that has failed permanently");
+        tracing::warn!(
+            %execution,
+            step,
+            remedy,
+            "a handler delayed again for a step that has failed permanently; delaying the execution will not retry \
+             the step"
+        );
     }
 }

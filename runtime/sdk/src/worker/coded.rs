@@ -49,7 +49,7 @@ impl Coded {
     /// Shows the cause of a wait in the log, and as the progress from which `explain` and the findings take it.
     pub async fn show(&self, reason: &str) {
         let execution = self.execution_id();
-        tracing::warn!(%execution, reason, "a task is waiting for its codec");
+        tracing::warn!(%execution, reason, "a task is waiting for its codec to encode or decode a value");
         self.note(reason).await;
     }
 

@@ -210,7 +210,7 @@ class Driver {
 
   #leave(error: unknown): Outcome {
     if (!this.lease.isLost)
-      this.lease.log.warn(`Cannot access the journal, so the task returns to the queue: ${messageOf(error)}`);
+      this.lease.log.warn(`Cannot access the journal, so the task will return to the queue: ${messageOf(error)}`);
     return LEAVE;
   }
 }

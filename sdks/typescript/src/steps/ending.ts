@@ -79,7 +79,7 @@ export function logRemains({ journal, lease }: State): void {
     if (size === 0) continue;
     const count = `${size} unread message${size === 1 ? "" : "s"}`;
     lease.log.warn(
-      `The execution completes with ${count} on the topic ${JSON.stringify(topic)}; ` +
+      `The execution is completing with ${count} on the topic ${JSON.stringify(topic)}; ` +
         "call steps.close to receive them and reject later ones.",
     );
   }

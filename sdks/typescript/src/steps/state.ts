@@ -281,7 +281,9 @@ export class State {
 
   learn(entries: Entry[]): void {
     for (const { kind, name, reason } of entries) {
-      if (kind === "spawn" && reason) this.lease.log.warn(`Step ${JSON.stringify(name)} starts a new child: ${reason}`);
+      if (kind === "spawn" && reason) {
+        this.lease.log.warn(`Step ${JSON.stringify(name)} started a new child: ${reason}`);
+      }
     }
     for (const name of this.journal.extend(entries)) this.wake(name);
     if (this.journal.steps.has(DEFAULTS)) this.#defaults?.resolve();

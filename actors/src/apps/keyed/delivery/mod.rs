@@ -141,7 +141,8 @@ impl Target {
                     key = &**key,
                     lost,
                     %error,
-                    "messages did not reach an actor's next owner; they are not sent again and may be lost"
+                    "messages did not reach a keyed actor after it moved to another node; they will not be sent \
+                     again and may be lost"
                 );
             }
             rejected

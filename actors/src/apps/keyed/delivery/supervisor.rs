@@ -133,7 +133,13 @@ impl Supervisor {
             return;
         }
         let Target { kind, key } = &self.target;
-        tracing::warn!(%kind, %key, count = tells.len(), "an actor's next owner cannot read some messages; the node keeps retrying");
+        tracing::warn!(
+            %kind,
+            %key,
+            count = tells.len(),
+            "a keyed actor moved to a node that cannot read some messages; this node will keep trying to deliver \
+             them"
+        );
 
         let expired = &self.activity().phases.expired;
         let mut pause = LOOK_EVERY;
@@ -155,7 +161,13 @@ impl Supervisor {
     /// Runs tells after their key has moved. If a later actor may be running, the rest is soon offered to it again.
     async fn run_kept(&mut self, tells: Vec<Envelope>) {
         let Target { kind, key } = &self.target;
-        tracing::info!(%kind, %key, count = tells.len(), "an actor's next owner cannot read its messages, so they run here");
+        tracing::info!(
+            %kind,
+            %key,
+            count = tells.len(),
+            "a keyed actor is moving to a node that cannot read its messages, so this node will handle the queued \
+             messages"
+        );
         let (sender, queue) = mpsc::channel(tells.len());
         for tell in tells {
             sender.try_reserve().expect("the queue has room for all").send(tell);

@@ -60,8 +60,8 @@ impl GeneratedKeys {
                 tracing::error!(
                     %partition,
                     %error,
-                    "could not schedule the cleanup of generated idempotency keys; they are removed with their \
-                     executions"
+                    "could not schedule the cleanup of generated idempotency keys; the keys will be removed with \
+                     their executions"
                 );
             })
             .ok()?;

@@ -190,7 +190,8 @@ impl State {
                 %partition,
                 step,
                 %error,
-                "background work for a quota, budget, timer or deferred command is failing, which delays executions"
+                "background work for a quota, budget, timer or update between partitions is failing, which delays \
+                 executions"
             );
         }
     }

@@ -34,7 +34,7 @@ async fn the_ids_of_a_search_feed_other_commands() {
 
     let partly = fed(each(&["cancel", "--stdin"]), format!("{UNKNOWN}\n{ids}").as_bytes()).await;
     partly.says(1, &format!("error: {UNKNOWN}: "));
-    partly.says(1, "1 of 3 failed");
+    partly.says(1, "failed for 1 of 3 ids");
     for (id, state) in [(&first, "cancelled"), (&second, "cancelled"), (&kept, "waiting")] {
         assert_eq!(server.state(id).await, state);
     }
@@ -45,7 +45,11 @@ async fn without_a_server_the_other_ids_are_not_tried() {
     let (_port, nobody) = nobody();
     let ids: Vec<_> = (10..30).map(|partition| UNKNOWN.replace("fp1", &format!("fp{partition}"))).collect();
     let ended = fed(command(&["replay", "--stdin", "--url", &nobody]), ids.join("\n").as_bytes()).await;
-    ended.says(1, "16 of 20 failed, and the remaining 4 were not tried, starting at fp26-");
+    ended.says(
+        1,
+        "failed for 16 of 20 ids and stopped early; fix the errors above, then run it again for the failed ids and \
+         the 4 untried ids, starting at fp26-",
+    );
     ended.says(1, "start a server with `leasehold dev`");
 }
 

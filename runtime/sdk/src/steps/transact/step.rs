@@ -212,7 +212,12 @@ impl<DB: Database> Try<DB> {
         let Some(json) = proof.find::<DB>(&mut transaction).await? else { return Ok(Found::Open(transaction, proof)) };
         // Only the fence is at stake. An error here must not fail a step that has committed.
         if let Err(error) = transaction.commit().await {
-            tracing::warn!(step = self.step.name(), %error, "could not update leasehold_fences for a committed step");
+            tracing::warn!(
+                step = self.step.name(),
+                %error,
+                "could not update the table leasehold_fences for a committed step; the step's result is not \
+                 affected"
+            );
         }
         Ok(Found::Committed(json))
     }
@@ -225,7 +230,11 @@ impl<DB: Database> Try<DB> {
                 Ok(Found::Committed(json)) => return self.adopt(&json),
                 Ok(Found::Open(..)) => return Err(failure),
                 Ok(Found::Fenced) => return Err(self.fenced()),
-                Err(error) => tracing::warn!(step = self.step.name(), %error, "the outcome of a commit is unknown"),
+                Err(error) => tracing::warn!(
+                    step = self.step.name(),
+                    %error,
+                    "cannot tell yet whether a step's transaction committed; the worker will check again"
+                ),
             }
             if context.token().run_until_cancelled(context.engine().clock().sleep(LOOK_PAUSE)).await.is_none() {
                 // The error of a cancelled run is not stored.

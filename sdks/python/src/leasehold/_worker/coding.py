@@ -211,7 +211,7 @@ async def park(lease: Lease, error: CodecError, *, takes_steps: bool) -> bool:
     try:
         return bool((await lease.call("write_steps", write))["outcome"] == "parked")
     except Refused as refusal:
-        lease.log.warning("cannot park %s: %s", lease.id, refusal)
+        lease.log.warning("cannot park %s while it waits for the codec: %s", lease.id, refusal)
         return False
 
 

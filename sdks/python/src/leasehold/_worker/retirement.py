@@ -125,8 +125,8 @@ class Retirement:
         """Ends the wait for healthy handlers, because they may be waiting for a lock that the overdue one holds."""
         if not self._is_stopped and (lease := self._overdue.overdue_for(self._blocked_max)):
             self._is_stopped = True
-            text = "a cancelled handler of %s has exceeded blocked_max (%g s), so this process shuts down"
-            lease.log.warning(f"{text} and its other tasks run again elsewhere", lease.id, self._blocked_max)
+            text = "a cancelled handler of %s has exceeded blocked_max (%g s), so this process will shut down"
+            lease.log.warning(f"{text} and its other tasks will run again elsewhere", lease.id, self._blocked_max)
             self._retire_now(overdue_reason(lease.id))
             stop()
 

@@ -81,7 +81,7 @@ def _try_once(send: Callable[[], None], database: str, id: str, backend: str, se
     except SynchronousOnlyOperation:
         log.debug("skipping the outbox sweep, because Django does not allow queries on an event loop")
     except Exception as error:
-        log.warning("cannot sweep the outbox of the database %r: %s", database, error)
+        log.warning("cannot send the tasks left in the outbox of the database %r: %s", database, error)
     return True
 
 

@@ -66,5 +66,5 @@ def _run(database: str, sweep_page: Callable[[str], bool], stop: threading.Event
                 if pause == RECHECK_INTERVAL or connection.settings_dict["OPTIONS"].get("pool"):
                     connection.close()
         except Exception as error:
-            log.warning("cannot sweep the outbox of the database %r, and will retry: %s", database, error)
+            log.warning("cannot send the tasks in the outbox of the database %r, and will retry: %s", database, error)
     connection.close()

@@ -222,7 +222,7 @@ async def close(run: Run, name: str, topic: str, returns: Any) -> list[bytes | N
             if run.parks_on_bug:
                 await run.halt(Misuse(f'step "{name}": message {seq} cannot be decoded by this code: {error}'))
             run.lease.log.warning(
-                "step %r of %s skips message %d, which cannot be decoded: %s", name, run.lease.id, seq, error
+                "step %r of %s skipped message %d, which cannot be decoded: %s", name, run.lease.id, seq, error
             )
         run.write(entry)
     if rest:

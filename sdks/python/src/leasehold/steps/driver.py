@@ -209,7 +209,7 @@ class _Driver:
             if "undo" in entry.members:
                 item["undo"] = entry.members["undo"]
             if item["kind"] == "spawn" and item.get("reason"):
-                lease.log.warning("step %r of %s starts a new child: %s", item["name"], lease.id, item["reason"])
+                lease.log.warning("step %r of %s started a new child: %s", item["name"], lease.id, item["reason"])
             elif item["kind"] == "spawn" and "of" in entry.members:
                 adopted = item
         if adopted and not run.has_checked_adoption:

@@ -234,11 +234,11 @@ class Outcomes:
                     "which took effect after the handler stopped waiting for it; "
                     "its undo will not run, so reverse it yourself"
                 )
-                lease.log.warning("%s completes without step %r, %s", lease.id, name, fault)
+                lease.log.warning("%s is completing without step %r, %s", lease.id, name, fault)
         for topic, count in self._journal.untaken_counts().items():
             remedy = "call steps.close to receive them and reject later ones"
             lease.log.warning(
-                "%s completes with %d unread message(s) on the topic %r; %s", lease.id, count, topic, remedy
+                "%s is completing with %d unread message(s) on the topic %r; %s", lease.id, count, topic, remedy
             )
 
     def log_other_path(self) -> None:
