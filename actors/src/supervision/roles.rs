@@ -1,4 +1,29 @@
 //! Lists the kinds of actors and tasks, each with its path in the node's supervision tree.
+//!
+//! `partition`: Processes the commands for one partition. After a failure, it reloads from the store. Pending calls get
+//! a retryable error.
+//!
+//! `partition/scanner/…`, `partition/worker/admission`: Read queues and timers, and check quotas and budgets for a
+//! claim. After a failure, the read is retried, or the partition restarts.
+//!
+//! `partition/reconciler/…`: Delivers changes to other partitions, maintains limits and fires timers. After a failure,
+//! only this component restarts, and no call fails.
+//!
+//! `partition/worker/attempt`: Represents an execution that a worker has claimed. A restart here means that a lease
+//! expired. It does not cause a finding.
+//!
+//! `partition/worker/keyed_actor`: One of your keyed actors. After a failure, the next message starts a new instance.
+//!
+//! `duty/…`: A background loop, such as retention. After a failure, only this component restarts.
+//!
+//! `dispatcher`, `committer`, `heartbeat`, `inbox/…`, `task/peer`: Serve all partitions on a node. If a single call
+//! fails, it is retried. If a commit or the component itself fails, the node registers again under a new node id.
+//!
+//! `fleet`: A worker inside the node's process. After a failure, it restarts. If handlers panic too often, the worker
+//! stops claiming tasks until you call its `resume` method.
+//!
+//! Other `task/…`: Load records, serve event feeds and acquire partitions. After a failure, each waiting call gets an
+//! error.
 
 macro_rules! roles {
     ($($(#[$doc:meta])* $role:ident $path:literal)*) => {

@@ -90,9 +90,10 @@ fn cut(state: String) -> String {
 }
 
 impl TraceContext {
-    /// Checks the values of the two headers. Refuses a malformed one with `invalid_input`.
+    /// Validates the values of the two headers, and returns `invalid_input` if one is malformed.
     ///
-    /// A `tracestate` over 512 bytes loses whole entries.
+    /// If a `tracestate` exceeds 512 bytes, entries are dropped from the end, starting with those that are longer than
+    /// 128 bytes.
     pub fn new(traceparent: &str, tracestate: Option<&str>) -> Result<Self, EngineError> {
         let given = Unchecked { traceparent: traceparent.to_owned(), tracestate: tracestate.map(str::to_owned) };
         Self::try_from(given).map_err(EngineError::invalid_input)

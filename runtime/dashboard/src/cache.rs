@@ -1,4 +1,6 @@
 //! Shares costly reads between viewers for some seconds.
+//!
+//! Expensive queries are cached for ten seconds, so additional viewers add little load.
 
 use futures::future::BoxFuture;
 use leasehold_access::Rights;

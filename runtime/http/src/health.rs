@@ -1,4 +1,6 @@
-//! `GET /healthz`: whether the node can do its work. Asks nobody for a token.
+//! `GET /healthz`: whether the node can do its work. It does not require a token.
+//!
+//! A successful response includes the field `loading_partitions` while partitions are loading.
 
 use crate::api::Server;
 use crate::error::Refusal;

@@ -95,6 +95,9 @@ impl HttpApi {
     /// the node stops, long polls and streams end, and their clients reconnect. `/readyz` then returns 503, and other
     /// requests to these routes get ten seconds to finish.
     ///
+    /// Requests that take longer fail with `outcome_unknown`. Axum has no write timeout, so a client that stops reading
+    /// a large response delays the shutdown.
+    ///
     /// The signal does not stop the node. Stop it after `axum::serve` has returned, so your last requests can use it.
     ///
     /// # Panics

@@ -5,6 +5,12 @@
 //!
 //! Only the position of the last message is stored, so a restart reads the matches again. An older node that takes the
 //! job over finds every remaining match below the cursor.
+//!
+//! Replayed messages queue behind the waiting ones, unless one of the failed messages has paused its mailbox. Up to 256
+//! older failed messages then run first, followed by the message that caused the pause, and then by the waiting
+//! messages. Any older messages beyond those 256 would run out of order, so the bulk job reports them as rejected. If
+//! the pause was caused by an actor method that uses steps, all older messages are rejected. To replay rejected
+//! messages regardless of order, run the bulk replay again.
 
 use crate::engine::EngineHandle;
 use crate::services::search::scan;

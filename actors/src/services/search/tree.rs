@@ -1,4 +1,10 @@
 //! Reads the journal and the relatives of an execution, for its explanation and the warnings of its replay.
+//!
+//! `explain` reads the last 100,000 entries, and 1,000 entries each for up to 64 children. Beyond that, it gives the
+//! warning `journal_unchecked`.
+//!
+//! In a large workflow, the two `descendant_` warnings can also be missing. Their checks read at most 256 children, and
+//! the last 64 journal entries of at most 15 descendants.
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineError, EngineResult};

@@ -1,4 +1,7 @@
-//! Counts the ready executions of a lane that its state or their limits keep from workers.
+//! Counts the ready executions that cannot start because of a paused or disabled lane, a spent budget or a full quota.
+//!
+//! Executions in the state `rate_limited` are not included in any field of `LaneDemand`. If several lanes share a
+//! quota, each lane assumes that it can use all of the quota's free capacity, so their combined demand can be too high.
 
 use crate::engine::{EngineHandle, remote_calls};
 use crate::services::limits::quota_record;

@@ -1,4 +1,7 @@
 //! Implements `list_errors`, which merges the groups of failures of all nodes.
+//!
+//! Failed undos are grouped separately. `failed` still counts an execution after it has been replayed. Expired leases
+//! and errors that a handler catches are not counted.
 
 use super::{known_since, within};
 use crate::engine::{EngineHandle, remote_calls};

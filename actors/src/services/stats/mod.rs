@@ -1,4 +1,10 @@
-//! Answers counts from the memory of the partitions' owners.
+//! Returns execution counts from the memory of the partitions' owners.
+//!
+//! `oldest_runnable_ms` includes executions whose lease has expired or whose lane is paused. For a long queue it is an
+//! estimate, which can be too high by 1/64 of the longest wait that the queue has reached.
+//!
+//! The `last_hour` counts reset on all nodes when one node stops or loses its lease, unless that node's
+//! `cluster.weight` is 0.
 
 pub(crate) mod blocked;
 pub(crate) mod census;

@@ -1,4 +1,8 @@
-//! Finds the messages of one mailbox. They have no entry for their address, but they all lie in one partition.
+//! Finds the messages of one mailbox. Their address is not in the tag index, but they are all in one partition.
+//!
+//! A search for the tag `mailbox.address` reads only that partition if it also has a namespace, as `actor delete
+//! --purge` does. It falls back to scanning the whole store if it finds 2,000 matches, or reaches its read limit,
+//! before the end of the partition. The read limit is 400 executions times the store's partition count, up to 100,000.
 
 use crate::engine::EngineHandle;
 use leasehold_backend::PAGE_MAX;

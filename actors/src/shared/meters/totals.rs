@@ -1,4 +1,9 @@
 //! Sums the traffic of a node since its start, under bounded sets of labels.
+//!
+//! To limit cardinality, only the first 200 lanes and 200 kinds that a node sees get their own label, in at most 1,000
+//! combinations. The rest are labelled `other`. So that one tenant cannot use up all the labels, each namespace can
+//! still get labels for 20 lanes, 20 kinds and 100 combinations after that. The totals never exceed 1,000 lanes, 1,000
+//! kinds and 5,000 combinations.
 
 use super::histogram::{CALL, Histogram, ROWS};
 use super::kinds::Kinds;

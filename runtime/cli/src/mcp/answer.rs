@@ -1,6 +1,14 @@
-//! Bounds the answer of a tool, and marks it as data.
+//! Limits the size of a tool's response, and marks it as untrusted data.
 //!
 //! Users' text reaches nearly every field, also the engine's sentences and refusals. So the whole answer is marked.
+//!
+//! Each response starts with a sentence that tells the model to treat it as data. Then comes one line of JSON between
+//! `<untrusted-data>` and `</untrusted-data>`. The JSON has the field `answer` or `error`, and sometimes `notes`. Every
+//! `<` is escaped, so that user data cannot close the tag.
+//!
+//! Lists have 20 items unless the call sets a `limit`. A response larger than 32 KiB is truncated: it gets the field
+//! `cut`, and its long strings and lists end with `…`. A truncated list has no cursor for the next page, because that
+//! cursor would skip the omitted items. The assistant must repeat the call with a lower `limit`.
 
 use crate::output::{Line, shortened};
 use serde_json::{Value, json};

@@ -2,6 +2,12 @@
 //!
 //! Entries live in their execution's partition and are a function of its record. An execution that has entries
 //! carries a mark, so every change knows which entries exist without reading them.
+//!
+//! Each indexed tag adds one small row to the store, with a hash of the tag. The row is rewritten when the execution
+//! finishes, and deleted with the execution.
+//!
+//! These built-in tags are not indexed: `schedule.name`, `schedule.time`, `leasehold.role`, `leasehold.after_failure`
+//! and `leasehold.erased`.
 
 use super::{Execution, Extension, Named, RecordKey, RecordKind, RecordRange, Tag, ordered};
 use crate::ids::Namespace;

@@ -1,4 +1,7 @@
-//! Masks the parts in which the reasons of equal failures differ.
+//! Turns an error message into the pattern by which similar failures are grouped.
+//!
+//! The pattern is the first line of the error message, or the exception line of a Python traceback. Quoted text, email
+//! addresses and words that contain digits are replaced by `…`, except for step names.
 
 /// Stands for a number, an id or a quoted text.
 const MASK: char = '…';

@@ -1,4 +1,7 @@
 //! Decides which runs belong to the trace of their submit.
+//!
+//! A client's `ask` starts a new trace if you set its `on_failure` option to pause the mailbox. Messages that an actor
+//! handles in one batch share the span of the first message.
 
 use super::head::ChildRole;
 use crate::error::EngineError;

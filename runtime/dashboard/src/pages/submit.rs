@@ -1,4 +1,8 @@
 //! Submits an execution from a form, which is empty, or holds a declared task or a copy of another execution.
+//!
+//! "Submit a copy" creates a new execution with the same kind, lane, payload, policy and tags. It does not copy the
+//! idempotency key or any fixed date: the start time, the latest start (`start_by`) and the deadline. Relative limits,
+//! such as `start_within_ms`, count from the new submit.
 
 use super::tasks;
 use crate::fields::{Fields, refused};

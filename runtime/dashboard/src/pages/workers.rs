@@ -1,4 +1,6 @@
-//! Lists the live workers, and shows one with the work in its hands.
+//! Lists the live workers, and shows one worker with the executions that it is running.
+//!
+//! The list covers the first 1,000 workers. A worker's page shows its 20 oldest executions.
 
 use super::overview::facts::{Facts, Trouble};
 use crate::parts::figures::{figures, tags};

@@ -1,4 +1,7 @@
 //! Signals and limits of the server's process.
+//!
+//! Each waiting worker uses a file descriptor on the server, so `serve` raises its soft limit on open files to the hard
+//! limit.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io;

@@ -1,4 +1,9 @@
 //! Finds the kinds that fail too often, and the undos that have failed lately.
+//!
+//! The finding `kind_failing` has two rules: a surge of one error, and a high failure rate of one kind. The first rule
+//! ignores an error if every occurrence was retried and executions of that kind are still finishing.
+//!
+//! The severity is `warning` instead of `failure` if the error was always retried, or is a deadlock between actors.
 
 use super::Scope;
 use super::wait_messages::{counted, finding};

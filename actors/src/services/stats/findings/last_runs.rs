@@ -1,4 +1,6 @@
 //! Finds the schedules whose last finished run has failed.
+//!
+//! Open and cancelled runs are ignored. The finding also ends when retention removes the failed run.
 
 use super::wait_messages::finding;
 use super::{OP, Scope};

@@ -1,4 +1,8 @@
 //! Finds the runs that last far longer than their kind usually does. It reads only the nodes' memory.
+//!
+//! The usual time is the 99th percentile of the kind's successful runs, rounded up to a bucket of the metric
+//! `run_seconds`. Each node keeps these times in memory, for the first 500 kinds. After that, each namespace can still
+//! add kinds until it has 50, up to 2,500 in total.
 
 use super::Scope;
 use super::wait_messages::{counted, finding, rough};

@@ -1,4 +1,11 @@
 //! Finds a slow store, and work that waits beside free slots. It reads only the nodes' memory, never the store.
+//!
+//! `store_slow` uses the same one-minute medians as the metric `store_seconds`, so a single stall does not trigger it.
+//!
+//! `work_stalled` ignores paused lanes, work with a budget or a quota, and workers that are embedded in a node. In the
+//! last two cases, a stall is reported as `lane_behind` instead.
+//!
+//! The findings `store_slow` and `work_stalled` appear even when the store is too slow for the other checks.
 
 use super::wait_messages::{counted, finding, rough};
 use super::{Scope, waits};

@@ -20,7 +20,7 @@ pub(crate) const CALL: &str = "read_waits";
 /// The most classes that one node reports.
 const CLASSES_MAX: usize = 10_000;
 
-/// Ready work may wait this long for a worker that restarts.
+/// If a lane was active in the last hour, a missing worker is reported only after this time, as it may be restarting.
 const GRACE_MS: u64 = 10_000;
 
 /// The wait for a worker after which a lane is behind.

@@ -3,6 +3,10 @@
 //! The partition's execution counts (its *inventory*) come from the records, and the windows come from the store's
 //! indexes.
 //! If a window holds a whole index but has fewer entries than the counts predict, the index is missing some.
+//!
+//! After a restart, the watchdog skips partitions whose executions are still being counted. The checks for `not_queued`
+//! and `no_timer` cover only the part of a backlog that the node has loaded into memory. The settings
+//! `node.ready_window` and `node.due_window` limit how much that is.
 
 use crate::shared::meters::{is_leased, is_queued, lock};
 use crate::write::partition::state::State;

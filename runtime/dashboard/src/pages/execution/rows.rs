@@ -1,4 +1,6 @@
 //! Orders attempts and steps into the rows of a timeline, folds steps of one name, and cuts the rows into pages.
+//!
+//! Steps whose names differ only after a slash, such as `page/7`, share one row.
 
 use super::journal::{Journal, Kind, Step};
 use super::repeats::{Repeat, Repeats};

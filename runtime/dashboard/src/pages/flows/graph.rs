@@ -1,4 +1,7 @@
 //! Turns the members of a flow into boxes and arrows, and chooses the boxes that a page shows.
+//!
+//! Four or more members with the same kind and dependencies share one box. If a graph would exceed 300 boxes or 2,000
+//! arrows, you see only the part around the failures, or around a member that you choose.
 
 use leasehold_contract::{FlowMember, MemberStatus};
 use leasehold_core::flow::{GroupState, SlotState, StateCounts};
