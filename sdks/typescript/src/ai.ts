@@ -51,6 +51,55 @@ const UNSUPPORTED = /^((generate|stream)(Object|Image|Speech|Video)|embed|embedM
 /**
  * Returns a `ToolLoopAgent`, `generateText` or `streamText` that runs each call of a model or a tool as a step of the
  * current handler. Outside a handler it stores nothing.
+ *
+ * The stream that the library returns to your handler receives each model response only after it is stored, and omits
+ * preliminary tool results. The execution's stream receives text live.
+ *
+ * ## Features
+ *
+ * An unsupported feature fails the execution before that feature runs. Each call of a function tool, dynamic tool or
+ * MCP tool is a step. A waiting agent can still resume if an MCP server has renamed a tool in the meantime.
+ *
+ * - `ToolLoopAgent`, `generateText`, `streamText`: Same as in a plain agent, with `prepareCall`, call options,
+ *   `prepareStep`, `stopWhen`, `toolChoice` and `activeTools`. `prepareStep` must return a model, not its name.
+ * - Structured output: Same as in a plain agent. It does not go to the execution's stream.
+ * - Reasoning, files, and tools that the provider runs: Stored with the response. A provider's requests for approval
+ *   stay in the result.
+ * - A tool without `execute`: The tool call is returned for your code to handle.
+ * - Tool results: Keep `Date`, `URL`, `Buffer`, `Uint8Array`, `Map`, `Set`, `bigint` and `NaN`. An instance of another
+ *   class keeps only its fields, so `toModelOutput` runs inside the step.
+ * - `toolApproval`, `needsApproval`: Waits for approval. An approval in `messages` does not replace that wait.
+ * - `repairToolCall`, the `search` of `toolSearch`: Each call is a step.
+ * - `experimental_refineToolInput`, callbacks: Run again on each resume.
+ * - Files in a prompt: Downloaded only for model calls that have no stored result yet.
+ * - Middleware, `experimental_transform`: Apply as in a plain agent. An error that middleware throws is not retried,
+ *   unless it is a `Transient`. A model with middleware is streamed only by `stream` and `streamText`.
+ * - `timeout`: Starts again on each resume. A model call that exceeds it is not retried. `firstChunkMs` and `chunkMs`
+ *   apply to the provider's stream.
+ * - `maxRetries`, `streamRetries`: The step's retries replace them.
+ * - `include.requestBody`, `responseBody`, `rawChunks`: Stay empty, with a warning. Response headers are not stored
+ *   either.
+ * - `experimental_steering`, code mode (`experimental_toolCallers`), `generateObject`, `embed` and other functions: Not
+ *   supported.
+ *
+ * ## An agent inside a tool
+ *
+ * A durable agent in a tool resumes after a crash, but cannot wait for approvals. It starts over if its input has
+ * changed, or if the tool starts several agent runs with equal input. An agent in any other step starts over after a
+ * crash, and cannot wait for approvals. Calling the same tool with the same arguments gives the same idempotency key.
+ *
+ * ## The context
+ *
+ * A tool must not add functions or instances of your own classes to `toolsContext`, because they cannot be stored. The
+ * worker logs a warning, and the first tool call after a resume fails.
+ *
+ * The adapter cannot revert the changes of parallel tools on Bun and Deno, or if the context takes over 0.5 s per try
+ * to check for changes.
+ *
+ * ## Errors
+ *
+ * The adapter turns off the library's retries, because their backoff would occupy a worker slot. The error of a failed
+ * model call is rebuilt from the journal, with its HTTP status and error codes.
  */
 export function durable<T extends { readonly settings: object } | ((settings: never) => unknown)>(
   agent: T,

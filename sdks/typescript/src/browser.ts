@@ -39,7 +39,10 @@ export interface WatchOptions extends Pick<BrowserOptions, "url" | "token" | "si
 /** The longest silence. The server sends a sign of life far more often. */
 const SILENCE_MS = 60_000;
 
-/** Yields the frames of all attempts and then the end. It resumes after a broken connection or a proxy's error. */
+/**
+ * Yields the stream frames of all attempts, and then the execution's outcome. It reconnects after a broken connection
+ * or a proxy error, and throws `Unreachable` after a minute without a response.
+ */
 export function follow({ url, id, token, ...options }: BrowserOptions): AsyncGenerator<FollowItem> {
   return resume(
     source({ url, token, signal: options.signal }, () => `/v1/executions/${encodeURIComponent(id)}/follow`),

@@ -49,18 +49,23 @@ pub trait Layer: Send + Sync + 'static {
 
     /// Returns a keyed digest of a payload under each key, the current one first. Only a layer with keys needs it.
     ///
-    /// The engine recognises a repeat by them after a rotation.
+    /// The server uses these digests to recognise a duplicate submit, even after a key rotation. Without them, it can
+    /// only compare the encrypted bytes.
     fn digests(&self, _data: &[u8], _salt: &[u8]) -> Vec<String> {
         Vec::new()
     }
 
-    /// Returns the member `key` of the envelopes that it now writes. A state under another key is written anew.
+    /// Returns the name of the active encryption key, if the layer rotates keys.
+    ///
+    /// `encode` must write this name to the envelope's `key` field. Actor states that use another key are re-encrypted.
     fn current_key(&self) -> Option<&str> {
         None
     }
 }
 
-/// Objects by name. Implement it with `#[async_trait]`. A call is dropped at its deadline.
+/// Object storage for large values. Implement it with `#[async_trait]`. A call is dropped at its deadline.
+///
+/// It must accept names of up to 128 characters.
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
     /// Returns once the whole object is durable. It renews the time of one that exists.

@@ -32,6 +32,28 @@ type Requests<T> = FuturesUnordered<BoxFuture<'static, Option<Result<T, BoxError
 
 impl Codec {
     /// Sets the store of large values. An upload or download that gets no response is sent again.
+    ///
+    /// A transfer never fails just because it is slow. If the object storage has not responded after 60 seconds, the
+    /// SDK sends the request again and keeps the first one running. Whichever succeeds first is used. For an upload,
+    /// the SDK waits one second longer for each 64 KiB. It waits four times as long before each further repeat.
+    /// Meanwhile, `leasehold explain` shows `codec_failing`. List and delete requests are not repeated.
+    ///
+    /// With a custom `Store`, cancelling the slower upload could truncate the object. So the SDK lets it run for up to
+    /// another hour, unless the process exits first.
+    ///
+    /// Waiting for object storage does not count toward a task's `timeout`. Once half of the timeout has passed, the
+    /// worker repeats an unanswered request after only 5 seconds by default (a sixth of its lease). If the object
+    /// storage has still not responded one lease period (30 s by default) after the task's timeout, the lease expires
+    /// and the task runs again, as it would after a crash.
+    ///
+    /// When a task is cancelled or loses its lease, the worker stops waiting for the transfer and frees the slot. If it
+    /// was uploading a step's result, it first tries the upload once more, because the step's undo can run only if the
+    /// step is stored.
+    ///
+    /// If one request contains several large values, such as the results of parallel steps, the SDK transfers up to 16
+    /// at once. To limit memory use, it uploads fewer at once if they would exceed about 32 MiB together.
+    ///
+    /// Payloads that you build with `into_create` and `into_spec` are never moved to object storage.
     #[must_use]
     pub fn store(mut self, store: impl Store) -> Self {
         Arc::make_mut(&mut self.0).store = Some((Arc::new(Hedged(Arc::new(store))), hex_digest));

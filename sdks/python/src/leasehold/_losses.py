@@ -1,4 +1,11 @@
-"""Names the fields of a value that JSON would change. Each search follows a cheap sign."""
+"""Names the fields of a value that JSON would change. Each search runs only if a cheap check suggests a loss.
+
+Fields that are left out on purpose are allowed, for example with Pydantic's `exclude`, or by passing a subclass of the
+declared type.
+
+* A value is rejected if a field is a masked secret, is infinite, or would be decoded as a different class of its union.
+* The SDK warns if a field is NaN where `None` is allowed, or would be decoded as a different plain type of its union.
+"""
 
 from __future__ import annotations
 

@@ -26,7 +26,42 @@ const INNER_PAUSES_MS = [1000, 30_000, 300_000];
 
 /** The options of `durable`. */
 export interface AgentOptions {
-  /** Begins the names of the steps. The default is the agent's `id`, or `agent`. */
+  /**
+   * Names this agent run, and is the prefix of its step names. The default is the agent's `id`, or `agent`.
+   *
+   * Unnamed runs of an agent called `support` are numbered `support`, `support#2` and so on. When the handler resumes,
+   * the adapter matches each agent run to its stored steps by its input: the prompt, context, model, call options and
+   * any fixed instructions. Sequential agent runs are also matched by their order. Parallel agent runs with equal input
+   * are matched by the branch that started them. A branch is an index in `Promise.all`, `allSettled` or `any`, so add
+   * new branches at the end.
+   *
+   * Without names, matching is uncertain in these cases:
+   *
+   * - If the input of a parallel agent run has changed, for example through a deploy or a timestamp, the adapter
+   *   matches the other branches first. It then uses the most similar stored agent run that is left, and logs a
+   *   warning.
+   * - A stored agent run may belong either to a branch that a deploy has changed, or to a slower branch that has not
+   *   called the agent yet. The execution then parks.
+   * - Branches may not identify their agent runs, as in a pool of tasks that share a queue. If agent runs with equal
+   *   input then start in another order, the execution parks.
+   * - The adapter cannot detect the branch of `streamText` or of a queued callback, and matches equal inputs by
+   *   starting order. If such agent runs overlap and their order depends on I/O outside a step, the worker logs a
+   *   warning, and the execution parks when it resumes.
+   *
+   * Agent runs with equal input are interchangeable if they have fixed instructions and called no tool. Swapping their
+   * answers is harmless, so the execution does not park for them.
+   *
+   * A parked execution keeps trying to resume. It continues once the branches start in an order that the adapter can
+   * match, or you roll back the deploy. If you add names while it is parked, its agent runs start over with new
+   * idempotency keys, so tools may repeat their side effects.
+   *
+   * If several inner agents call the same tool with the same arguments, each call gets its own idempotency key. On a
+   * retry, the adapter matches the keys to the agents by their input and their parallel branch. If the match is
+   * ambiguous, the execution parks when the tool asks for its key.
+   *
+   * Each resume takes 1 second longer if an agent run's input differs from the stored input, or up to 5 seconds longer
+   * if the prompt differs. Compute timestamps and random ids in a step to avoid that.
+   */
   name?: string;
   /** Counts the `tokens` of each model call. */
   budget?: string;
@@ -201,7 +236,7 @@ export class Calls {
     }
   }
 
-  /** Writes text of the latest response that has passed the agent's checks, unless that response has written its own. */
+  /** Streams the latest response's text once it has passed the agent's checks, unless it was already streamed. */
   async publish(text: string): Promise<void> {
     if (this.#isHeld && text) await this.run("text", () => new Words(this.handler.lease).write(text));
   }

@@ -21,7 +21,10 @@ import type { Answer, Arguments, Operation, Wire } from "./types.js";
 export const VERSION = "0.5.0";
 
 export interface ConnectionOptions {
-  /** One address, or several with commas between them. The default is `LEASEHOLD_URL`, then `http://127.0.0.1:7420`. */
+  /**
+   * The server's URL, or several separated by commas. The default is `LEASEHOLD_URL`, then `http://127.0.0.1:7420`. In
+   * Node, the connection timeout is 5 s for each URL.
+   */
   url?: string;
   /** An API key, or the server's `http.token`. The default is `LEASEHOLD_TOKEN`. */
   token?: string;
@@ -29,7 +32,7 @@ export interface ConnectionOptions {
   caFile?: string;
   /** A forward proxy, as `http://user:secret@host:3128`. `HTTP_PROXY` and its like are not read. */
   proxy?: string;
-  /** Sends the requests by this function. */
+  /** A custom `fetch` function for all requests. Outside Node, the default is the global `fetch`. */
   fetch?: typeof fetch;
 }
 

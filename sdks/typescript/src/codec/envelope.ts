@@ -28,7 +28,10 @@ export interface Layer {
   encode(data: Uint8Array, salt: Uint8Array): Members | Promise<Members>;
   /** Reverses `encode`. The message of an error is shown to operators. */
   decode(members: Members): Uint8Array | Promise<Uint8Array>;
-  /** Returns a digest of a payload under each key, the current one first, so that a repeat survives a rotation. */
+  /**
+   * Returns a digest of the unencrypted payload for each key, the current key first. The server uses the digests to
+   * recognise a duplicate submit, even after a key rotation. Without them, it can only compare the encrypted bytes.
+   */
   digests?(data: Uint8Array, salt: Uint8Array): string[] | Promise<string[]>;
 }
 

@@ -9,6 +9,23 @@ export const isName = (name: string): boolean => name.match(NAME)?.[0] === name;
 /**
  * Objects by name. A name has up to 128 lower-case letters, digits, dashes and dots.
  * `signal` aborts when the codec stops waiting for a `get`. An unfinished `put` first gets another hour.
+ *
+ * A transfer never fails just because it is slow. If the object storage has not responded after 60 seconds, the SDK
+ * sends the request again and keeps the first one running. Whichever succeeds first is used. For an upload, the SDK
+ * waits one second longer for each 64 KiB. It waits four times as long before each further repeat. Meanwhile,
+ * `leasehold explain` shows `codec_failing`. List and delete requests are not repeated.
+ *
+ * Waiting for object storage does not count toward a task's `timeout`. Once half of the timeout has passed, the worker
+ * repeats an unanswered request after only 5 seconds by default (a sixth of its lease). If the object storage has still
+ * not responded one lease period (30 s by default) after the task's timeout, the lease expires and the task runs again,
+ * as it would after a crash.
+ *
+ * When a task is cancelled or loses its lease, the worker stops waiting for the transfer and frees the slot. If it was
+ * uploading a step's result, it first tries the upload once more, because the step's undo can run only if the step is
+ * stored.
+ *
+ * If one request contains several large values, such as the results of parallel steps, the SDK transfers up to 16 at
+ * once. To limit memory use, it uploads fewer at once if they would exceed about 32 MiB together.
  */
 export interface Store {
   /** Resolves once the whole object is durable. It renews the time of one that exists. */

@@ -2,6 +2,12 @@
 //
 // Such a runtime drops a request's timers and fetches when that request ends, or when its caller disconnects.
 // Another request that waits for them, in a batch or behind a key, would hang. api/tickets.ts keeps the order of keys.
+//
+// On these platforms, batching and the limit on concurrent requests apply only to calls that you start together, as in
+// one `Promise.all`. Ordered calls that you start separately are sent one at a time.
+//
+// If the platform cancels a request during an ordered call, the next call with the same key is delayed by up to about 2
+// seconds.
 import { isEdge } from "./node.js";
 
 /**

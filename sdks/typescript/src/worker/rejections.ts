@@ -1,4 +1,10 @@
 // Keeps an unhandled rejection within its run. Node would end the process, and with it all other runs.
+//
+// After an unhandled `StepFailed`, the run continues, because it may await that promise later. If it never does, the
+// worker logs the failure. Any other error is logged and fails the run, but steps that are already running finish and
+// are stored. If the handler has already returned, the error is only logged.
+//
+// If you set `--unhandled-rejections` to a mode other than `throw`, the worker leaves all rejections to Node.
 import type { AsyncLocalStorage } from "node:async_hooks";
 import { messageOf, StepFailed } from "../core/errors.js";
 import { builtin, env } from "../core/node.js";

@@ -1,4 +1,8 @@
-"""Reads the stored state of an actor, and checks a new one. Nothing is ever reset or cut."""
+"""Reads the stored state of an actor, and checks a new one. Nothing is ever reset or cut.
+
+A changing default such as `uuid4` is safe in a top-level field of an actor's state. The SDK detects it, and stores the
+generated value before the method's first step.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 It looks into dicts, lists, dataclasses and models, and into the context itself. Other objects, such as a client,
 count as services, and so do members whose names begin with an underscore.
+
+If a finished tool changed a field that has a different initial value after a resume, the tool's stored value overwrites
+the new one, and the worker logs a warning.
 """
 
 from __future__ import annotations

@@ -46,7 +46,36 @@ _name: ContextVar[str | None] = ContextVar("name", default=None)
 
 @contextmanager
 def named(name: object) -> Iterator[None]:
-    """Names the runs of agents in a `with` block. Their steps begin with `AGENT:NAME/`, whichever starts first."""
+    """Names the agent runs in a `with` block, so that they find their stored steps in any starting order.
+
+    Their step names begin with `AGENT:NAME/`.
+
+    Unnamed runs of an agent called `support` are numbered `support`, `support#2` and so on. When the handler resumes,
+    the adapter matches each agent run to its stored steps by its input: the prompt, context, model and any fixed
+    instructions. Sequential agent runs are also matched by their order. Parallel agent runs with equal input are
+    matched by the branch that started them. A branch is an asyncio task, identified by its arguments and creation
+    order.
+
+    Without names, matching is uncertain in these cases:
+
+    * If the input of a parallel agent run has changed, for example through a deploy or a timestamp, the adapter matches
+      the other branches first. It then uses the most similar stored agent run that is left, and logs a warning.
+    * A stored agent run may belong either to a branch that a deploy has changed, or to a slower branch that has not
+      called the agent yet. The execution then parks.
+    * Branches may not identify their agent runs, as in a pool of tasks that share a queue. If agent runs with equal
+      input then start in another order, the execution parks.
+
+    Agent runs with equal input are interchangeable if they have fixed instructions and called no tool. Swapping their
+    answers is harmless, so the execution does not park for them.
+
+    A parked execution keeps trying to resume. It continues once the branches start in an order that the adapter can
+    match, or you roll back the deploy. If you add names while it is parked, its agent runs start over with new
+    idempotency keys, so tools may repeat their side effects.
+
+    If several inner agents call the same tool with the same arguments, each call gets its own idempotency key. On a
+    retry, the adapter matches the keys to the agents by their input and their parallel branch. If the match is
+    ambiguous, the execution parks when the tool asks for its key.
+    """
     outer = _name.set(str(name))
     try:
         yield

@@ -1,4 +1,8 @@
-"""Remembers the models whose streams never show that they are complete."""
+"""Remembers the models whose streams never show that they are complete.
+
+Some OpenAI-compatible servers never send a finish reason or usage. If the worker has repeated two calls to a model and
+never received a complete stream from it, the worker stops streaming from that model.
+"""
 
 from collections import Counter
 from collections.abc import Hashable

@@ -33,7 +33,83 @@ Input = str | list[agents.TResponseInputItem] | agents.RunState[Any]
 
 
 class DurableRunner:
-    """Runs each call of a model or a tool as a step of the current handler. Outside a handler it stores nothing."""
+    """Runs each call of a model or a tool as a step of the current handler. Outside a handler it stores nothing.
+
+    Hooks and other callbacks receive copies of your agents, so compare agents by name, not by identity.
+
+    `leasehold.agents.named` explains how several agent runs in one handler find their stored steps.
+
+    ## Features
+
+    An unsupported feature fails the execution before that feature runs. Each call of a function tool, dynamic tool or
+    MCP tool is a step. A waiting agent can still resume if an MCP server has renamed a tool in the meantime.
+
+    * Tool results: Keep their class if it is defined at the top level of a module.
+    * Handoffs: Their target agents are durable too.
+    * Agents as tools: Durable, but their text is not streamed.
+    * Hosted tools, programmatic tool calling: They are part of the model's call. A hosted MCP tool's request for
+      approval waits for an approver, unless it has `on_approval_request`.
+    * Input guardrails: Always finish before the model is called, even with `run_in_parallel`.
+    * Sessions of all kinds: Reads, writes and compactions are steps. A compaction counts against the budget.
+    * `previous_response_id`, `conversation_id`, checkpoints: Same as in a plain agent. `DurableRunner.run` accepts a
+      `RunState` from one of its own results.
+    * `ModelSettings.timeout`: It limits each try of the step.
+    * `ModelSettings.retry`: Its policy gets an error only after the step has failed permanently or used up its retries.
+      `usage.requests` does not count those retries.
+    * WebSocket models, LiteLLM, AnyLLM, your own `Model`: Their calls are steps. Our tests do not cover LiteLLM and
+      AnyLLM.
+    * The Codex tool: Each call is a step. Its tokens do not count against the budget. `persist_session` is not
+      supported, so keep the thread with `use_run_context_thread_id`.
+    * A2A: Not part of an agent. Call `A2AClient` in a function tool or in `steps.run`. `A2AExecutor` always uses the
+      plain runner.
+    * Calls with a hosted MCP tool, a hosted program or a `conversation_id`: May have effects at the provider, so they
+      are retried only after the status 429 or 503.
+    * Streams: If a model rejects streaming, the call is repeated without it. If a stream is complete but reports no
+      usage, the call is repeated only if you set `budget`.
+    * Tracing: Same as in a plain agent. Each run of the handler makes a trace, and a stored call has no model span in
+      it.
+    * Local shell, computer, patch and custom tools, sandboxes, realtime agents, the hosted multi-agent model,
+      `input_queue`, `run_streamed`, `run_sync`, a `RunState` of another runner: Not supported.
+    * Voice pipelines: Always use the plain runner.
+
+    ## Callbacks and sessions
+
+    The adapter stores the results and context changes of guardrails, hooks, error handlers and other callbacks that
+    make a decision, so the agent takes the same path after a resume. However, the following callbacks run again on each
+    resume, so put their side effects in steps:
+
+    * A callback that calls steps, changes its arguments, or sets a context value that cannot be stored.
+    * A hook that changes its own object or an outer variable.
+    * Instructions, input filters and output extractors.
+
+    If you pass a `session`, Leasehold stores only the new conversation items, and the agent reads the earlier history
+    from the session when it resumes. All workers must therefore have access to the same session. If items are deleted
+    from the session while the agent waits, the model receives the remaining history, and the worker logs a warning.
+
+    ## An agent inside a tool
+
+    An inner agent resumes after a crash, and can wait for approvals, if it runs through `as_tool` without `on_stream`
+    or a timeout. In any other tool or step, it starts over after a crash, and cannot wait for approvals. Calling the
+    same tool with the same arguments gives the same idempotency key.
+
+    ## The context
+
+    The adapter tracks changes to dicts, lists, dataclasses and Pydantic models inside the context. Pydantic must be
+    able to serialize a value that a tool adds, and the value's class must be at the top level of a module. Otherwise
+    the worker logs a warning, and the first tool call after a resume fails.
+
+    The adapter cannot revert the changes of parallel tools that run in threads, or whose context takes over 0.5 s per
+    try to check for changes.
+
+    ## Errors
+
+    The adapter turns off retries in the provider's client, because its backoff would occupy a worker slot. An agent
+    that runs inside a single step keeps those retries. Set `max_retries=0` yourself on clients that you create for
+    compaction and sessions.
+
+    The error of a failed model call or tool is rebuilt from the journal, with its HTTP status and error codes. Its
+    other attributes are `None` unless their values appear in the error message.
+    """
 
     def __init__(self, **options: Unpack[AgentOptions]) -> None:
         self._options = checked(options)

@@ -63,7 +63,78 @@ def _run_of(ctx: RunContext[Any] | None) -> _Run | None:
 
 
 class Durable(durable_exec.BaseDurabilityCapability[Any]):
-    """Runs each call of a model or a tool as a step of the current handler. Outside a handler it stores nothing."""
+    """Runs each call of a model or a tool as a step of the current handler. Outside a handler it stores nothing.
+
+    Pass any additional model instances as `models`. `name` defaults to the agent's name. This class passes
+    `DurableEngineSuite`, the conformance tests of Pydantic AI 2.84.
+
+    `leasehold.agents.named` explains how several agent runs in one handler find their stored steps.
+
+    ## Features
+
+    An unsupported feature fails the execution before that feature runs. Each call of a function tool, dynamic tool or
+    MCP tool is a step. A waiting agent can still resume if an MCP server has renamed a tool in the meantime.
+
+    * `run`, `iter`, message history, usage limits, structured output, `CallDeferred`: Same as in a plain agent. Native
+      and prompted output go to the stream as text.
+    * `run_stream`: Gets each response once it is stored. The `event_stream_handler` of `Durable` gets it live,
+      including failed tries.
+    * Output functions and validators: Their outcome is stored. One that calls steps or returns a value that cannot be
+      stored runs again on each resume.
+    * Tool hooks: Get the tool's result as JSON.
+    * `requires_approval`, `ApprovalRequired`: Waits for approval.
+    * Thinking, native tools: Stored with the response. Thinking does not go to the stream.
+    * Compaction, token counting, workspaces, capability state: Stored. A compaction counts against the budget.
+    * Background responses: Each poll is a step, and the worker slot is free between polls. The text arrives all at
+      once.
+    * `FallbackModel`: Is one step. It is retried unless all its models rejected the request. If it checks responses,
+      their text arrives all at once.
+    * `ModelFallback`: Asks the next model at once. Only the last model has the step's retries.
+    * `RetryOnModelErrors`, `on_model_request_error`: Get an error only after the step has failed permanently or used up
+      its retries.
+    * `timeout` of a run: Starts again on each resume.
+    * Instructions, `prepare`, other hooks, tools with `durable=False`: Run again on each resume. Put their side effects
+      in steps.
+    * Your own subclass of `AbstractToolset`: Results are stored, but calls have no retries or idempotency key. A call
+      that changes the toolset or returns a value that cannot be stored runs again on each resume, with a warning.
+      Return the toolset from a `DynamicToolset` to make each call a full step.
+    * Toolsets passed to `run`: Not supported. Give them to the agent.
+    * `wait_for_external_event`, `cancellation_token`: Not supported. To wait, use `steps.wait` in the handler. To stop
+      the agent, cancel the execution.
+    * `ctx.in_flight`: Not supported, in tools and in hooks. Await the work in a tool.
+    * `BatchModelRequests`: Follows the library's rules for durable agents. Our tests do not cover it.
+    * Realtime sessions: Not supported. Run them inside one step.
+    * Direct requests, embeddings, conversation stores: Not part of an agent. Call them in `steps.run`.
+
+    ## An agent inside a tool
+
+    An inner agent resumes after a crash, and can wait for approvals, if it runs in an output function or in a tool with
+    `durable=False`. In any other tool or step, it starts over after a crash, and cannot wait for approvals. Calling the
+    same tool with the same arguments gives the same idempotency key.
+
+    If you pass `usage=ctx.usage` to an inner agent, its requests count toward the outer agent's usage limits, including
+    after a resume. `ctx.usage` may omit the tokens of an interrupted or retried tool call. Use a budget to count those
+    tokens too.
+
+    ## The context
+
+    The adapter tracks changes to dicts, lists, dataclasses and Pydantic models inside the context. Pydantic must be
+    able to serialize a value that a tool adds, and the value's class must be at the top level of a module. Otherwise
+    the worker logs a warning, and the first tool call after a resume fails.
+
+    The adapter cannot revert the changes of parallel tools that run in threads, or whose context takes over 0.5 s per
+    try to check for changes.
+
+    ## Errors
+
+    The adapter turns off retries in the provider's client, because its backoff would occupy a worker slot. An agent
+    that runs inside a single step keeps those retries. Set `max_retries=0` yourself on clients that you create for
+    compaction and sessions. Do the same for a model that has its own `max_retries` setting, or does not support that
+    setting.
+
+    The error of a failed model call or tool is rebuilt from the journal, with its HTTP status and error codes. Its
+    other attributes are `None` unless their values appear in the error message.
+    """
 
     engine_spec = durable_exec.DurabilityEngineSpec(
         engine_name="Leasehold",

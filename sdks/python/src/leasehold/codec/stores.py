@@ -17,6 +17,33 @@ class Store(Protocol):
     """Objects by name. Its calls may block, and may come from several threads.
 
     A name has up to 128 lower-case letters, digits, dashes and dots.
+
+    A transfer never fails just because it is slow. If the object storage has not responded after 60 seconds, the SDK
+    sends the request again and keeps the first one running. Whichever succeeds first is used. For an upload, the SDK
+    waits one second longer for each 64 KiB. It waits four times as long before each further repeat. Meanwhile,
+    `leasehold explain` shows `codec_failing`. List and delete requests are not repeated.
+
+    With a custom `Store`, cancelling the slower upload could truncate the object. So the SDK lets it run for at least
+    another hour, unless the process exits first.
+
+    Waiting for object storage does not count toward a task's `timeout`. Once half of the timeout has passed, the worker
+    repeats an unanswered request after only 5 seconds by default (a sixth of its lease). If the object storage has
+    still not responded one lease period (30 s by default) after the task's timeout, the lease expires and the task runs
+    again, as it would after a crash.
+
+    When a task is cancelled or loses its lease, the worker stops waiting for the transfer and frees the slot. If it was
+    uploading a step's result, it first tries the upload once more, because the step's undo can run only if the step is
+    stored.
+
+    If one request contains several large values, such as the results of parallel steps, the SDK transfers up to 16 at
+    once. To limit memory use, it uploads fewer at once if they would exceed about 32 MiB together.
+
+    Python transfers values in parallel only for `Folder` and `S3`, because a custom `Store` may work in only one
+    thread. Workers and `AsyncClient` call your `Store` in background threads, as many at once as the event loop's
+    executor allows. A hung call does not keep the process from exiting.
+
+    The blocking `Client` calls your `Store` in your own thread. That client does not repeat requests, and relies on
+    your storage library's timeouts, such as those of boto3.
     """
 
     def put(self, name: str, data: bytes) -> None:

@@ -33,6 +33,9 @@ class Engine(testing.Engine):
 
     In `setUp`, write `self.leasehold = self.enterContext(Engine())`. Under pytest-django it is the fixture `leasehold`.
     Enqueued tasks run during `advance`, and see the rows of the test. With `eager`, each submit calls `advance`.
+
+    The test's transaction never commits, so the kit treats the end of your outermost `atomic` block as the commit. This
+    applies to `enqueue`, and to `client.submit` with `within=connection`.
     """
 
     def __init__(

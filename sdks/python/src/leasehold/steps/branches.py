@@ -1,4 +1,8 @@
-"""Tracks the asyncio tasks and the threads that run one handler, to tell when it is quiet."""
+"""Tracks the asyncio tasks and the threads that run one handler, to tell when it is quiet.
+
+A workflow parks only when all of its asyncio tasks are waiting. To track those tasks, the worker installs a task
+factory on the event loop, which wraps any factory that you have already set.
+"""
 
 from __future__ import annotations
 
