@@ -101,7 +101,8 @@ impl TailArgs {
 
     /// Checks whether retention has removed events of an execution.
     ///
-    /// Returns the text of an error if the whole history was asked for and certainly lacks events. Else it only notes.
+    /// With `--no-follow` and no `--family`, returns an error message if retention has deleted all events of a finished
+    /// execution. The command then exits with code 1. Otherwise it prints a note if events may be missing.
     async fn lost_history(&self, id: ExecutionId) -> Result<Option<String>, CliError> {
         let engine = self.connection.engine()?;
         let from = |cursor| engine.subscribe_events(Subscribe { execution_id: Some(id), ..Subscribe::after(cursor) });

@@ -18,7 +18,7 @@ macro_rules! with_calendar {
         #[non_exhaustive]
         pub struct $name {
             $($(#[$doc])* pub $field: $($type)*,)*
-            /// A cron expression for the resets, in place of an interval, such as `@monthly`.
+            /// A cron expression for the resets, such as `@monthly`. Setting it removes the reset interval.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub reset_cron: Option<String>,
             /// The zone of that text, such as `Europe/Berlin`. It is UTC until one is named.

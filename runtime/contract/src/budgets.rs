@@ -311,6 +311,13 @@ pub struct ReleaseBudget {
 }
 
 /// Arguments of `reserve_budget`.
+///
+/// A rejected reservation does not keep other executions from starting. If the budget is stopped, or other handlers
+/// have reserved the rest, what happens depends on the budget's `stop_work`:
+///
+/// - With `none`, the SDKs raise `Delay` (`SpendError::Busy` in Rust), and the handler runs again a second later. A
+///   worker without an SDK should call `delay` to wait until the response's `retry_at`.
+/// - With any other value, the execution waits in the state `rate_limited`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReserveBudget {
     /// The budget.

@@ -19,7 +19,14 @@ pub const SUBSCRIPTIONS_MAX: usize = 1000;
 
 /// Arguments of every subscription. An event must match all filters, and a missing value matches none.
 ///
-/// Refused with `invalid_input` for a cursor that is foreign or too old, and with `resource_exhausted`.
+/// Filters apply to the execution as it was just after the event, not as it is now. A subscription can fail with:
+///
+/// - `invalid_input` if the cursor is corrupt or comes from another store. To detect deleted events or a restored
+///   store, pass the error to `CursorTooOld::of` and `CursorRolledBack::of`.
+/// - `resource_exhausted` if the node already has 1,000 subscriptions.
+/// - `too_many_connections` if feeds already use three quarters of the HTTP server's connections.
+/// - `partition_unavailable` if the node is not in a cluster and does not own every partition, as on a standby.
+/// - `stream_disconnected` if the node stops, or its store fails for 30 s. Subscribe again from your cursor.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Subscribe {
     /// The place after which events are delivered; `now` by default.
@@ -83,7 +90,8 @@ impl EventView {
 pub enum EventItem {
     /// An event.
     Event(Box<EventView>),
-    /// A place to resume at. It comes first, after each 100 events, and within a second after the log has grown.
+    /// A cursor to resume from. It is sent first, after every 100 events, and within a second of any new event, even
+    /// one that the filters exclude.
     Checkpoint {
         /// The cursor from which to resume after all earlier items.
         cursor: EventCursor,
@@ -167,7 +175,9 @@ pub struct EventStream {
 }
 
 impl EventStream {
-    /// Takes over a feed from which nothing was read.
+    /// Wraps a feed that has not been read yet, such as the result of `subscribe_events` on an `HttpEngine`.
+    ///
+    /// A feed from an `HttpEngine` tries to reconnect for 60 s if the connection is lost.
     pub async fn new(mut feed: EventFeed) -> EngineResult<Self> {
         match feed.next().await.transpose()? {
             Some(EventItem::Checkpoint { cursor, .. }) => Ok(Self { feed, cursor }),
@@ -180,7 +190,7 @@ impl EventStream {
         StreamExt::next(self).await
     }
 
-    /// Returns the place behind the last event received.
+    /// Returns the cursor just after the last event received.
     pub const fn cursor(&self) -> &EventCursor {
         &self.cursor
     }

@@ -7,11 +7,15 @@ use utoipa::ToSchema;
 /// The longest and the default `wait_ms` of `cancel_group`.
 pub const GROUP_WAIT_MS_MAX: u64 = 5000;
 
-/// Arguments of `cancel_group`. Refused with `invalid_input`, and with `unavailable` before format 6.
+/// Arguments of `cancel_group`. Fails with `invalid_input`, or with `unavailable` before store format 6.
+///
+/// First send `group` with a `wait_ms` of 0. This sets the cut-off: work that you submit afterwards is not cancelled.
+/// Then repeat the request without `wait_ms`, passing each response's `next` as `cursor`, until `next` is null. These
+/// later requests are safe to retry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct CancelGroup {
-    /// The name that submits gave as `group`.
+    /// The name that was passed as `group` when submitting, 1 to 256 bytes long.
     pub group: String,
     /// The namespace. It defaults to the API key's namespace if the key has one, and otherwise to `default`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -24,7 +28,7 @@ pub struct CancelGroup {
     pub cursor: Option<String>,
     /// The time after which the call returns a `next`; at most and by default 5000.
     ///
-    /// A first call with 0 only fixes which work is meant. No repeat of a later call can then reach newer work.
+    /// A first call with 0 only sets the cut-off, so that retrying a later call cannot cancel newer work.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_ms: Option<u64>,
 }
@@ -45,7 +49,8 @@ impl CancelGroup {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct GroupCancelled {
-    /// The members that this call has ended. Those that their parent or a claim has ended first do not count.
+    /// The number of executions that this call cancelled, not counting those cancelled indirectly, for example through
+    /// their parent or when a worker tried to claim them.
     pub cancelled: u64,
     /// The cursor of the next call; null once no member is open.
     pub next: Option<String>,

@@ -126,7 +126,10 @@ impl ExecutionTerms {
     }
 }
 
-/// Arguments of `find_execution`. Refused with `execution_not_found` and `invalid_input`.
+/// Arguments of `find_execution`. Fails with `execution_not_found` or `invalid_input`.
+///
+/// If you submit in your own transaction, the server creates the execution shortly after you commit, so this lookup may
+/// not find it immediately.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct FindExecution {

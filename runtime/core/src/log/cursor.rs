@@ -62,7 +62,14 @@ const VERSION: u8 = 1;
 /// A run of adjacent partitions at equal places: distance to the run before, length, change of epoch, number, index.
 type Run = (u32, u8, i64, u64, u16);
 
-/// A subscriber's place in the logs of all partitions. Its text survives restarts of both sides.
+/// A subscriber's position in the event logs of all partitions. It stays valid if the subscriber or the server
+/// restarts.
+///
+/// As text, a cursor can be about 3 KB long with 256 partitions. With more than 1,024 partitions, it can exceed a
+/// proxy's limit for a request line.
+///
+/// If you subscribe from `start`, retention may delete a partition's oldest events before the feed reaches that
+/// partition. The feed skips those events without an error.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct EventCursor {
     /// `None` for "now", and nil for "start".

@@ -77,9 +77,10 @@ pub enum SignalImpact {
 #[serde(tag = "type", rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Notice {
-    /// A worker claimed the execution.
+    /// A worker claimed the execution. A call to a durable actor that uses no steps and succeeds on its first attempt
+    /// has no lease events: its only event is `completed`.
     LeaseAcquired(LeaseNotice),
-    /// A later expiry was stored.
+    /// The lease was renewed. If one commit stores several renewals, there is only one event.
     LeaseRenewed(LeaseNotice),
     /// The lease expired.
     LeaseExpired(LeaseNotice),
@@ -246,7 +247,7 @@ pub enum Notice {
         /// `created`, `updated`, `paused`, `resumed`, `retired` or `deleted`.
         change: String,
     },
-    /// Times of a schedule got no run.
+    /// A schedule did not start one or more runs that were due.
     ScheduleSkipped {
         /// The namespace of the schedule.
         namespace: Namespace,

@@ -1,7 +1,8 @@
 //! Serves a feed as server-sent events.
 //!
 //! Each item is an unnamed event. The last event is named `end` or `refusal`. A server that stops sends neither,
-//! which tells the client to resume.
+//! which tells the client to resume. The connection also closes without either event if the client does not read for 75
+//! s. A comment is sent as a keep-alive after 10 s of silence.
 
 use super::Closing;
 use crate::error::Refusal;

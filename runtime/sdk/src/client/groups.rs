@@ -21,8 +21,16 @@ both_clients!(
     impl Clients {
         /// Cancels all open work of a [group](super::Submission::group), and returns once no member is open.
         ///
-        /// Work that is submitted after its start continues, and so do undos and hooks.
-        /// The call continues through an outage of up to 90 s. After an error, call it again.
+        /// Work that you submit or replay after the call has started is not cancelled. Neither are undos and failure
+        /// hooks. The returned count leaves out executions that were cancelled indirectly, for example through their
+        /// parent.
+        ///
+        /// A child inherits its group even with `detached`, `spread` or `ordered_by`. A child that sets a different
+        /// group counts as a new submit to that group.
+        ///
+        /// This call writes to every partition, so `cancel` is cheaper if you want to cancel just one execution.
+        ///
+        /// If the server is down, the call waits up to 90 s and then continues. After an error, call it again.
         pub fn cancel_all(&self, group: impl Into<String>) -> CancelAll {
             CancelAll { target: self.target.clone(), args: CancelGroup::new(group), namespace: None }
         }

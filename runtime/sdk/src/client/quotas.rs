@@ -9,7 +9,11 @@ const WINDOW_SECONDS: u64 = 60;
 
 both_clients!(
     impl Clients {
-        /// Creates a quota policy, or gives an existing one these limits. A limit that is left out has its default.
+        /// Creates a quota policy, or gives an existing one these limits. A limit that is left out has its default, so
+        /// leaving out the total over all keys removes that total.
+        ///
+        /// To change only some limits, call the engine's `update_quota_policy_with_total` with an
+        /// `UpdateQuotaPolicyWithTotal`.
         pub async fn put_quota(&self, quota: impl Into<CreateQuotaPolicyWithWarnings>) -> EngineResult<QuotaStatus> {
             put(super::Target::engine(&*self.target), quota.into()).await
         }

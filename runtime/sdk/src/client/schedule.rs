@@ -17,7 +17,10 @@ use std::time::Duration;
 
 /// A timing and the work that it starts. Give it to a client's `put_schedule` or to a worker's `schedules`.
 ///
-/// A wrong argument is refused there, with its name.
+/// That call fails if an argument is invalid, and names the argument. A worker with an invalid schedule does not start.
+///
+/// You cannot give the scheduled task an execution id, an idempotency key or an absolute date, because every run would
+/// get the same one.
 ///
 /// ```
 /// # use leasehold_sdk::Schedule;
@@ -55,7 +58,14 @@ impl Schedule {
         }
     }
 
-    /// Runs at the times of a cron text: five fields, or six with seconds first.
+    /// Runs at the times of a cron expression: five fields, or six with seconds first. These special forms also work:
+    ///
+    /// - `L` as the day of the month is the last day, and `LW` is the last working day (Monday to Friday).
+    /// - `15W` as the day of the month is the working day nearest to the 15th.
+    /// - `FRI#2` as the weekday is the second Friday of the month, and `FRIL` is the last Friday.
+    /// - `@hourly`, `@daily` (or `@midnight`), `@weekly`, `@monthly` and `@yearly` (or `@annually`) run at the start of
+    ///   that period. Weeks start on Sunday.
+    /// - A prefix such as `CRON_TZ=Asia/Tokyo` or `TZ=Asia/Tokyo` sets the time zone.
     pub fn cron(name: impl Into<String>, text: impl Into<String>) -> Self {
         let mut schedule = Self::new(name.into());
         schedule.args.cron = Some(text.into());
@@ -78,7 +88,9 @@ impl Schedule {
         self.args.execution.get_or_insert_default()
     }
 
-    /// Names the zone of the cron text, such as `Europe/Berlin`. The default is UTC.
+    /// Sets the time zone of the cron expression, such as `Europe/Berlin`. The default is UTC.
+    ///
+    /// Time zone rules are built into the server. When you upgrade it, existing schedules use the new rules too.
     pub fn time_zone(mut self, name: impl Into<String>) -> Self {
         self.args.time_zone = Some(name.into());
         self
@@ -90,7 +102,9 @@ impl Schedule {
         self
     }
 
-    /// Sets the rule for a time at which the last run is open. The default is [`Overlap::Skip`].
+    /// Sets what happens if a run is due before the previous run has finished. The default is [`Overlap::Skip`].
+    ///
+    /// Unless overlap is allowed, a new run also waits for the undos of earlier runs.
     pub const fn overlap(mut self, overlap: Overlap) -> Self {
         self.args.overlap = overlap;
         self
@@ -102,7 +116,9 @@ impl Schedule {
         self
     }
 
-    /// Cancels a last run that no worker has started, in favour of the next time.
+    /// If no worker has started the previous run when the next one is due, cancels that run and creates the new one.
+    ///
+    /// You cannot combine this with `Overlap::Allow` or `CatchUp::All`.
     pub const fn replace_unclaimed(mut self) -> Self {
         self.args.replace_unclaimed = true;
         self
@@ -114,7 +130,8 @@ impl Schedule {
         self
     }
 
-    /// Delays each run by less than this, and never as far as the next time.
+    /// Delays each run by less than this duration. The delay always ends before the next scheduled time, and is not
+    /// included in the tag `schedule.time`.
     pub fn jitter(mut self, jitter: Duration) -> Self {
         self.args.jitter_ms = ms(jitter);
         self

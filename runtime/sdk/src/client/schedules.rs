@@ -15,7 +15,10 @@ use std::sync::Arc;
 
 both_clients!(
     impl Clients {
-        /// Creates a schedule, or replaces its definition. The answer has the next five times.
+        /// Creates a schedule, or replaces its definition.
+        ///
+        /// The response says whether the schedule was `created`, `updated` or `unchanged`, and lists the next five run
+        /// times in `upcoming`.
         pub async fn put_schedule(&self, schedule: Schedule) -> EngineResult<ScheduleAnswer> {
             let mut args = schedule.finish()?;
             self.target.codec().encode_schedules(self.engine(), std::slice::from_mut(&mut args)).await?;
@@ -24,7 +27,11 @@ both_clients!(
             Ok(answer)
         }
 
-        /// Declares all schedules of an owner once, and retires its others.
+        /// Declares all schedules of an owner once, and retires the owner's other schedules.
+        ///
+        /// The server remembers the owner's eight previous sets. Declaring one of them has the outcome `superseded` and
+        /// leaves the current set in effect. If only a previous set is declared for three minutes, that set is
+        /// restored.
         pub async fn declare_schedules(
             &self,
             owner: impl Into<String>,

@@ -16,7 +16,9 @@ use std::time::Duration;
 
 /// Draws on budgets for the running execution, in a local or a remote worker.
 ///
-/// Each call outlasts an outage while the lease does, and counts once. A soft breach is an outcome, a hard one an error.
+/// You can use any budget, including one that was not named in the submit. During a server outage, a call is retried
+/// for as long as the lease lasts, and is counted only once. Exceeding a hard limit is an error. Exceeding a soft limit
+/// is reported in the outcome.
 ///
 /// ```
 /// # use leasehold_sdk::{Spend, ids::BudgetId};
@@ -43,7 +45,7 @@ pub enum SpendError {
         /// The dimension.
         dimension: String,
     },
-    /// A reservation lacks only room that others have reserved, or the budget is stopped.
+    /// The reservation cannot be made yet, because other handlers have reserved the rest or the budget is stopped.
     /// As a handler's error it delays the execution, and costs no attempt.
     #[non_exhaustive]
     Busy {
@@ -147,7 +149,8 @@ impl Spend {
         judged(budget_id, self.0.repeat(|| self.engine().report_usage_with_warnings(args.clone().into())).await)
     }
 
-    /// Counts amounts so that `release_budget` can subtract them again.
+    /// Adds amounts to the usage and records which execution spent them (the operation `record_spend`), so that
+    /// `release_budget` can refund them before the next reset.
     pub async fn record(&self, budget_id: BudgetId, amounts: &[(&str, u64)]) -> Result<UsageOutcome, SpendError> {
         let mut args = RecordSpend::new(budget_id, self.0.execution_id(), sums(amounts));
         (args.idempotency_key, args.lease_epoch) = (Some(self.key()), Some(self.0.fence().lease_epoch));
@@ -172,7 +175,9 @@ impl Spend {
         Ok(Reserved { budget_id, key: args.key })
     }
 
-    /// Replaces a reservation with the amounts that were spent. An empty list returns all of it.
+    /// Replaces a reservation with the amounts that were spent. An empty list releases the whole reservation.
+    ///
+    /// If the reservation has expired, the amounts are still added to the usage.
     pub async fn settle(&self, reserved: Reserved, amounts: &[(&str, u64)]) -> Result<UsageOutcome, SpendError> {
         let mut args = SettleBudget::new(reserved.budget_id, reserved.key, sums(amounts));
         (args.execution_id, args.lease_epoch) = (Some(self.0.execution_id()), Some(self.0.fence().lease_epoch));

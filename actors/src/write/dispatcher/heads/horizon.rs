@@ -3,6 +3,9 @@
 //! A claim takes several executions from one partition, because that is cheaper than one from each of several. But
 //! the next execution of a partition may be thousands of places further back in its lane. So a claim stops at the
 //! *horizon*: the last rank that has at most [`PASSED_MAX`] executions before it.
+//!
+//! A task can also overtake the tasks that workers have prefetched, up to 512 for each worker. If a worker has a free
+//! slot, a task can also overtake those that the node is still loading from the store.
 
 use super::{Heads, NextQueue};
 use leasehold_core::capability::CapabilitySet;
