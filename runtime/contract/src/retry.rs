@@ -1,6 +1,34 @@
 //! The retry rules that the Rust clients and the command line share. This module is not a stable API.
 //!
 //! `tests/sdks/vectors/overload.json` ties the rule for overload to those of the Python and TypeScript SDKs.
+//!
+//! # Retrying HTTP 429
+//!
+//! Before each retry, the client waits as long as the response asks, in its `retry_after_ms` field or else its
+//! `Retry-After` header (seconds or a date). If the response has neither, the client waits up to one second. The client
+//! gives up 30 s after the first 429, or as soon as the server asks it to wait beyond that time. A call that waits for
+//! a result uses your timeout instead of the 30 s.
+//!
+//! The command line retries a 429 in the same way, except in `leasehold doctor`.
+//!
+//! Some causes of a 429 last until an operator acts or a long operation finishes. The response names them in
+//! `facts.subject`. `store` means that the store is full, and `mailbox` that an actor or an ordered key has 100,000
+//! unfinished messages. `bulk_jobs`, `backups` and `key changes` mean that too many bulk changes, backups or changes of
+//! the waitpoint signing key are in progress. `missing_node` means that a lane's backlog cannot be counted, because a
+//! node is not responding.
+//!
+//! Rust, Python and the command line report these causes immediately. TypeScript reports a full store immediately, and
+//! retries the others for 10 s.
+//!
+//! # Queued submits
+//!
+//! A client has at most eight batches of submits in flight, or four in Python. Further submits queue in memory, and do
+//! not time out as long as the server keeps accepting earlier ones. If a busy node rejects part of a batch, the client
+//! resends that part. The 30 s retry period restarts whenever the node accepts one of those submits. If the client
+//! gives up on a batch, and no other batch has succeeded meanwhile, the queued submits fail without being sent.
+//!
+//! Messages to actors queue in memory once 32 requests are in flight. Python and TypeScript allow 32 requests for each
+//! actor type. TypeScript allows 32 each for asks, for tells, and for messages that it resends to a single actor.
 
 use crate::{Bulk, CancelGroup, EngineError, EngineResult};
 use std::pin::Pin;

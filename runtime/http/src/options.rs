@@ -107,24 +107,43 @@ pub type HealthDetails = Arc<dyn Fn() -> BoxFuture<'static, Map<String, Value>> 
 /// Returns the cause that currently keeps the store from working.
 pub type StoreTrouble = Arc<dyn Fn() -> Option<String> + Send + Sync>;
 
-/// The request of `POST /v1/test/advance`. `docs/testing.md` describes it.
+/// The JSON body of `POST /v1/test/advance`, which skips time on the server of `leasehold dev --test`.
+///
+/// All fields are optional. Without `by_ms`, `to_ms` or `until`, the request only waits until the server has *settled*,
+/// which means that nothing more can happen without time passing.
+///
+/// | `outcome` in the response | meaning |
+/// |---|---|
+/// | `reached` | The server has reached the requested time and settled |
+/// | `ended` | The execution has finished |
+/// | `stuck` | The execution has not finished, and no timer is left |
+/// | `busy` | `wait_ms` has passed, so retry. If the response's `to_ms` is not null, send that instead of `by_ms` |
+/// | `limit` | `max_jumps` timers have passed |
+///
+/// The response also contains `now_ms`, a readable `message`, the `leases` that workers hold, and the lanes with
+/// `ready` work. When the clock jumps, pending poll and wait requests return as if they had timed out.
+///
+/// Use `--now-ms` to set the clock when you start the server. If you restart the server on the same `--db` file, pass
+/// the last `now_ms` that it reported, so that the clock does not go backwards.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct AdvanceRequest {
-    /// Skips so long.
+    /// Skips ahead by this duration.
     pub by_ms: Option<u64>,
     /// Skips up to this Unix time.
     pub to_ms: Option<i64>,
-    /// Stops once this execution has ended.
+    /// Skips until this execution has finished, and its undos have run or are stuck. If you also give a time, the
+    /// request stops at whichever comes first.
     pub until: Option<ExecutionId>,
-    /// Stops after so many jumps to a timer.
+    /// The maximum number of timers to pass. The default is 1,000, or no limit with `by_ms` or `to_ms`.
     pub max_jumps: Option<u32>,
-    /// The lanes that have a worker.
+    /// The lanes that have a worker. Time is not skipped while work is ready in these lanes. The default is all lanes.
     pub lanes: Option<Vec<LaneId>>,
-    /// The most real time that the call takes.
+    /// How much real time the request may take: 10,000 by default, and at most 25,000.
     pub wait_ms: u64,
-    /// Leases that are renewed as time passes.
+    /// Leases to renew as time passes. The clock does not jump while a worker holds a lease, unless you list that lease
+    /// here or in `lapse`.
     pub keep: Vec<LeaseId>,
     /// Leases that expire as time passes.
     pub lapse: Vec<LeaseId>,

@@ -176,6 +176,9 @@ impl NodeBuilder {
     /// The engine gets its own threads, so your code cannot block it. With the memory store, a [`Self::clock`] or a
     /// [`Self::backend`], it runs on the caller's runtime instead. Either way it stops when that runtime shuts down.
     ///
+    /// The engine starts as many threads as your runtime has, but leaves one core free on a multi-core machine. These
+    /// threads stop with the node.
+    ///
     /// # Errors
     ///
     /// `invalid_input` without a store; `transport` for what the store
@@ -410,6 +413,16 @@ impl Node {
     ///
     /// The node drains its fleets, hands its partitions to the rest of the cluster, finishes or forwards the messages
     /// of its keyed actors, runs their stop hooks, and closes the store.
+    ///
+    /// Fleets stop claiming tasks, and their running handlers get the `grace` period to finish. Meanwhile, actors work
+    /// through their mailboxes. When the mailboxes are empty, or after a quarter of `grace`, the node leaves the
+    /// cluster and forwards any remaining messages to the new owners. If no other node can take over, the actors finish
+    /// their messages on this node. Once the fleets have stopped, actors accept new messages only from other actors.
+    /// The stop hooks run, and the store closes. While the hooks run, actors accept an `ask` from any sender again, so
+    /// that a hook can call another actor from a spawned tokio task.
+    ///
+    /// During the shutdown, `grace` replaces the usual time limits for messages and `on_stop`. A message that is still
+    /// running at the end of `grace` gets 2 more seconds.
     ///
     /// When `grace` is over, handlers get their `cancel_grace`, and their tasks return to the queue. Messages that are
     /// still queued are dropped and counted in the log. The stop hooks still run, which takes up to 7 more seconds.

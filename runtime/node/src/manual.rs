@@ -24,6 +24,9 @@ mod codec {}
 #[doc = include_str!("../../../docs/dashboard.md")]
 mod dashboard {}
 
+#[doc = include_str!("../../../docs/deploying-workflows.md")]
+mod deploying_workflows {}
+
 #[doc = include_str!("../../../docs/durable-actors.md")]
 mod durable_actors {}
 

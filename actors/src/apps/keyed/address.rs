@@ -29,9 +29,20 @@ impl<M: ActorMessage> ActorAddress<M> {
     ///
     /// # Errors
     ///
-    /// The message has not started after `invalid_input`, `resource_exhausted` and `partition_unavailable`.
-    /// A failed start hook is a `transport` error, and the message has not started either.
-    /// It may have run after `timeout` and `outcome_unknown`. A panic of the actor is an [`EngineError::Bug`].
+    /// The message has not run after these errors:
+    ///
+    /// * `invalid_input`: the actor's node has not registered the kind or cannot decode the message, or the kind or key
+    ///   is not 1 to 256 bytes long.
+    /// * `resource_exhausted`: a limit in `ActorOptions` was reached.
+    /// * `partition_unavailable`: the actor's node is shutting down or unreachable. A cluster first waits 2 seconds for
+    ///   another node to take over.
+    /// * `transport`: `on_start` failed.
+    ///
+    /// The message may have run, fully or partly, after these errors:
+    ///
+    /// * `timeout`: no reply came in time.
+    /// * `outcome_unknown`: the node or the connection failed, or a lost lease or a shutdown cancelled the message.
+    /// * `panic`, an [`EngineError::Bug`]: the actor, its constructor or `on_start` panicked.
     pub async fn ask(&self, message: M, timeout: Duration) -> EngineResult<M::Reply> {
         self.check_encoding(&message, wire::decode_request);
         let reply = self.target.send(&self.engine, &mut Some(Box::new(message)), Mode::Ask, timeout).await?;

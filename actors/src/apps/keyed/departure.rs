@@ -2,6 +2,19 @@
 //!
 //! A node before 0.5.0 starts the next actor without waiting, and cannot say in advance whether it can decode a
 //! message. So a partition goes there only after its actors have run their mailboxes and stopped.
+//!
+//! New messages to the partition are delayed meanwhile, by several seconds if the hooks are slow. If such a message
+//! starts an actor, that actor also stops before the move.
+//!
+//! If the actors take too long, the old owner forces the move in two stages. First the actors stop early, and their
+//! queued messages are forwarded. Then the partition moves anyway, and running messages get 5 seconds to finish. In a
+//! shutdown, the stages begin after half and three quarters of the remaining grace period. For `cluster drain` and
+//! `cluster move`, they begin after 20 and 30 seconds.
+//!
+//! When an actor moves to or from a 0.4.0 node, new messages can overtake the queued messages that the old owner
+//! forwards. If the 0.4.0 node cannot decode a forwarded `tell`, later messages overtake it. The old owner logs a
+//! warning and resends the message at least every 5 seconds, until the actor is on a node that can decode it. If the
+//! old owner shuts down first, the message is lost, and is counted in `ShutdownReport::dropped_messages`.
 
 use super::shutdown::within;
 use crate::apps::gate::Pause;

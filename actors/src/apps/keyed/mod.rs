@@ -56,6 +56,9 @@ const BOUND_MAX: usize = 1 << 24;
 const IDLE_MAX: Duration = Duration::from_hours(24 * 365);
 
 /// A message to a keyed actor. It is encoded only on its way to another node. A `TestNode` warns if that would fail.
+///
+/// A few types cannot be sent between nodes as messages or replies, such as a struct with `#[serde(tag)]` or an
+/// `IpAddr` inside a tagged enum. Also, `Some(())` arrives as `None`.
 pub trait ActorMessage: Serialize + DeserializeOwned + Send + 'static {
     /// The answer to it.
     type Reply: Serialize + DeserializeOwned + Send + 'static;
@@ -65,6 +68,10 @@ pub trait ActorMessage: Serialize + DeserializeOwned + Send + 'static {
 pub type HookError = Box<dyn std::error::Error + Send + Sync>;
 
 /// An in-memory actor that exists once per key in the whole cluster. Register it with [`Actors::on`].
+///
+/// Messages and hooks run in a `keyed_actor` tracing span with the fields `kind` and `key`. On the same node, a
+/// message's span is a child of the sender's span. For a `tell` from one actor to another, the two spans are linked
+/// instead of nested.
 ///
 /// ```
 /// # use leasehold_actors::keyed::{ActorContext, ActorMessage, Actors, HookError, KeyedActor};
@@ -122,6 +129,9 @@ pub trait KeyedActor: Send + 'static {
     ///
     /// An error drops the actor and fails the waiting `ask`. A `tell` stays queued, and the start is retried until it
     /// succeeds. So return an error only if a retry can help.
+    ///
+    /// A panic is treated like an error. The hook is retried at least every 5 seconds, even if the actor moves to
+    /// another node. Later messages wait behind the `tell`, and count toward the mailbox limits.
     fn on_start(&mut self) -> impl Future<Output = Result<(), HookError>> + Send {
         async { Ok(()) }
     }
@@ -164,7 +174,10 @@ impl ActorContext {
         self.term.holds()
     }
 
-    /// Waits until the actor's epoch has ended. A long message should end then.
+    /// Waits until the actor's partition moves or reloads.
+    ///
+    /// To stop early when another node takes over, a long-running `handle` can check `context.is_current()` or await
+    /// `context.superseded()`. You still need the fence, because the takeover can happen right after your check.
     pub async fn superseded(&self) {
         self.term.ended.cancelled().await;
     }
@@ -176,17 +189,22 @@ impl std::fmt::Debug for ActorContext {
     }
 }
 
-/// The bounds of one kind of actors on one node.
+/// The limits for one actor kind on one node.
+///
+/// At a limit, the sender gets `resource_exhausted`, and the error's `pool` field names the limit.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct ActorOptions {
     /// The time without a message after which an actor stops; 2 minutes.
     pub idle: Duration,
-    /// The messages that wait for one actor; 1,024.
+    /// The maximum number of queued messages per actor, 1,024 by default. At the limit, the sender waits for the
+    /// engine's `permit_wait` (1 second), and then gets an error with the pool `actor_mailbox`.
     pub mailbox: usize,
-    /// The messages that wait or run in all actors together; 65,536.
+    /// The maximum number of queued or running messages across all actors, 65,536 by default. The error's pool is
+    /// `actor_messages`.
     pub messages_max: usize,
-    /// The actors that live at once; 65,536.
+    /// The maximum number of actors, 65,536 by default. A message that would start another actor gets an error with the
+    /// pool `actors`.
     pub actors_max: usize,
 }
 
@@ -216,6 +234,10 @@ impl ActorOptions {
 ///
 /// During a rolling deploy that adds a kind, a message to a key on an old node is retried until its timeout, and then
 /// fails. To avoid that, deploy the kind first, and send to it in the next release.
+///
+/// During a rollback, an actor may move to a node that does not know its kind, or cannot decode a queued `tell`. The
+/// old owner then restarts the actor and handles the queued messages itself, while the new owner waits. The old owner
+/// skips this restart if the actor may already be running on the new owner.
 #[derive(Clone, Debug)]
 pub struct Actors {
     engine: EngineHandle,

@@ -1,4 +1,10 @@
-//! Settings from the environment, as people spell them and `.env` files leave them.
+//! Reads settings from environment variables.
+//!
+//! The server corrects harmless mistakes, such as quotes or whitespace around a value, or a single underscore as in
+//! `LEASEHOLD_STORE_PATH`. If a name looks misspelled or a value is ambiguous, it refuses to start and tells you why.
+//!
+//! It ignores names that may belong to another program, such as Kubernetes's `*_SERVICE_*` and `*_PORT*`. That can
+//! include a misspelled `cluster`, `access`, TLS or store timeout setting without a double underscore.
 
 use super::{Config, ConfigError};
 use std::collections::BTreeMap;

@@ -64,6 +64,10 @@ pub async fn run<Marker>(handler: impl IntoHandler<Marker>, payload: &(impl Seri
 
 /// A [`Node`] for one test. Its clock runs at the usual speed, and jumps on request. Retention removes nothing.
 ///
+/// The methods that wait panic if they cannot make progress, or after 30 s of real time, which you can change with
+/// `patience(duration)`. A wait for an execution also panics after skipping 1,000 sleeps, backoffs or other timers. The
+/// extra runs that `rerun()` causes do not count as retries.
+///
 /// ```
 /// use leasehold::{Steps, TaskDef, testing::TestNode};
 /// use std::time::Duration;

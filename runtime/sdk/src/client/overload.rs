@@ -1,4 +1,8 @@
 //! Retries the calls that an engine in this process refuses for overload. `HttpEngine` does the same for a server.
+//!
+//! When its node is busy, the embedded `Client` retries these calls for 30 s: submits, flows, messages, signals,
+//! `cancel`, `inspect`, `status`, `result` and `search`. It does not retry a submit if you have since sent a newer one
+//! with the same key, because the older submit could then replace the newer one.
 
 use super::target::Target;
 use futures::future::BoxFuture;

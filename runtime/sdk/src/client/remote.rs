@@ -45,6 +45,20 @@ const WITHOUT_TOKENS_S: u64 = 60;
 /// A submission without an idempotency key or an id returns `outcome_unknown` instead.
 /// So does a singleton, a replacement or a debounce, on a server before 0.3.0.
 ///
+/// If you have only an execution id, call `client.wait`, which returns an untyped `Outcome`. When that wait runs out,
+/// you get the error `timeout`, or the last connection error if the server is still unreachable.
+///
+/// The client logs a warning if a submit names a quota or budget that does not exist. It also logs the server's
+/// warnings when you replay an execution.
+///
+/// If several submits share an idempotency, singleton, replacing or debounce key, a client sends them in the order in
+/// which you first poll their futures.
+///
+/// The options `delay` and `deadline` are relative to the server's clock, so the client makes an extra request to read
+/// that clock.
+///
+/// `submit_many` splits a large batch into requests of at most 500 submits, or 512 KiB of payloads and policies.
+///
 /// ```
 /// # use leasehold_sdk::{RemoteClient, TaskDef};
 /// # use std::time::Duration;

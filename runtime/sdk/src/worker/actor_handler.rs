@@ -38,6 +38,13 @@ pub struct ActorTask {
 /// stopped or killed, they are reclaimed as from a lost worker. Tasks that were still in its mailbox return to their
 /// queue, and the fleet is unhealthy and claims nothing until [`Self::resolving`] finds a running actor again.
 ///
+/// The returned tasks do not count as a failed attempt or a lost worker. The fleet logs an error, and its state is
+/// `Unhealthy`.
+///
+/// If your program uses a `log` logger without a `tracing` subscriber, `ActorHandler` cannot tell running tasks from
+/// those still in the mailbox. It then treats a crash of the actor as a lost worker: the oldest task without a reply is
+/// reclaimed, or fails if it has been reclaimed before.
+///
 /// ```
 /// # use leasehold_sdk::{ActorHandler, ActorTask};
 /// // A supervisor restarts the actor under the same name.
