@@ -7,9 +7,12 @@ use leasehold_core::state::PublicState;
 /// The `frame_type` of a mark that withdraws the earlier frames with its `correlation_id`.
 pub const STEP_RETRY: &str = "step_retry";
 
-/// The output of an execution, without that of failed tries and lost attempts.
+/// The output of an execution, without the output of failed tries and lost attempts.
 ///
-/// Add every item of `follow`, from the first on.
+/// Add every item of `follow`, starting with the first.
+///
+/// After a replay, the old output of a repeated step normally disappears with the first new frame. If the handler
+/// writes only JSON frames, the old output stays until that step writes again.
 #[derive(Clone, Debug, Default)]
 pub struct Transcript {
     parts: Vec<Part>,

@@ -3,9 +3,21 @@
 use leasehold_core::policy::ExecutionPolicy;
 use serde_json::{Value, json};
 
-/// The task of `after_failure`. Its handler takes `Payload<Failure>`; see [`Failure`](crate::Failure).
+/// The task that `after_failure` starts. Its handler takes `Payload<Failure>`; see [`Failure`](crate::Failure).
 ///
-/// It inherits no lane, budget or quota, and has three retries unless its policy sets others.
+/// The hook inherits the failed execution's namespace, fair key and trace. It does not inherit the lane, budgets or
+/// quota, because these may have caused the failure. It has three retries unless you set a policy. A hook cannot have
+/// its own hook or an ordered key.
+///
+/// Every final failure starts the hook. That includes a failure after a replay, a failed child whose parent handles the
+/// error, and a message that an actor rejects. The hook starts even if its lane is draining, or if retention has
+/// removed the failed execution. If the store is full, the hook is created once there is space.
+///
+/// If you submit with a namespace-scoped API key, the hook must use a lane that the key allows. The hook does not start
+/// while that API key's budget is exhausted.
+///
+/// In a JSON policy, a hook is a kind, or an object of up to 16 KiB with `kind`, `lane`, `priority`, `tags` and
+/// `policy`.
 #[must_use = "a hook does nothing until it is given to after_failure"]
 #[derive(Clone, Debug)]
 pub struct Hook(pub(crate) Value);

@@ -78,7 +78,14 @@ macro_rules! queueing_options {
             self
         }
 
-        /// Limits the time of each attempt, whatever its policy says. Zero means no limit.
+        /// Limits the running time of each attempt, overriding the policy. Zero means no limit.
+        ///
+        /// Waits and delays do not count, nor does time that the worker spends retrying its calls to the server. A run
+        /// that is interrupted by a crash, a graceful shutdown or a budget does not count either.
+        ///
+        /// The runs before and after an approval, a signal or a delay that the handler requests share one timeout,
+        /// which they may exceed by up to 30 s in total. After a server restart, a timeout takes effect up to 35 s
+        /// late.
         pub fn timeout(mut self, timeout: std::time::Duration) -> Self {
             self.queueing().timeout = Some(timeout);
             self
@@ -105,7 +112,8 @@ macro_rules! queueing_options {
             self
         }
 
-        /// Starts a task once it has failed or expired for good, after its undos. A text is the kind of that task.
+        /// Starts another task when this execution has failed or expired, after all retries and undos. Pass a `Hook`,
+        /// or the kind of that task.
         pub fn after_failure(mut self, task: impl Into<$crate::Hook>) -> Self {
             self.queueing().hook = Some(task.into());
             self
@@ -117,13 +125,20 @@ macro_rules! queueing_options {
             self
         }
 
-        /// Ends it as `expired` unless it starts within this time after it is due. Once started, it runs to its end.
+        /// Makes the execution `expired` unless it starts within this time after it is due.
+        ///
+        /// An execution is due after its delay, at the new time if you reschedule it, or when its dependencies in a
+        /// flow have finished. Only the first start is limited. Replays, undos and `after_failure` tasks ignore the
+        /// limit.
         pub fn start_within(mut self, time: std::time::Duration) -> Self {
             self.queueing().start_within = Some(time);
             self
         }
 
-        /// Ends it as `expired` unless it starts before this time. Once started, it runs to its end.
+        /// Makes the execution `expired` unless it first starts before this time.
+        ///
+        /// A delay or a reschedule does not change this time. If you also set `start_within`, the earlier limit
+        /// applies.
         pub fn start_by(mut self, at: leasehold_core::time::TimestampMs) -> Self {
             self.queueing().start_by = Some(at);
             self

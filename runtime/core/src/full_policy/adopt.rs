@@ -2,6 +2,11 @@
 //!
 //! A *fixed* option cannot change in a record, so a child without stored steps is replaced by a new one. Any other
 //! option is updated in place, and the child keeps its step keys.
+//!
+//! The lane, retry policy, timeout, budgets and quota are fixed. Adoption updates the deadlines, `group`, `fair_key`,
+//! retention, `after_failure` and the mailbox's `on_failure`. A changed `after_failure` also replaces a child without
+//! stored steps, unless the child is an actor message or has `ordered_by` or `spread`. Removing `after_failure` from an
+//! adopted child needs store format 7.
 
 use super::options::Policy;
 use crate::error::EngineError;

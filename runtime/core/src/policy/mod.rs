@@ -32,13 +32,17 @@ pub const DEFAULT_MAX_REPLAY_COUNT: u32 = 10;
 /// The delay where a backoff does not say one.
 pub const DEFAULT_BACKOFF_MS: u64 = 1_000;
 
-/// Everything a caller may say about how an execution is run.
+/// The options of an execution, such as retries, time limits and routing.
+///
+/// These fields are accepted but ignored: `priority`, `suspension_policy`, `fallback_policy`,
+/// `timeout_policy.max_reclaim_count`, `stream_policy.durability_mode`, and `preferred_locality` and `isolation_level`
+/// in `routing_requirements`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(default)]
 pub struct ExecutionPolicy {
-    /// Kept for the caller; the priority of an execution is an argument of its creation.
+    /// Has no effect. Set the priority on the submit instead.
     pub priority: i32,
-    /// When it may start, unless the creation says it.
+    /// The earliest start time, unless the submit sets one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delay_until: Option<TimestampMs>,
     /// When failures are retried; never, if absent.
@@ -47,13 +51,16 @@ pub struct ExecutionPolicy {
     /// The time limits of an execution.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_policy: Option<TimeoutPolicy>,
-    /// The defaults for an execution's suspensions.
+    /// Accepted, but has no effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub suspension_policy: Option<SuspensionPolicy>,
-    /// The alternatives to run an execution with, in order of preference.
+    /// Accepted, but has no effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fallback_policy: Option<FallbackPolicy>,
-    /// The limit of reclaims in a row.
+    /// The maximum number of reclaims in a row, 10 by default.
+    ///
+    /// The count is reset whenever the handler stores a step's result, fails, waits, or is interrupted by a graceful
+    /// shutdown. A lease that expires while the server is down does not count.
     pub max_reclaim_count: u32,
     /// The maximum number of replays.
     pub max_replay_count: u32,
@@ -62,7 +69,8 @@ pub struct ExecutionPolicy {
     /// Which workers may take it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub routing_requirements: Option<RoutingRequirements>,
-    /// The lifetime of the idempotency key.
+    /// How long after the submit the idempotency key is valid, one day by default. The key always lasts until the
+    /// execution finishes. With 0, the key is not stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dedup_window_ms: Option<u64>,
     /// The storage options for an attempt's output.
@@ -100,7 +108,7 @@ pub struct RetryPolicy {
     pub max_retries: u32,
     /// The delay before each retry.
     pub backoff: Backoff,
-    /// Which failures are retried; empty means all.
+    /// The error categories to retry. An empty list means all. Python calls this `retry_on`, and TypeScript `retryOn`.
     pub retryable_categories: Vec<String>,
 }
 

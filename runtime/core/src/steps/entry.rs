@@ -19,25 +19,25 @@ pub enum EntryKind {
     /// A step has its value.
     #[default]
     Result,
-    /// A try of a step has failed.
+    /// One try of a step failed. If the entry has a `wake_at`, the step is retried at that time.
     Error,
     /// A sleep has begun.
     Sleep,
-    /// A child or an undo was created.
+    /// A child or an undo was created or adopted.
     Spawn,
-    /// Earlier steps run again. With a `floor` it is a restart.
+    /// Earlier steps will run again, because of a failure, a replay or a restart. A restart has a `floor`.
     Forget,
-    /// A child has ended.
+    /// A child or an undo finished.
     Ended,
     /// A message has arrived.
     Message,
-    /// Time has passed.
+    /// The workflow woke up, and all sleeps that were due by then are over.
     Woke,
-    /// The handler has gone on without a step, which stays pending on later runs.
+    /// The handler continued without waiting for a step, which stays pending on later runs.
     GaveUp,
-    /// A topic takes no further message.
+    /// A topic was closed to new messages.
     Close,
-    /// An undo has not completed, so its step counts again.
+    /// An undo did not complete, so its step keeps its result.
     Kept,
     /// Stands for a kind of a newer server.
     #[serde(other)]

@@ -165,12 +165,18 @@ both_clients!(
             retrying(&*self.target, || self.engine().cancel_execution(args.clone())).await
         }
 
-        /// Runs an execution that has ended once more, and logs the warnings of the engine.
+        /// Runs a finished execution again, and logs the engine's warnings.
+        ///
+        /// A replay does not release an execution that is on hold. A bulk replay, a flow replay and the replay of a
+        /// `skipped` execution also respect a start time that is still in the future.
+        ///
+        /// You can replay a child alone if it is detached, or once its parent has called `restart`, been deleted, or
+        /// finished and run its undos. A bulk replay rejects children that are still attached to their parent. You can
+        /// replay an undo if its parent is failed, cancelled, expired or deleted.
         ///
         /// # Errors
         ///
-        /// `execution_not_found`, `execution_not_terminal`,
-        /// `max_replays_exhausted`.
+        /// `execution_not_found`, `execution_not_terminal`, `max_replays_exhausted`.
         pub async fn replay(&self, id: ExecutionId, reason: impl Into<String>) -> EngineResult<Replayed> {
             let args = ReplayExecution {
                 execution_id: id,

@@ -49,7 +49,9 @@ pub trait DurableActor: Default + Serialize + DeserializeOwned + Send + 'static 
     }
 }
 
-/// The state of an actor whose type this program lacks, in any schema. [`Address::named`] reaches it.
+/// The state of an actor whose definition this program does not have, in any schema version.
+///
+/// To call such an actor, use `Address::<AnyActor>::named(name, key)` and `Method::named(name)`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 #[non_exhaustive]

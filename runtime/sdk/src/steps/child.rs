@@ -116,9 +116,11 @@ impl Child {
 
     queueing_options!();
 
-    /// Places it in any partition instead of its parent's, so that many children use the whole cluster.
+    /// Stores the child in any partition instead of its parent's, so that all nodes coordinate a large fan-out.
     ///
-    /// Its payload and its result then have at most 192 KiB each.
+    /// Without this option, one node coordinates all children, although any worker can run them. Measure before you use
+    /// it: spreading needs extra commits, so short children run faster without it. It also limits the child's payload
+    /// and result to 192 KiB each.
     pub fn spread(self) -> Self {
         self.with_member("spread", true)
     }

@@ -127,7 +127,9 @@ impl Won {
 }
 
 impl Steps {
-    /// Sleeps for a time or until a time. The run holds no slot meanwhile.
+    /// Sleeps for a duration or until a time, by the server's clock. The worker's slot is free in the meantime.
+    ///
+    /// If the time has already passed, the sleep ends immediately, as does a negative duration in the other SDKs.
     #[track_caller]
     pub fn sleep(&self, name: impl Into<StepName>, when: impl Into<When>) -> StepFuture<()> {
         sleep(self.site(name.into()), when.into()).boxed()

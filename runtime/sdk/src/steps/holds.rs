@@ -18,9 +18,10 @@ impl Drop for Holding<'_> {
 }
 
 impl Steps {
-    /// Awaits a future that is no step, and keeps the run from parking meanwhile.
+    /// Awaits a future that is not a step, and keeps the workflow from parking meanwhile. Every run repeats the future.
     ///
-    /// A branch needs this where another branch waits, because a park drops both. The future runs on every run.
+    /// Without `busy`, the workflow parks when another branch waits, which drops both branches. The worker logs once
+    /// which source line made it park, unless that line runs inside `FuturesUnordered` or a large `join_all`.
     pub async fn busy<T>(&self, future: impl Future<Output = T>) -> T {
         let _holding = self.run.hold(Hold::Busy);
         future.await

@@ -1,7 +1,9 @@
-//! Labels the frames of a body with its step, and withdraws those that no longer count.
+//! Labels each frame with its step, and writes the `step_retry` frames (marks) that withdraw the output of a failed
+//! try.
 //!
-//! Outside a mailbox, readers may know nothing of marks. So a mark is empty after text, which they join,
-//! and repeats the last value after JSON, which they parse.
+//! In a durable actor or an ordered task, the payload of a mark is always `{"step":"NAME"}`. Elsewhere, readers may not
+//! know about marks. So a mark is empty after text, which readers concatenate, and repeats the last value after JSON,
+//! which they parse.
 
 use super::current::RUN;
 use super::site::Site;

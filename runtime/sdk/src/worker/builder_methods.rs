@@ -37,9 +37,12 @@ macro_rules! builder_methods {
             self
         }
 
-        /// Leaves a task of an unknown kind to other workers for this time, or without end if one has declared
-        /// that kind. The default is ten minutes.
-        /// With zero, a plain task of an unknown kind fails its attempt at once.
+        /// Sets how long a task that this worker has no handler for waits for another worker. The default is ten
+        /// minutes. If a worker has declared the task's kind, the task waits indefinitely. With zero, a plain task of
+        /// an unknown kind fails its attempt immediately.
+        ///
+        /// A declined task is offered again within 5 s, or within a minute if no live worker has a handler for it. Each
+        /// claim counts toward a quota's rate limit.
         #[must_use]
         pub fn wait_for_handlers(mut self, patience: std::time::Duration) -> Self {
             self.handlers.patience = Some(patience);

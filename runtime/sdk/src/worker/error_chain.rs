@@ -137,6 +137,10 @@ impl<'a, E: Into<Box<dyn Error + 'a>>> From<E> for HandlerError {
 ///     Ok(Json(price.await.context("order 7")?))
 /// }
 /// ```
+///
+/// With the `anyhow` feature, an error type that converts into both `HandlerError` and `Box<dyn Error>` does not
+/// compile as a handler's error. Remove one conversion. An async actor method that is a closure must specify its error
+/// type, as in `anyhow::Ok(())`.
 #[cfg(feature = "anyhow")]
 pub trait ErrorContext<T>: Sized {
     /// Puts `context` before the error's message.

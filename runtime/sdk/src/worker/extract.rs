@@ -336,7 +336,8 @@ impl FromCall for Cancel {
     }
 }
 
-/// The fence of the lease, for writes to systems that check it.
+/// The fencing token of the lease. An external system can use it to reject writes from a worker that has lost its
+/// lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FenceOf(pub LeaseFence);
 

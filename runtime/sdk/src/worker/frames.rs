@@ -17,6 +17,9 @@ use leasehold_contract::{AppendFrameOutcome, EngineResult, Frame};
 ///     Ok(())
 /// }
 /// ```
+///
+/// If a graceful shutdown or a budget interrupts a handler that has written output, the next run is a new attempt, with
+/// an empty stream and an empty summary.
 #[derive(Clone, Debug)]
 pub struct Frames(Coded);
 

@@ -34,6 +34,15 @@ type Layer = Arc<dyn Fn(Call, Next) -> Running + Send + Sync>;
 /// let worker = worker.middleware(report_errors);
 /// # }
 /// ```
+///
+/// The worker reports the outcome that your middleware returns. To reject a task, return
+/// `HandlerError::permanent("why").into_outcome()` without calling `next`. An actor's state changes only if both the
+/// method and the middleware succeed.
+///
+/// Middleware sees only a step's final error. Use the step's `on_error` to see every error.
+///
+/// A worker with middleware does not batch an actor's pure methods. To keep batching, register those methods on a
+/// second worker.
 pub struct Next(Box<dyn FnOnce(Call) -> Running + Send>);
 
 impl Next {

@@ -130,7 +130,9 @@ impl WorkerBuilder {
         self
     }
 
-    /// Sets the number of panics tolerated within `window` before the worker stops claiming.
+    /// Sets how many handler panics the worker tolerates within `window`. The default is 1,000 a minute.
+    ///
+    /// If handlers panic more often, the worker stops claiming tasks until you call `resume` on it.
     #[must_use]
     pub fn panics(mut self, most: usize, window: Duration) -> Self {
         self.options.panics_max = most;

@@ -9,7 +9,16 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
-/// The input of a member declared with [`crate::Flow::with_results`]. Its errors are permanent failures.
+/// The input of a member declared with [`crate::Flow::with_results`]: its own payload, and its upstreams' results.
+///
+/// The JSON object always has `payload` and `results`, with `null` for an absent payload or result. The other fields
+/// appear only when needed. `payload_base64` and `results_base64` contain values that are not JSON, and `missing` has
+/// the state of each upstream that has not succeeded.
+///
+/// If the results exceed 1 MiB in total, `too_large` has the execution id of each upstream whose result did not fit.
+/// Read that result from `/v1/executions/{E}/result`.
+///
+/// The methods return permanent errors, except that a value of the wrong type is a transient error.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Upstreams {
     payload: Box<RawValue>,

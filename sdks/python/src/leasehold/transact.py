@@ -6,6 +6,9 @@ A database is one of these:
 * Django's `connection`, or one of `connections`.
 * A function that opens a connection, which is closed afterwards. For asyncio it is an `async def`.
 * An idle connection that nothing else uses meanwhile.
+
+For `sqlite3` with `autocommit=False`, you must pass a function. The step runs in a real transaction even if SQLAlchemy
+or Django is set to `AUTOCOMMIT`.
 """
 
 from __future__ import annotations

@@ -32,7 +32,10 @@ export interface TellOptions extends MessageOptions {
 
 /** The options of `method`. They override those of its actor. */
 export interface MethodOptions extends MessageOptions, StepSettings {
-  /** Promises to touch nothing but `me`, so that waiting messages run in batches. */
+  /**
+   * Declares that the method uses no steps and touches nothing but `me`, so that queued messages run in batches.
+   * Middleware wraps only the first message of a batch.
+   */
   pure?: boolean;
   /** Allows waits for people and topics, during which no other message of the key runs. */
   holdsKey?: boolean;

@@ -20,7 +20,12 @@ export interface Retries {
   retries?: number;
   /** The pause before a retry. A duration is fixed. By default it doubles from a second to a minute. */
   backoff?: Backoff;
-  /** The categories that are retried. An error's category is its class, such as `TypeError`. */
+  /**
+   * The error categories to retry. An error's category is the name of its class, such as `TypeError`.
+   *
+   * A minifier renames classes, which changes their category. So set the name of each error class explicitly, as in
+   * `name = "RateLimited"`.
+   */
   retryOn?: readonly string[];
 }
 

@@ -53,7 +53,13 @@ export class Steps {
     );
   }
 
-  /** As `run`, in a transaction of the application's database. The body's changes commit exactly once. */
+  /**
+   * Like `run`, but in a transaction of your database. The body's changes commit exactly once.
+   *
+   * The transaction is rolled back once the worker learns of a cancellation. A body must not commit or roll back by
+   * itself: the step then fails permanently with `step_refused`. If the body commits and then returns normally, the
+   * worker only logs a warning.
+   */
   transact<Tx, T>(
     name: StepName,
     db: Database<Tx>,
@@ -156,7 +162,12 @@ export class Steps {
     return site.watch(close(site, topic, returns));
   }
 
-  /** Awaits work that is no step, and keeps the run from parking meanwhile. It is not stored, so each run repeats it. */
+  /**
+   * Awaits work that is not a step, and keeps the workflow from parking meanwhile. Every run repeats the work.
+   *
+   * Without `busy`, the workflow parks when another branch waits. If the interrupted branch calls a step afterwards,
+   * the worker logs it.
+   */
   async busy<T>(work: PromiseLike<T> | (() => T | PromiseLike<T>)): Promise<T> {
     return this.#state.hold(typeof work === "function" ? work() : work);
   }

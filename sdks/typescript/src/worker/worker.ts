@@ -37,7 +37,10 @@ export interface WorkerOptions extends Omit<ConnectionOptions, "fetch">, StepSet
   blockedMax?: Duration;
   /**
    * Kills the process if its event loop stays blocked for `blockedMax`, or for `grace` after its last task has timed
-   * out or was cancelled. Your process manager must start it again. The default is false.
+   * out or was cancelled. The worker first prints the running tasks to standard error. The default is false.
+   *
+   * Your process manager must stop any subprocesses and restart the worker. PID 1 cannot kill itself, so give your
+   * container an init process, for example with `docker run --init`.
    */
   exitWhenFrozen?: boolean;
   /** The memory for the journals of parked executions. The default is 64 MiB. */

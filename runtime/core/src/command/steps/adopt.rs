@@ -1,4 +1,8 @@
 //! Lets a replayed parent reuse an earlier child or undo, which keeps its finished steps and idempotency keys.
+//!
+//! If the child was erased after it completed, the parent's step fails with the category `result_erased`. If it was
+//! erased after it failed, a new child starts. Before store format 7, that takes two replays if the erased child was an
+//! `ask` or had the option `spread`.
 
 use super::follow;
 use super::writer::JournalWriter;

@@ -31,7 +31,9 @@ const UNFINISHED: &str = "unfinished ";
 
 /// The open transaction of a step. It derefs to the connection, so a query takes `&mut *tx`.
 ///
-/// A body that commits or rolls back fails its step for good. Savepoints are allowed.
+/// You can use savepoints. If the body commits or rolls back, the step fails permanently with `step_refused`, because a
+/// retry could repeat its changes. Fix the body and replay the workflow. If the step still fails, rename it so that it
+/// runs as a new step.
 pub struct Tx<DB: Database> {
     transaction: OwnedMutexGuard<Transaction<'static, DB>>,
     step: Step,
@@ -65,10 +67,19 @@ impl<DB: Database> std::fmt::Debug for Tx<DB> {
 }
 
 impl Steps {
-    /// As [`Self::run`], in a transaction. The body's changes commit at most once, and once if the step has a result.
+    /// Like [`Self::run`], but in a database transaction. The body's changes are committed at most once, and exactly
+    /// once if the step has a result. Side effects outside the transaction may still be repeated.
     ///
-    /// The database needs the tables of [`create_tables`](super::create_tables). An error rolls the try back.
-    /// Effects outside the transaction may still repeat.
+    /// The database needs the tables of [`create_tables`](super::create_tables). The transactions of one execution run
+    /// one at a time, even in parallel branches.
+    ///
+    /// If the body fails or its value cannot be stored, the transaction is rolled back and the step is retried as
+    /// usual. A body that exceeds its timeout and the worker's grace period is rolled back too, unless the commit has
+    /// already started. After a serialization failure or a deadlock on PostgreSQL, the transaction is retried up to 100
+    /// times without using the step's retries, provided that the body propagates the error.
+    ///
+    /// The workflow parks until you fix the problem if the tables are missing, the connection does not start a
+    /// transaction, or the committed value can no longer be decoded.
     #[track_caller]
     pub fn transact<'a, DB, T, E, Fut>(
         &self,

@@ -18,6 +18,9 @@ pub(super) fn execution_text(id: ExecutionId, created_at: TimestampMs) -> String
 }
 
 /// Creates `leasehold_fences` and `leasehold_steps` unless they exist. Several processes may call it at once.
+///
+/// The database user needs the `UPDATE` privilege on both tables. Without it, unrelated steps of TypeScript workers
+/// conflict at the isolation level `SERIALIZABLE`, and a body that wrongly commits the transaction may run again.
 pub async fn create_tables<DB: Database>(pool: &Pool<DB>) -> sqlx::Result<()> {
     let mut transaction = pool.begin_with(DB::BEGIN).await?;
     if DB::IS_POSTGRES {

@@ -10,4 +10,11 @@ limits     --max-tasks and --max-memory
 ```
 
 The worker's side is `_worker/retirement.py`. While the worker is frozen, its keeper reports for it.
+
+If a call blocks the event loop or holds the global interpreter lock, no handler in that process can finish. Once all
+tasks in the process have timed out or been cancelled, the supervisor waits for `grace` and kills the process. At the
+latest, it kills the process after `blocked_max`. A step's timeout does not shorten this wait.
+
+An `async def` handler usually stops when it is cancelled, so the supervisor kills nothing. Such a handler must kill its
+own subprocesses.
 """

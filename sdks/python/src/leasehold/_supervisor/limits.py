@@ -1,4 +1,8 @@
-"""The limits at which a process retires, and the measure of its memory."""
+"""The limits at which the supervisor replaces a process.
+
+Each run of a workflow counts as one task toward `--max-tasks`. `--max-memory` limits the resident memory of the
+process, excluding its subprocesses.
+"""
 
 from __future__ import annotations
 

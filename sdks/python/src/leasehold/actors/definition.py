@@ -47,7 +47,10 @@ class MethodOptions(TaskOptions, total=False):
     """The options of `method`. They override those of the actor."""
 
     pure: bool
-    """Promises to touch nothing but `self`, so that waiting messages run in batches."""
+    """Declares that the method uses no steps and touches nothing but `self`, so that queued messages run in batches.
+
+    Middleware wraps only the first message of a batch. A pure method runs on the event loop, so it must not block.
+    """
     holds_key: bool
     """Allows waits for people and topics, during which no other message of the key runs."""
 

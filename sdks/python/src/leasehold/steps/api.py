@@ -145,9 +145,10 @@ class Steps(ChildSteps, CurrentSteps):
     async def receive(
         self, name: Name, topic: str, *, returns: Any = Any, timeout: When | None = None, default: Any = None
     ) -> Any:
-        """Takes the oldest untaken message of a topic, or returns `default` after the timeout.
+        """Returns the oldest unread message on a topic, or `default` after the timeout.
 
-        A message that does not fit `returns` is taken too, and raises `StepFailed`.
+        A message without a value returns `None`, so pass another `default` to tell it from a timeout. A message that
+        does not match `returns` is consumed too, and raises `StepFailed`.
         """
         run, full = self._run, self._full(name)
         is_new = full not in run.journal.records
@@ -181,7 +182,12 @@ class Steps(ChildSteps, CurrentSteps):
         ]
 
     def busy(self) -> AbstractContextManager[None]:
-        """Keeps the run from parking during a `with` block, for long work of a branch that is no step."""
+        """Keeps the workflow from parking during a `with` block, while a branch awaits something that is not a step.
+
+        Without `busy`, the worker waits for the branch for up to 5 s, or half of the remaining timeout if that is
+        shorter. Then it parks the workflow and logs the source line. It does not wait for a branch that awaits a
+        lock, a queue or an event.
+        """
         return self._run.branches.hold()
 
     async def first(self, name: Name, branches: Mapping[str, Branch | Spawned[Any]]) -> Won:
