@@ -1,6 +1,14 @@
 //! Decides whether a cluster node is ready to serve requests, for `/readyz`.
 //!
 //! A store outage that affects every node leaves them ready. Otherwise the load balancer would remove them all.
+//!
+//! An isolated node rejects workers' requests for tasks with the retryable error `partition_unavailable`, so that
+//! workers try another address. A node is isolated in two cases:
+//!
+//! * It does not own a partition, and has been unable to reach any owner for longer than `node.lease_ms`.
+//! * Its lease has expired, although other nodes can still use the store.
+//!
+//! In the `/healthz` response, `unreachable_partitions` counts the partitions whose owner does not respond.
 
 use super::Cluster;
 use super::directory::Directory;

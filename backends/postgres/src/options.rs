@@ -9,12 +9,28 @@ use std::fmt;
 use std::sync::Arc;
 
 /// Options for opening a PostgreSQL store.
+///
+/// Some services make a database read-only when its disk is full. A running node then reports that the store is full,
+/// and resumes when writes are allowed again. A new node refuses to start.
 #[derive(Clone)]
 pub struct PostgresOptions {
     /// The server, the database and the role, as
     /// `postgres://role:password@host:port/database?sslmode=verify-full`.
-    /// `docs/stores.md` describes lists of hosts and all parameters.
+    /// `docs/stores.md` describes lists of hosts and the common parameters.
     /// The URL can name files and a command, so it must come from a trusted source.
+    ///
+    /// Less common parameters:
+    ///
+    /// * `host` and `port` override those of the URL. Both accept lists, and `host` also accepts the folder of a Unix
+    ///   socket.
+    /// * `connect_timeout` is the timeout for each host, in seconds. It overrides the configured connection timeout.
+    /// * `pgbouncer=true` has the same effect as the option `pooler`.
+    /// * `target_session_attrs` has no effect, because the node always picks a host that accepts writes.
+    ///
+    /// To pass verification, the server's certificate must be X.509 version 3, and must not be marked as a CA.
+    ///
+    /// The node checks that each new connection is not to a standby. After switching to another server, it reloads all
+    /// its data.
     pub url: String,
     /// The schema that holds the store. `leasehold` unless said otherwise; it
     /// is made when it is missing. Lower-case letters, digits and underscores.

@@ -5,6 +5,22 @@
 //! ordered as bytes: numbers are 8 bytes, most significant first, with the
 //! sign turned, which orders every `i64` exactly; a score is a double and
 //! does not.
+//!
+//! The first letter of a member of `{pN}:index` gives its type:
+//!
+//! | Letter | Type | Remaining bytes |
+//! |---|---|---|
+//! | `r` | Ready execution | lane, 0, required capabilities, 0, rank, UUID |
+//! | `a` | Active execution | UUID |
+//! | `w` | Other open execution | creation time, UUID |
+//! | `d` | Timer | due time, UUID |
+//!
+//! Lease expiry is not indexed, because every renewal would have to update the index.
+//!
+//! A search derives a ready execution's creation time from its rank. Executions in a fair lane or a mailbox can be
+//! ranked by another time, and then also have a `w` entry.
+//! A page of search results costs two commands for each combination of partition, lane, capabilities and priority in
+//! use. It also reads all active executions.
 
 use leasehold_backend::{ReadyGroup, StoreError, StoreResult};
 use leasehold_core::capability::CapabilitySet;

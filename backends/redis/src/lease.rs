@@ -5,6 +5,10 @@
 //!
 //! The checks look for replaced servers and for free memory. In a Cluster they reach every primary, so the
 //! heartbeat does not wait for them: the next one acts on their result.
+//!
+//! A heartbeat is one function call on a dedicated connection. It returns the list of nodes, and is retried as on
+//! PostgreSQL. While it cannot connect, it borrows the connection for registering nodes. If the checks find that a
+//! primary has been restarted or replaced, the node rejoins with a new id and reloads its partitions.
 
 use crate::keys::SYSTEM_TAG;
 use crate::library::Function;

@@ -5,6 +5,13 @@
 //! next number. Nodes of several versions therefore find each their own on
 //! one server, and none can replace another's. It is loaded where it is
 //! missing, and never with `REPLACE`.
+//!
+//! A node can restart while Redis is out of memory, as long as the library of the node's version is already loaded.
+//!
+//! Reads of several keys are also functions, because Redis 7.0 rejects transactions when its memory is full.
+//!
+//! A partition pauses while its hash slot migrates, which is slow for a large partition. Leasehold cannot follow `ASK`
+//! redirects, because a commit names keys that may not exist yet, and the importing server rejects such commands.
 
 use crate::keys::Keys;
 use std::sync::LazyLock;

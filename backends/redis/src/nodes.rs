@@ -7,6 +7,13 @@
 //! still dead when its partition is taken. The taker itself is looked up
 //! again afterwards: one that was buried meanwhile gets nothing, and what it
 //! took belongs to a dead node, from which anybody may take it.
+//!
+//! Each format lists its nodes in a different hash: `{s}:members` for format 3, `{s}:leases` for 4, and `{s}:leases5`
+//! to `{s}:leases7` for 5 to 7. A node also leaves a marker in the hash of each later format that it supports.
+//!
+//! The upgrade is one function call, which uses these markers to detect older nodes. It moves all entries to
+//! `{s}:leases7`, and replaces the older hashes with sorted sets, so that an older server's commands fail. The `format`
+//! field in each partition's head stays at 3.
 
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::library::Function;

@@ -29,6 +29,10 @@ pub enum Durability {
 }
 
 /// Options for opening a Valkey or Redis store.
+///
+/// All payloads in a partition are stored under one key. That matters when you resize an `ElastiCache` cluster, which
+/// does not move a slot that has a key larger than 256 MB. `leasehold doctor --keys` estimates the largest key on each
+/// primary, and warns at 192 MB.
 #[derive(Clone)]
 pub struct RedisOptions {
     /// Addresses, `redis://[user:password@]host:port`, or `rediss://` for TLS.
@@ -36,6 +40,15 @@ pub struct RedisOptions {
     /// User and password of the first are used for every node.
     /// `docs/stores.md` describes the parameters. They can name files and a
     /// command, so addresses must come from a trusted source.
+    ///
+    /// With TLS, certificates must cover the addresses that a Cluster or a Sentinel announces. Without the parameter
+    /// `cacert`, the node trusts the system's CAs, and skips any CA file that it cannot read.
+    ///
+    /// If TLS connections keep failing, check `maxclients`. A server that has reached this limit closes new TLS
+    /// connections without an error message.
+    ///
+    /// A node never reads data from a replica. After a failover, it asks the Sentinels for the new primary, or looks
+    /// among the hosts in the URL for a primary that has the same store.
     pub urls: Vec<String>,
     /// The prefix of every key, so that several stores can share a server. It must not contain braces, which
     /// a Cluster reads as a hash tag.

@@ -3,6 +3,8 @@
 //! `VACUUM INTO` writes one compact snapshot while commits go on. It runs every `CREATE` again, so it fails if an
 //! application's table needs the application's collation or function. Such a file is copied by [`pages`].
 //! The connection and the files are opened with the store, so that a file that was deleted since can still be read.
+//!
+//! During a backup, the write-ahead log can exceed `store.wal_limit_mib`.
 
 use crate::descriptor::Descriptor;
 use crate::paths::{self, beside, folder_of};

@@ -2,6 +2,9 @@
 //!
 //! A key is read when it is used, so an idle node reads nothing. All users of a key share one read.
 //! That read is a task of its own, because a caller may stall or leave.
+//!
+//! If the store is unreachable, a node accepts recently used keys for another minute. After that it returns 503, so
+//! that workers wait instead of exiting.
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};

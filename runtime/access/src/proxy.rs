@@ -1,4 +1,10 @@
 //! Accepts the people whom a trusted proxy names, and gives them the roles of their groups.
+//!
+//! `from` is compared with the connection's address, never with `X-Forwarded-For`. A request with a duplicate header is
+//! rejected.
+//!
+//! The dashboard opens in the namespace of the person's first matching grant. They can switch to the namespaces of
+//! their other grants.
 
 use crate::caller::{self, Caller, Terms};
 use crate::denial::Denial;

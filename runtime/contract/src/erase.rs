@@ -103,6 +103,16 @@ impl ExecutionsErased {
 
 /// Tells an erased result from an empty one, after a read has found no result. It works with older servers too.
 ///
+/// Other readers of an erased result get the following:
+///
+/// * An `ask` that repeats the idempotency key gets the same error as `result`.
+/// * Django's `get_result` and `refresh` raise `TaskResultDoesNotExist`.
+/// * `leasehold wait`, `submit --wait` and `actor ask` print an error, and exit with code 1.
+/// * The last item of `follow` has `erased: true`.
+/// * A replayed workflow that reuses the erased child gets a failed step with the category `result_erased`. The child
+///   does not run again, unless you replay `--from` that step.
+/// * A new flow dependency that would pass the result on fails with `invalid_input` and the cause `result_erased`.
+///
 /// # Errors
 ///
 /// The cause `result_erased`, or the error of reading the execution.

@@ -16,6 +16,25 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! If a node has a zone (`cluster.zone`), its workers prefer tasks from nodes in the same zone. A task from another
+//! zone goes first if it has a higher priority or has waited a second longer.
+//!
+//! A misconfigured node behaves as follows:
+//!
+//! * Without a cluster address, `serve` refuses to start. An embedded node becomes a standby, and the other nodes log a
+//!   warning.
+//! * With a different secret or different TLS settings, it does not get partitions or become ready. Both sides log the
+//!   problem.
+//! * If it advertises an unreachable address, the other nodes log that. It only forwards calls, and does not become
+//!   ready unless its weight is 0. As a last resort, it still takes any partition that has had no owner for 2 s.
+//!   Otherwise nobody would take over if the reachable nodes crashed.
+//! * If it runs on a copy of the store, the original cluster rejects it and logs that. Once the node leases in the copy
+//!   have expired, it runs the copy as a separate cluster.
+//! * If its clock is more than 2 s off the store's, it logs the offset and uses the store's clock.
+//!
+//! Each connection between nodes is limited to 1,024 pending calls or 16 MiB. Additional calls fail with
+//! `resource_exhausted`.
 
 pub use leasehold_actors::cluster::{ClusterOptions, ClusterReport, LinkReport, LostNode};
 pub use leasehold_link::{Network, Pipes, Tcp, Tls};

@@ -1,5 +1,19 @@
 //! `leasehold serve`: configuration, store, engine, HTTP; then, when told to
 //! stop, the same in reverse order. Told a second time, it ends at once.
+//!
+//! At startup, the server retries opening the store for up to `store.wait_ms` in these cases:
+//!
+//! * The host name is unknown, or the host refuses the connection or does not respond.
+//! * The database is starting, loading or out of connections.
+//! * Only standbys or replicas respond.
+//! * Redis has no memory to load the Lua function library.
+//!
+//! It exits immediately in these cases:
+//!
+//! * It cannot read the URL, the password file or a certificate.
+//! * The login or a certificate is rejected.
+//! * The database or the Sentinel name does not exist.
+//! * The database is too old, has unsuitable settings, or has someone else's data where Leasehold's should be.
 
 mod cluster;
 mod keys;

@@ -1,4 +1,7 @@
-//! Blanks the reasons in the events of marked executions. Nothing indexes events, so this reads the log of their lives.
+//! Removes the reasons from the events of erased executions. Events are not indexed by execution.
+//!
+//! Erasure scans the partition's event log for the whole lifetime of the execution, so it takes longer for a long-lived
+//! execution in a busy store.
 
 use super::OP;
 use crate::engine::EngineHandle;

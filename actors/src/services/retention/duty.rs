@@ -1,4 +1,18 @@
 //! Paces the sweep and the trimming of the log. Nothing reaches the store while nothing is due.
+//!
+//! Deletion slows down or stops in these cases:
+//!
+//! * With a large backlog, it pauses for 90 % of the time while executions are finishing, so that it does not slow them
+//!   down. Otherwise it runs continuously. `trim_retention` never pauses.
+//! * If the store's clock jumps ahead by more than an hour, deletion waits for an hour, in case the clock is wrong. It
+//!   also waits if a node starts on a store that has been unused for over a day. To skip the wait, run
+//!   `leasehold retention trim` or restart the node.
+//! * If an execution, frame, signal or attempt is corrupt, the server logs it and keeps that execution. Executions in
+//!   the same batch may be kept too.
+//! * While an event is corrupt, that partition's events are not deleted, and do not count toward the limits.
+//! * If the store fails, or its disk is too full even to delete, deletion is retried later.
+//!
+//! `leasehold retention show` reports the last two cases under `trouble`.
 
 use super::removal::Work;
 use super::sweep::{self, PAGE};

@@ -1,4 +1,8 @@
 //! Implements the operations on retention.
+//!
+//! The store does not remember deleted ids, so a 404 cannot tell you whether an id ever existed. The error message says
+//! up to what time retention has deleted finished executions in that partition. The operation `read_removal_horizon`
+//! returns the same time.
 
 mod duty;
 mod preview;

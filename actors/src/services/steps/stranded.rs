@@ -2,6 +2,9 @@
 //!
 //! A lost end is sent again, and a parent that unwinds stops waiting for a lost child. A running parent with a lost
 //! child is listed for the operator, because the journal does not keep the child's payload.
+//!
+//! One node scans all executions about 30 seconds after each start or failover. The scan covers the results of children
+//! and of `ask` calls. A lost undo counts as a failed undo.
 
 use super::page::READ_ENTRIES;
 use crate::engine::EngineHandle;

@@ -1,5 +1,10 @@
 //! Commits batches to Valkey or Redis.
 //!
+//! A node runs two commits at a time on each primary, or one if commits wait for the disk or for replicas.
+//!
+//! The function writes each key with as few commands as possible, each with up to 4,000 arguments. When it adds eight
+//! or more members to a sorted set, it briefly adds a long member too, which makes the server use a skip list.
+//!
 //! # Model
 //!
 //! ```text

@@ -3,6 +3,11 @@
 //! A *round* reads the primary's replication offset, and polls each replica until it has reached that offset. All who
 //! wait when a round starts share its result. Rounds have their own connections, so they delay no commit or read.
 //! They ask the replicas directly, because the primary learns their offsets only once a second.
+//!
+//! One shard can lose its latest writes in a failover while the others keep theirs. So a node waits until a change is
+//! replicated before it passes the effects on to another partition. This applies to children with the `spread` option,
+//! messages between actors, and released quota slots. Submits and workers' reports do not wait. The node waits for
+//! every replica that the Cluster has not marked as failed.
 
 use super::link::{Link, Role};
 use super::replicas::{LAG_MAX, Position, Progress, Replica, Replicas, Round};

@@ -1,4 +1,10 @@
-//! Words the entries of the audit, and finds the entry of a cancel again.
+//! Builds the entries of the audit log, and looks up the entry of a cancellation.
+//!
+//! A command that changes many items gets one entry per request, which may cover 1,000 deleted actors or 100 erased
+//! executions.
+//!
+//! Each entry is stored before the call runs, and the outcome is added afterwards. Setting a schedule is recorded
+//! afterwards, and only if the definition changed.
 
 use super::subject::Name;
 use super::{Checked, Guarded};

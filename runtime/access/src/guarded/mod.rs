@@ -9,6 +9,22 @@
 //! 4. [`Visit::leave`] counts a denial and ends the entry.
 //!
 //! `derived` and `written` list the names of each operation. One that is missing there does not compile.
+//!
+//! A tenant could try to bypass its lanes and limits through work that the operator has put in its namespace. So these
+//! calls are checked against the tenant's API key:
+//!
+//! * Creating an execution, including a child, undo, actor message, reminder or `after_failure` task: the lane and
+//!   priority must be allowed, and the new execution gets the key's limits.
+//! * Sending a message to an actor: the lane must also be the actor's default lane, or one in which a worker has
+//!   declared the actor. The tenant's own actors can be in any of its private lanes.
+//! * Declaring a task: the priority and policy are checked, including `after_failure`. Anything that the key could not
+//!   submit is left out, and the worker logs a warning.
+//! * Using `debounce` or `replace`: the lane of the existing execution must be allowed too. If that execution does not
+//!   have the key's limits, a debounce replaces the execution instead of updating it.
+//! * Triggering, backfilling or resuming a schedule: the work that the schedule submits must have the key's limits, and
+//!   stay within its maximum priority and retention.
+//! * Adding a flow member or a dependency, or changing a join: the waiting member must have the key's limits.
+//! * Completing a flow member without its lease: its lane must be allowed, because other members receive its result.
 
 /// Implements operations. An entry is the method's signature and the [`Name`]s in its arguments.
 ///

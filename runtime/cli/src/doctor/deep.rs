@@ -1,4 +1,24 @@
 //! Runs the server's reconcilers to their end, for `leasehold doctor --deep`.
+//!
+//! It reports these problems:
+//!
+//! * `misindexed`: an index entry is missing or does not match its record. `--mend` rebuilds the entry.
+//! * `orphan`: an index entry, payload, result or attempt belongs to a missing record. `--mend` deletes the orphan.
+//! * `unreadable`: an execution's record is corrupt. Restore a backup.
+//! * `damaged`: a journal is missing an entry or part of a value, or does not match its execution or its parent. The
+//!   totals count it as `unreadable`. Restore a backup.
+//! * `wrong` flow, budget or quota: a counter does not match the records. `--mend` recounts.
+//! * `wrong` timer: an active schedule has lost its timer. `--mend` sets the timer again.
+//!
+//! Each repaired partition is reloaded, and calls to it wait during that time. If a partition had failed to load, it
+//! becomes available again after the node's next heartbeat.
+//!
+//! To check or repair a store from code, call the operations `reconcile_…` and `check_journals`. The `reconcile_…`
+//! operations make repairs unless you set `dry_run`. Pass each response's `next` as the `cursor` of your next call,
+//! until there is no `next`.
+//!
+//! `doctor --deep` does not verify flow joins or the list of suspended executions. Nor does it look for orphans among
+//! waits, flow records, stream frames and steps.
 
 use super::{Finding, remedy_of};
 use crate::error::CliError;

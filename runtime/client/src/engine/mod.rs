@@ -73,6 +73,10 @@ const PATIENCE: Duration = Duration::from_secs(10);
 ///
 /// A call that the key may not make is `invalid_input` inside [`EngineError::Contextual`]. The context is the server's
 /// code, such as `scope_missing` or `id_taken`.
+///
+/// After a 5xx from a proxy, the client retries the call once if that is safe. Event feeds keep retrying for 60 s.
+/// Traefik returns 404 while no node is available. So a client that has already reached a node also treats a proxy's
+/// 404 response to a read as a broken connection.
 #[derive(Clone, Debug)]
 pub struct HttpEngine {
     servers: Arc<Servers>,

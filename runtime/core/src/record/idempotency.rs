@@ -1,4 +1,8 @@
 //! Maps the idempotency key of a create to its execution.
+//!
+//! With a `--max-count` rule or a retention of less than ten minutes, an execution could be deleted before its submit
+//! is retried. The Python and TypeScript SDKs then add an idempotency key to the submit, so that the task does not run
+//! twice. That key begins with `~lh`, lasts ten minutes and costs one extra row.
 
 use crate::ids::{ExecutionId, Namespace};
 use crate::time::TimestampMs;

@@ -1,4 +1,10 @@
 //! Holds the limits that an operator sets for a store.
+//!
+//! The policy option `stream_policy.retention_ttl_ms` can extend an execution's retention, but never shortens it.
+//!
+//! Up to 256 lanes can have a rule. For events, `max_count` is the total across all nodes.
+//!
+//! The minimum retention is one second, and a `retention_ms` of 0 is ignored.
 
 use super::age::{DAY_MS, check_age};
 use crate::error::EngineError;

@@ -1,4 +1,6 @@
-//! Ends TLS on the server's port, with a certificate that may change while the server runs.
+//! Terminates TLS on the server's port, with a certificate that may change while the server runs.
+//!
+//! If the new files are invalid, the server logs the problem and keeps the old certificate.
 
 use super::socket::Socket;
 use leasehold_backend::{Clock, SystemClock};

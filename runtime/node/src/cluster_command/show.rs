@@ -1,4 +1,19 @@
 //! Lays out the nodes and the partitions of a cluster.
+//!
+//! The command asks each node for its partition moves, throughput and connections, so those columns are empty for a
+//! node that does not respond.
+//!
+//! | node state | meaning |
+//! |---|---|
+//! | `serving` | The node responds and has a share of the partitions |
+//! | `forwarding` | The node has `cluster.weight = 0`, so it only forwards calls |
+//! | `draining`, `drained`, `leaving` | The node is handing over, or has handed over, all its partitions |
+//! | `silent` | The node's lease is valid, but it did not respond to this command |
+//! | `lapsed` | The node's lease has expired |
+//! | `outside` | The node has no `cluster.listen`, or runs an older version |
+//!
+//! The columns `ROWS/S` and `FORWARDED/S` are measured over half a second. `COMMIT p99` is the commit latency since the
+//! node started, rounded up to a histogram bucket.
 
 use super::Shown;
 use super::view::{Member, View, short, spelled, tenths};

@@ -1,4 +1,8 @@
 //! Decides whether a move may start, and tells the operator what to do if it may not.
+//!
+//! The source must have no running servers, worker leases, unread transactional submits or stranded workflows. The
+//! target's clock must be at most a second behind the source's. For SQLite, that is the clock of the machine that runs
+//! the command.
 
 use super::Move;
 use super::scan::SMALL_ROWS;

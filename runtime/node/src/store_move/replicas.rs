@@ -1,4 +1,14 @@
 //! Waits until a failover can no longer undo what a move has written to a store.
+//!
+//! Before the source is retired, the target's replicas must have all the data. Before servers can use the target, the
+//! source's replicas must be marked as retired too. These replicas count:
+//!
+//! * On PostgreSQL, every standby that is connected or has a physical replication slot. For a standby without a slot,
+//!   the role needs `pg_read_all_stats`.
+//! * On Valkey or Redis, also with Sentinel, every connected replica.
+//! * On Valkey Cluster, every replica that is not marked as failed.
+//!
+//! The move fails if a replica makes no progress for 30 seconds, or is behind for 60 seconds in a Cluster.
 
 use super::{Progress, Report, overtaken};
 use leasehold_backend::transfer::{Mark, Transfer};

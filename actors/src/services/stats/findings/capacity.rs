@@ -2,6 +2,9 @@
 //!
 //! The forecast keeps no samples. It takes the memory in use as that of the stored executions, and lets each rule of
 //! retention fill up at the rate of the last hour.
+//!
+//! The forecast is based on the last hour, so a burst of work or other data on the server makes it too pessimistic. It
+//! does not account for a growing backlog, `retention_ms` or `--keep-failed`.
 
 use super::Scope;
 use super::wait_messages::{finding, rough};

@@ -5,6 +5,8 @@
 //!
 //! Cleanup markers bring the sweep back to a flow. `FlowAgain` requests another check. `FlowRemains` marks a partly
 //! removed flow, and is written automatically with its summary (`CleanupMarker::derived`).
+//!
+//! If you reuse the id of a large flow that is still being deleted, you get a retryable error.
 
 use super::executions::{is_due, is_idle, is_past_retention, raise_horizon, remove};
 use super::markers::{discard, set_marker};
