@@ -11,7 +11,7 @@ from typing import is_typeddict
 import pdoc  # type: ignore[import-not-found, unused-ignore]
 
 # The modules that users import, beside `leasehold` itself.
-MODULES = ["testing", "codec", "transact", "django", "agents.openai_agents", "agents.pydantic_ai"]
+MODULES = ["testing", "codec", "transact", "django", "agents", "agents.openai_agents", "agents.pydantic_ai"]
 
 
 def python(folder: Path) -> None:

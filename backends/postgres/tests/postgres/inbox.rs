@@ -50,7 +50,7 @@ async fn what_create_refuses_is_refused_in_the_transaction_and_leaves_it_usable(
     let elsewhere =
         inbox::create(&mut transaction, &place.schema, &create_command(engine.id(60_000))).await.unwrap_err();
     assert_eq!(elsewhere.code(), "invalid_input");
-    assert!(elsewhere.to_string().contains("partition 60000 does not exist; the store has 256"), "{elsewhere}");
+    assert!(elsewhere.to_string().contains("there is no partition 60000; the store has 256"), "{elsewhere}");
     let good = engine.id(0);
     inbox::create(&mut transaction, &place.schema, &create_command(good)).await.unwrap();
     transaction.commit().await.unwrap();

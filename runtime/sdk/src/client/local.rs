@@ -171,7 +171,7 @@ impl<T> Submission<T> {
     ///
     /// # Errors
     ///
-    /// `invalid_input` and its kin for what it was filled with. `unavailable` if a remote client has made it.
+    /// A validation error such as `invalid_input`, or `unavailable` if the builder comes from a remote client.
     pub fn into_create(mut self) -> EngineResult<CreateExecution> {
         if self.draft.refuses_different {
             return Err(EngineError::invalid_input(
@@ -199,8 +199,8 @@ impl Flow {
     ///
     /// # Errors
     ///
-    /// The first argument that was refused. What concerns the flow as a whole
-    /// is told when it is submitted. `unavailable` if a remote client has made it.
+    /// The error of the first invalid argument, or `unavailable` if the builder comes from a remote client.
+    /// Errors in the graph itself, such as a cycle, are reported when you submit the flow.
     pub fn into_spec(mut self) -> EngineResult<FlowSpec> {
         let id = self.draft.given_id.map(|id| id.to_string());
         for node in &mut self.draft.nodes {

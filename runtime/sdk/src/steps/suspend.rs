@@ -24,8 +24,8 @@ type Begin<'a> = Box<
 impl Steps {
     /// Suspends the execution until a [`Wait`] ends, and stores the outcome. A retry therefore does not ask again.
     ///
-    /// The wait begins when no body runs. No entry ends a suspension, so another wait beside it is misuse:
-    /// put one of them into a child. If nobody can be told of the wait, that is a failed try of this step.
+    /// The wait starts once no other step is running. It cannot run in parallel with a sleep, a child or another wait:
+    /// move one of them into a child. With a single waitpoint, a failed notification is a failed try of this step.
     #[track_caller]
     pub fn wait<'a, T: Tell + 'a>(
         &self,

@@ -147,7 +147,7 @@ fn issued(cx: &Cx, issued: &ApiKeyIssued) -> Answer {
             }
             @for warning in &issued.warnings { (notice(Tone::Late, html! { (warning) })) }
             div.foot {
-                small { "Programs read it from " code { "LEASEHOLD_TOKEN" } ". People log in with it." }
+                small { "The CLI, Python and TypeScript read it from " code { "LEASEHOLD_TOKEN" } ". People log in with it." }
                 a.button.end href=(cx.links.access()) { "Done" }
             }
         }

@@ -146,7 +146,10 @@ class DurableRunner:
         if isinstance(input, agents.RunState):
             copies: Copies | None = getattr(input._current_agent, COPIES, None)
             if not (copies and copies.scope.calls._shared is state):
-                raise refusal("the RunState of another runner", "pass the input, or result.to_input_list()")
+                raise refusal(
+                    "resuming from a RunState that another runner created",
+                    "pass the original input or result.to_input_list() to run() instead",
+                )
             return copies
         options, context = self._options, given.get("context")
         if isinstance(Steps.current(), CallbackSteps):  # The answer to a guardrail or a hook is not for the reader.
