@@ -20,6 +20,13 @@ pub struct DevArgs {
     #[arg(long)]
     pub port: Option<u16>,
     /// Restart the command when a file in this folder changes. May be repeated.
+    ///
+    /// Up to 100,000 files are watched. Hidden files and folders (except `.env` files), symbolic links to folders,
+    /// virtual environments, tagged cache folders, logs, locks, SQLite files and editors' temporary files are skipped.
+    /// So are `node_modules`, `__pycache__`, `target`, `dist`, `build`, `coverage` and `htmlcov`.
+    ///
+    /// A handler that writes to a watched file would cause endless restarts. So `dev` stops watching a file, unless it
+    /// is source code, once its changes have interrupted tasks three times in a row.
     #[arg(long, value_name = "DIR", requires = "command")]
     pub watch: Vec<PathBuf>,
     /// Do not watch files or folders whose path ends with this pattern, such as out or '*.csv'. May be repeated.
@@ -48,6 +55,10 @@ pub struct DevArgs {
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
     /// The command to run, such as your worker. It gets the server's URL in the LEASEHOLD_URL environment variable.
+    ///
+    /// `dev` forwards signals such as Ctrl-C to your command, and gives the command 30 s to exit. If you send a second
+    /// signal or kill `dev`, the command is killed. Without `--watch`, `dev` exits when your command does, with the
+    /// same exit code. The command cannot read standard input.
     #[arg(last = true)]
     pub command: Vec<OsString>,
 }

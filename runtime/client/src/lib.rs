@@ -16,6 +16,24 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! # Retries
+//!
+//! If a call fails, `HttpEngine` tries the next URL, provided that the call definitely had no effect or is safe to
+//! retry. The exception is `shutdown_prepare`, which is meant for one particular node.
+//!
+//! Reads, creates and other idempotent operations are safe to retry. So are:
+//!
+//! * a claim or poll with a `request_id`;
+//! * a suspension, signal or actor message with an idempotency key;
+//! * an approval with its waitpoint's id;
+//! * a completion or failure with its handle or fence.
+//!
+//! # Differences from an embedded engine
+//!
+//! The server validates input more strictly than an embedded engine. It rejects out-of-range priorities, unknown policy
+//! fields, timestamps in seconds and claim grants longer than 60 s. When you suspend an execution, the server ignores
+//! `SuspendArgs::now` and uses the store's clock.
 
 mod address;
 mod call;

@@ -32,6 +32,9 @@ use utoipa::ToSchema;
 const LEASE_DELAY_MAX: Duration = Duration::from_millis(250);
 
 /// Calls that run at the same time. Each succeeds or fails by itself.
+///
+/// Once one call has granted or renewed a lease, the server waits at most 250 ms for the other writes, so that the
+/// lease reaches you in time. A slower write returns `outcome_unknown`, and you should retry it.
 #[derive(Deserialize, ToSchema)]
 pub(crate) struct BatchRequest {
     /// At most 512, with at most one poll.
@@ -53,7 +56,8 @@ pub(crate) enum BatchCall {
     /// Appends to the journal of an execution.
     #[schema(value_type = WriteSteps)]
     WriteSteps(RawFields),
-    /// Ends messages of an actor. The poll of the same batch can take its next message.
+    /// Finishes messages of an actor, like the `finish` route. Add a poll to the batch to claim the next message in the
+    /// same commit. `"has_next": true` in the task's `actor` tells you that another message is waiting.
     #[schema(value_type = FinishMessages)]
     FinishMessages(RawFields),
 }

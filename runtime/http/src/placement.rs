@@ -13,6 +13,15 @@ use utoipa::ToSchema;
 pub(crate) static ROW: Operation = row!(maintenance placement: GET "/v1/placement" [needs(Any, Nothing)]);
 
 /// The partitions in which a node would create executions.
+///
+/// Choose one partition, and use it for 16 consecutive submits, or for up to 256 if you submit thousands at once:
+///
+/// * If `keeps_ended` in the response is true, every finished execution is kept for at least ten minutes. The server
+///   can then recognise a retry by its `execution_id`, so you do not need a key. Build that id from the partition and a
+///   version 7 UUID with the time in the response's `now_ms`. Check `keeps_ended` again before you retry, because the
+///   task would run twice if the first execution had been deleted.
+/// * If `keeps_ended` is false, or your execution has a shorter retention of its own, send an `idempotency_key` and a
+///   `partition_id`. Retry with the same partition, or you create a duplicate.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PlacementAnswer {
     /// In a cluster, those that the node owns now. Any node accepts any of them as `partition_id`.

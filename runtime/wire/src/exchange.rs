@@ -1,4 +1,26 @@
-//! The compact form of a worker's batch: a head in JSON, a separator, and then raw results or payloads.
+//! The format of `POST /v1/exchange`, a batch with a compact encoding of completions and tasks.
+//!
+//! The request and the response have the content type `application/octet-stream`. Each consists of a JSON header, the
+//! byte `0x1E` (shown here as `␞`), and then the raw results or payloads in order. This is a request and its response:
+//!
+//! `{"completions": [["HANDLE", 4, "json"]], "items": [{"poll_tasks": {…}}]}␞true`
+//!
+//! `{"items": [0, {"outcome": "polled", "answer": [["ID", "HANDLE", 6, 1700000000000, 1700000030000, {…}]]}]}␞"Why?"`
+//!
+//! * A completion consists of the handle, the result's size and its encoding. Without a result, the size and the
+//!   encoding are `null`.
+//! * The request's `items` are the same as in a batch.
+//! * The response's `items` begin with `0` (success) or an error for each completion. The responses to the other calls
+//!   follow.
+//! * A task consists of `id`, `handle`, the payload's size, `created_at`, `lease_expires_at`, and the fields that
+//!   differ from the previous task. `null` means that a field is absent.
+//! * The first task lists the fields that differ from these defaults: `attempt_index`, `priority`, `retry_count` and
+//!   `lease_reclaim_count` are 0, and `tags` is empty.
+//! * A task has no `fence`, `lease_id` or `attempt_id`, because its handle works on every route.
+//! * If a task has `"suspension_unread": true`, fetch its suspension with `GET /v1/executions/{E}/suspension`.
+//!
+//! A poll can wait for work only if it is the only call in the request. If a request's only call fails, the whole
+//! request fails with that call's HTTP error status.
 
 mod tasks;
 

@@ -108,6 +108,14 @@ pub struct SuspendRequest {
     pub until_rejected: bool,
     /// Splits the suspension into two calls with the same `suspension_id`. Send `started`, pass the returned waitpoints
     /// to the senders of signals, and then send `sent` or `failed`. `AlreadySatisfied` means that you keep the lease.
+    ///
+    /// If you could not send the tokens, make the second call with `"failed"`, which closes the waitpoints. You keep
+    /// the lease, unless you set a delay in `resume_policy.resume_delay_ms`. Whenever the response is `Suspended`, your
+    /// lease has ended.
+    ///
+    /// If `timeout_at` passes between the two calls, the timeout takes effect only after `"sent"`. Until then, a wait
+    /// with one waitpoint still accepts signals. A wait with several waitpoints rejects late signals with
+    /// `waitpoint_closed`, unless its `timeout_behavior` is `escalate`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub notification: Option<Notification>,
     /// Makes a repeat safe.

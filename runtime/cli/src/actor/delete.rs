@@ -25,6 +25,9 @@ pub(super) struct Delete {
     #[arg(required_unless_present_any = ["prefix", "all", "purge", "dry_run"])]
     if_version: Option<String>,
     /// Pause the mailbox and cancel its messages first.
+    ///
+    /// If a message is still running or undoing its steps, the command fails and leaves the mailbox paused. Run the
+    /// command again when that message has finished.
     #[arg(long)]
     cancel: bool,
     /// Also erase the arguments, results, steps and errors of the actor's finished messages, and list the executions

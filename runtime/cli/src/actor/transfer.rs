@@ -2,6 +2,8 @@
 //!
 //! An import checks all lines first, and keeps them in a temporary file. So memory stays bounded, a pipe can be checked
 //! too, and the original cannot change between the check and the import.
+//!
+//! An export writes terminal control characters as JSON escapes, such as `\u009b`.
 
 use super::keys::NAMED_MAX;
 use crate::connection::Connection;
@@ -43,7 +45,7 @@ pub(super) struct Export {
 
 #[derive(Args, Debug)]
 pub(super) struct Import {
-    /// A file written by `actor export`, or `-` for stdin.
+    /// A file written by `actor export`, or `-` for stdin. The command needs space in `TMPDIR` for a copy.
     file: PathBuf,
     /// Replace stored states that differ from the file.
     #[arg(long)]

@@ -22,23 +22,24 @@ macro_rules! causes {
     };
 }
 
+// Each row has the variant, `fault.cause`, `fault.field` and the message.
 // `{}` stands for a value. As the field, it stands for the first value.
 causes! {
-    /// The server does not know a field. The parsers write this sentence.
+    /// A field of the body or the policy is misspelt, or newer than the server. The parsers write this sentence.
     UnknownField "unknown_field" "{}" "unknown field `{}`";
-    /// The store has no such partition.
+    /// The store has no such partition. The field is `partition_id` or `execution_id`.
     UnknownPartition "unknown_partition" "{}" "{}: partition {}, below {}";
-    /// A dependency names no member of its flow.
+    /// A dependency refers to a member that is not in the flow.
     UnknownMember "unknown_member" "edges" "edges[{}]: there is no node {}";
     /// The id of a flow's member belongs to another execution.
     IdTaken "id_taken" "execution_id" "execution_id: {} is taken";
     /// A different write of steps is stored under this number.
     SequenceUsed "sequence_used" "sequence" "sequence: {} was used for another write; give each a higher number";
-    /// The timeout of a suspension has long passed.
+    /// The timeout of a suspension passed more than ten minutes ago.
     TimeoutInPast "timeout_in_past" "timeout_at" "timeout_at_in_past";
     /// An attached child is replayed only through its parent.
     AttachedChild "attached_child" "execution_id" "{} is a child; replay its parent {} instead";
-    /// The events behind a cursor were removed.
+    /// Retention has deleted events that come after the cursor.
     CursorTooOld "cursor_too_old" "cursor"
         "cursor_too_old: events were removed up to {}; subscribe from `start` or `now`";
     /// The store was restored to a state before a cursor.

@@ -5,8 +5,15 @@
 //! "poll"   64 random bits     part
 //! ```
 //!
-//! A worker sends the part 1 first, and the part 0 in a repeat. A repeat finds the leases of all parts.
-//! Each claim at another node has a part of its own, so that it can be given back alone.
+//! A worker chooses new random bits for each poll's `request_id` (or `idempotency_key`), and keeps them for retries.
+//!
+//! * Part 1 marks the first try. The server does not look it up, so never send it twice.
+//! * Part 0 marks a retry, which must have at least as many credits as the first try. It returns the tasks of all
+//!   earlier tries with renewed leases, or claims new tasks if there are none. If its response is lost, send it again.
+//! * A node uses a higher part for each claim at another node, so that it can give that claim back separately.
+//!
+//! Servers before 0.4.0 treat parts 0 and 1 as different polls, so the SDKs omit `request_id` for those servers. `GET
+//! /v1/capabilities` returns the server's version.
 
 use super::RequestId;
 use uuid::Uuid;

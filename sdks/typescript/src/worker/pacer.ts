@@ -4,6 +4,8 @@
 // A handler may block only after it has awaited something. If its neighbours had started by then, they could no longer
 // go back. So the first task of each kind is a *probe*: the others wait until it has finished, or until the event loop
 // has stayed free for a moment. If the loop was blocked, the next task of that kind is a probe too.
+// That moment is up to 200 ms, or 3 s if the probe is waiting for the server. So if a task blocks long enough for
+// others to time out, tasks of its kind start one at a time, until one runs without blocking.
 import { type Deferred, deferred, nextTurn, within } from "../core/time.js";
 import { clearTimeout, nextTick, performance, setTimeout } from "../core/timers.js";
 import type { BlockMonitor } from "./blocks.js";
