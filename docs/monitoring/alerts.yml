@@ -16,7 +16,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'Lane {{ $labels.lane }} has work and no worker'
+          summary: 'Lane {{ $labels.lane }} has work but no worker'
           description: 'Start a worker for the lane. `leasehold workers` lists the known ones.'
       - alert: LeaseholdAttemptsFail
         expr: 'sum by (job, lane, kind) (leasehold_findings{code="kind_failing"}) > 0'
@@ -65,7 +65,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Timers fire {{ $value | humanizeDuration }} late'
-          description: 'Check the time of commits and the CPU of the node. Spread timers that are due together.'
+          description: 'Check the commit latency and the node's CPU usage. Spread out timers that are due at the same time.'
       - alert: LeaseholdCommitsFail
         expr: 'sum by (job, instance, result) (increase(leasehold_commits_total{result!="ok"}[2m])) > 0'
         for: 3m
@@ -73,14 +73,14 @@ groups:
           severity: critical
         annotations:
           summary: 'Node {{ $labels.instance }} cannot write: {{ $labels.result }}'
-          description: '/healthz names the cause, and `leasehold doctor` the remedy.'
+          description: '/healthz shows the cause, and `leasehold doctor` suggests a fix.'
       - alert: LeaseholdStoreSlow
         expr: 'max by (job, instance) (leasehold_store_seconds) >= 0.5'
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: 'Calls of node {{ $labels.instance }} to the store take {{ $value | humanizeDuration }}'
+          summary: 'Store calls from node {{ $labels.instance }} take {{ $value | humanizeDuration }}'
           description: 'Check the disk, locks and load of the store, and the network to it. A restart of the node does not help.'
       - alert: LeaseholdWorkStalled
         expr: 'sum by (job) (leasehold_findings{code="work_stalled"}) > 0'
@@ -88,8 +88,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $value }} executions wait beside workers that poll and get nothing'
-          description: '`leasehold findings` names the lane, and a slow or failing store. More workers do not help.'
+          summary: '{{ $value }} executions are waiting although idle workers are polling'
+          description: '`leasehold findings` shows the lane, and whether the store is slow or failing. Adding workers will not help.'
       - alert: LeaseholdTakeoversRepeat
         expr: '(changes(leasehold_partition_takeovers_total[30m]) > 3 unless on (job, instance) leasehold_held_callers) or changes(leasehold_takeovers_total{reason!="given"}[30m]) > 3 or changes(leasehold_start_time_seconds[30m]) > 3'
         for: 0m
@@ -97,7 +97,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Node {{ $labels.instance }} keeps restarting or losing its partitions'
-          description: 'Read its log for panics, a lapsed node lease and restarts of the store.'
+          description: 'Check the node's log for panics, an expired node lease and restarts of the store.'
       - alert: LeaseholdPartitionsFree
         expr: 'min by (job) (leasehold_partitions{state="unserved"}) > 0'
         for: 10s
@@ -105,15 +105,15 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $value }} partitions have no owner'
-          description: '/healthz names the cause. In a cluster `leasehold cluster why` does, and a node with a share must live.'
+          description: 'Check /healthz. In a cluster, run `leasehold cluster why`: at least one live node must have a weight above 0 and not be drained.'
       - alert: LeaseholdNodeLeaseShort
         expr: 'leasehold_node_lease_left_seconds < max_over_time(leasehold_node_lease_left_seconds[1h]) / 3'
         for: 0m
         labels:
           severity: warning
         annotations:
-          summary: 'The lease of node {{ $labels.instance }} is running out'
-          description: 'Check the time of heartbeats, the store and the CPU of the node.'
+          summary: 'The lease of node {{ $labels.instance }} is about to expire'
+          description: 'Check the heartbeat latency, the store and the node's CPU usage.'
       - alert: LeaseholdLinkDown
         expr: 'leasehold_link_up == 0'
         for: 1m
@@ -128,7 +128,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Approvals reached their deadline without an answer'
+          summary: 'Approvals reached their deadline without a decision'
           description: '`leasehold approvals` lists the open ones.'
       - alert: LeaseholdUndoFailed
         expr: 'sum by (job, outcome) ((leasehold_undos_failed_total unless leasehold_undos_failed_total offset 10m) and on (job, instance) (leasehold_start_time_seconds offset 10m or leasehold_start_time_seconds > time() - 600) or increase(leasehold_undos_failed_total[10m])) > 0'
@@ -137,23 +137,23 @@ groups:
           severity: critical
         annotations:
           summary: 'An undo ended as {{ $labels.outcome }}, so its step is not reversed'
-          description: '`leasehold search --tag leasehold.role=undo --state failed,expired,cancelled` finds it. Mend and replay it.'
+          description: '`leasehold search --tag leasehold.role=undo --state failed,expired,cancelled` finds it. Fix the cause, then replay the undo.'
       - alert: LeaseholdScheduleSkips
         expr: 'sum by (job) (leasehold_findings{code="schedule_skips"}) > 0'
         for: 0m
         labels:
           severity: warning
         annotations:
-          summary: 'A schedule keeps skipping its times, because an earlier run is still open'
-          description: '`leasehold findings` names the schedule. Explain or cancel its open run.'
+          summary: 'A schedule keeps skipping runs, because an earlier run is still open'
+          description: '`leasehold findings` names the schedule. Run `leasehold explain` on the open run, or cancel it.'
       - alert: LeaseholdMailboxStuck
         expr: 'sum by (job, code) (leasehold_findings{code=~"mailbox_.*"}) > 0'
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value }} mailboxes hold up their messages: {{ $labels.code }}'
-          description: '`leasehold findings` names each with the cause of its front, and the remedy.'
+          summary: '{{ $value }} actor mailboxes are not processing their messages: {{ $labels.code }}'
+          description: '`leasehold findings` shows the mailboxes, what blocks them and how to fix it.'
       - alert: LeaseholdPostsLate
         expr: 'leasehold_oldest_post_seconds > 60'
         for: 2m
@@ -161,12 +161,12 @@ groups:
           severity: warning
         annotations:
           summary: 'Work from node {{ $labels.instance }} has waited {{ $value | humanizeDuration }} for another partition'
-          description: '`leasehold doctor` shows a full store, and partitions without an owner.'
+          description: 'Run `leasehold doctor` to check for a full store or partitions without an owner.'
       - alert: LeaseholdNeedsAttention
         expr: 'sum by (job, code) (leasehold_findings{level!="notice", code!~"no_worker|lane_behind|kind_failing|executions_stuck|undo_error|schedule_skips|store_slow|work_stalled|schedule_failed|run_overdue|commits_lost|mailbox_.*"} or (leasehold_findings{code="store_slow"} unless on (job) leasehold_store_seconds >= 0.5)) > 0'
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: 'Something needs a person: {{ $labels.code }}'
-          description: '`leasehold findings` and the overview of the dashboard name it, with the remedy.'
+          summary: 'A finding needs attention: {{ $labels.code }}'
+          description: '`leasehold findings` and the dashboard's overview show the problem and how to fix it.'
