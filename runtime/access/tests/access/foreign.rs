@@ -148,7 +148,7 @@ async fn a_bulk_job_reaches_only_its_namespace() {
     b.create_execution(create(id(2), "b", "b:mail")).await.unwrap();
     world.advance(10).await;
     let empty = StartBulk::new(BulkAction::Cancel, SearchExecutions::default());
-    assert!(a.start_bulk(empty.clone()).await.unwrap_err().to_string().contains("it is empty"));
+    assert!(a.start_bulk(empty.clone()).await.unwrap_err().to_string().contains("at least one condition"));
     let (mut all, bulk_id) = (empty, BulkId::from(Uuid::from_u128(1)));
     (all.filter.state, all.bulk_id) = (Some("open".to_owned()), Some(bulk_id));
     a.start_bulk(all.clone()).await.unwrap();

@@ -58,7 +58,7 @@ fn the_header_is_found_and_a_doubt_gets_a_warning() {
         ("- --skip-lines 0", "user name\n\nann\nbob2", r#"{"user name":"ann"}"#, ""),
         ("-", "a,b\r\r\n1,2\r\r\n3,4", r#"{"a":"1","b":"2"}"#, ""),
         ("-", "part,mass\n,kg\nnail,2", r#"{"part":"","mass":"kg"}"#, "line 2: this row looks like units"),
-        ("-", "Newsletter\nemail\na@b.c", r#"{"Newsletter":"email"}"#, "line 2: this row looks like units or names"),
+        ("-", "Newsletter\nemail\na@b.c", r#"{"Newsletter":"email"}"#, "line 2: this row looks like units or column"),
         ("-", "Guests, March\n\nname,town\nAnn,Rome", r#"{"Guests":"name","March":"town"}"#, "used as the header"),
         ("- --header --columns a,b", "Sales\n\nland,2025\nDE,1", r#"{"a":"DE","b":"1"}"#, "`Sales` was skipped"),
         ("-", "order id\nA-1\n\nnone\nA-3", r#"{"order id":"A-1"}"#, ""),

@@ -136,7 +136,7 @@ async fn errors_above_five_percent_are_a_finding_that_two_clicks_replay() {
     site.submit(new()).await;
     site.fail("mail", "SmtpError: 450 refused").await;
     let page = look().await;
-    assert_eq!(page.all(".findings p"), ["mail.send has failed 4 times lately. SmtpError: 450 refused"]);
+    assert_eq!(page.all(".findings p"), ["mail.send has failed 4 times recently. SmtpError: 450 refused"]);
     assert_eq!(page.all(".findings .button"), ["Pause lane…", "Replay all…"]);
     assert_eq!(site.role("viewer").await.get("").await.all(".findings .button"), ["Show the error"]);
 

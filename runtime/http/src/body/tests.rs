@@ -76,7 +76,7 @@ async fn a_body_over_64_kib_is_refused_announced_or_not() {
     let refused = json!({
         "error": "payload_too_large", "limit_bytes": 65536, "route": "/v1/executions/{execution_id}/cancel",
         "code": "payload_too_large",
-        "message": "the body may have 65536 bytes; \
+        "message": "the request body is limited to 65536 bytes; \
             send less at once, or store large data elsewhere and send a reference to it",
     });
 

@@ -76,7 +76,7 @@ mod tests {
         let id = api.create("mail").await;
         let good = json!({"lane_id": "mail", "worker_instance_id": "worker-1", "lease_ttl_ms": 1000});
         for (field, value, error) in [
-            ("lease_ttl_ms", json!(0), "invalid_input: lease_ttl_ms: 0"),
+            ("lease_ttl_ms", json!(0), "invalid_input: lease_ttl_ms: must be from 1 to 2073600000, but is 0"),
             ("lane_id", json!(""), "invalid_input: lane_id: lane id is empty"),
             ("max_wait_ms", json!(60_001), "invalid_input: max_wait_ms: must be from 0 to 60000, but is 60001"),
             ("request_id", json!("x"), "invalid_input: request_id: "),

@@ -149,7 +149,7 @@ fn a_variable_that_cannot_be_used_is_named() {
         ("LEASEHOLD_STORE__READERS", "many", "not a whole number"),
         ("LEASEHOLD_STORE__READERS", "0", "nonzero"),
         ("LEASEHOLD_HTTP__ALLOW_INSECURE", "yes", "neither true nor false"),
-        ("LEASEHOLD_STORE__REDIS__PREFIX", "jobs\r", "\"jobs\\r\" has blanks"),
+        ("LEASEHOLD_STORE__REDIS__PREFIX", "jobs\r", "\"jobs\\r\" has whitespace"),
         ("LEASEHOLD_STORE__KIND", "oracle", "oracle"),
     ] {
         let error = from_variables(&[(variable, value)]).unwrap_err().to_string();

@@ -84,7 +84,8 @@ impl WaitCalls {
             None => self.0.suspend_anew(args).await,
             Some(subject) => match self.0.suspend_anew(args.clone().with_subject(subject)).await {
                 Err(SuspendError::Refused(error)) if self.0.engine().fault(&error) == Fault::Content => {
-                    let warn = || tracing::warn!(%error, "the server is too old to store a wait's subject; upgrade the server");
+                    let warn =
+                        || tracing::warn!(%error, "approvers will not see this wait's `subject`; upgrade the server");
                     self.0.suspend(args).await.inspect(|_| warn())
                 }
                 answer => answer,

@@ -89,7 +89,7 @@ fn served_lanes(kind: &str, options: &TaskOptions, polled: &[LaneId]) -> Vec<Lan
 
     let own: Vec<_> = polled.iter().filter(|one| one.as_str() == lane || is_fair_lane(one.as_str())).cloned().collect();
     if own.is_empty() {
-        let remedy = "add the lane to `lanes`, or remove that call";
+        let remedy = "add the lane to the worker's `lanes`, or leave `lanes` unset";
         tracing::warn!(kind, lane, remedy, "the worker has a handler for a task, but does not poll the task's lane");
         return polled.to_vec();
     }

@@ -96,7 +96,7 @@ async fn a_forbidden_wait_is_refused_at_the_start() {
     let (server, replica) = (super::server(Flavour::Valkey, &[]), start(Flavour::Valkey));
     replica.follow(&server).unwrap();
     send(&server, "ACL SETUSER default -wait -waitaof");
-    for (durability, cause) in [(Durability::Fsynced, "refuses WAITAOF,"), (Durability::Replicated(1), "refuses WAIT,")]
+    for (durability, cause) in [(Durability::Fsynced, "rejects WAITAOF,"), (Durability::Replicated(1), "rejects WAIT,")]
     {
         assert_refused(prepare(RedisOptions { durability, ..options(&server.url()) }).await, cause);
     }

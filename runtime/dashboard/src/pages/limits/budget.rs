@@ -109,7 +109,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let amounts = if rows.0.is_empty() {
         empty("This budget has no limits and no usage.", html! {})
     } else {
-        table("Usage", &["Dimension", "Used", "~>Warns above", "~>Reserved", "~>Spent over the limit"], rows)
+        table("Usage", &["Dimension", "Used", "~>Warns above", "~>Reserved", "~>Over the limit"], rows)
     };
     let body = html! {
         div.title {

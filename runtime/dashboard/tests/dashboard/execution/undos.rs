@@ -95,7 +95,7 @@ async fn a_successor_names_the_lease_and_then_the_undo_that_it_waits_for() {
     );
 
     site.advance(Duration::from_millis(waits.changes_at.unwrap().0.since(site.now()) + 1));
-    eventually("the undo is named", async || explain(&site, last).await.blockers[0].detail.contains("of \"hold\""))
+    eventually("the undo is named", async || explain(&site, last).await.blockers[0].detail.contains("step \"hold\""))
         .await;
     let root = site.root().await;
     let undo = root.get(&path(last)).await.says("Waiting for the previous execution").link("Show that execution");
