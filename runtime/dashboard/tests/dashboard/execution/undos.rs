@@ -76,7 +76,7 @@ async fn a_failed_undo_is_reported_until_its_replay_completes() {
     root.post(&(page.link("Show the undo") + "/replay"), &[]).await;
     site.complete("undo", "").await;
     assert!(!unwound(&site, id).await.page().contains("not reversed"));
-    assert!(!root.get("").await.page().contains("keeps a step"));
+    assert!(!root.get("").await.page().contains("did not reverse"));
 }
 
 #[tokio::test]
@@ -107,7 +107,7 @@ async fn a_successor_names_the_lease_and_then_the_undo_that_it_waits_for() {
         .says("refund");
     root.post(&(undo + "/cancel"), &[]).await;
     site.until(last, PublicState::Waiting).await;
-    assert!(!root.get("").await.says("keeps a step").page().contains("is still open"));
+    assert!(!root.get("").await.says("did not reverse").page().contains("is still open"));
     assert!(site.engine.metrics().await.contains("leasehold_undos_failed_total{outcome=\"cancelled\"} 1\n"));
 }
 
