@@ -61,7 +61,7 @@ enum Verb {
     Rotate {
         #[command(flatten)]
         named: Named,
-        /// How long the old secret keeps working, up to 30d. Use 0s if it has leaked [default: 1d].
+        /// The time for which the old secret keeps working, up to 30d. Use 0s if it has leaked [default: 1d].
         #[arg(long, value_name = "DURATION", value_parser = leasehold_input::duration)]
         grace: Option<Duration>,
         /// Make the API key expire this long from now. By default the expiry does not change.

@@ -56,7 +56,7 @@ impl WhoamiArgs {
 pub struct ReadTokenArgs {
     /// The execution id.
     id: String,
-    /// How long the token is valid, up to 1d [default: 15m].
+    /// The token's lifetime, up to 1d [default: 15m].
     #[arg(long, value_name = "DURATION", value_parser = life)]
     ttl: Option<Duration>,
     #[command(flatten)]

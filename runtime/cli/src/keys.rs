@@ -21,7 +21,8 @@ pub struct RotateKeyArgs {
     /// A file that contains the secret as hexadecimal digits, or `-` for stdin.
     #[arg(long)]
     pub secret_file: PathBuf,
-    /// How long tokens signed with the previous key stay valid, in milliseconds. Defaults to the server's setting.
+    /// The time for which tokens signed with the previous key stay valid, in milliseconds. Defaults to the server's
+    /// setting.
     #[arg(long)]
     pub grace_ms: Option<u64>,
     /// The server.

@@ -43,8 +43,8 @@ struct Fair {
     /// The lane name.
     #[arg(value_parser = |text: &str| LaneId::try_new(text.trim()))]
     lane: LaneId,
-    /// How many executions this key may start in each round, from 1 (the default) to 100. The weights of other keys do
-    /// not change.
+    /// The number of executions that this key may start in each round, from 1 (the default) to 100. The weights of
+    /// other keys do not change.
     #[arg(long = "weight", value_name = "KEY=N", value_parser = weight)]
     weights: Vec<(String, u32)>,
     /// Turn off fair scheduling, even for executions that have a fair key.

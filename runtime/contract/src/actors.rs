@@ -101,7 +101,7 @@ addressed! {
     /// Arguments of `resume_mailbox`.
     #[derive(Default)]
     ResumeMailbox {
-        /// What to do with the failed message that paused the mailbox, required if there is one. If the mailbox is not
+        /// The action for the failed message that paused the mailbox, required if there is one. If the mailbox is not
         /// paused, `skip` cancels a first message that has failed a try, has no method or is stuck.
         pub poison: Option<PoisonChoice>,
     }

@@ -81,7 +81,7 @@ with_calendar! {
         /// The time between resets, at least one second. 0 is never.
         #[serde(default)]
         reset_interval_ms: [u64],
-        /// What happens to a running execution whose reported usage exceeds a hard limit.
+        /// The effect on a running execution whose reported usage exceeds a hard limit.
         #[serde(default)]
         stop_work: [StopWork],
         /// A label for the kind of owner, such as `tenant`.

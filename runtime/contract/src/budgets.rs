@@ -23,7 +23,7 @@ pub struct CreateBudget {
     /// The time between resets, at least one second. 0 is never.
     #[serde(default)]
     pub reset_interval_ms: u64,
-    /// What happens to a running execution whose reported usage exceeds a hard limit.
+    /// The effect on a running execution whose reported usage exceeds a hard limit.
     #[serde(default)]
     pub stop_work: StopWork,
     /// A label for the kind of owner, such as `tenant`.
@@ -119,7 +119,7 @@ pub struct BudgetStatus {
     /// The zone of that text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reset_time_zone: Option<String>,
-    /// What happens to a running execution whose reported usage exceeds a hard limit.
+    /// The effect on a running execution whose reported usage exceeds a hard limit.
     pub stop_work: StopWork,
     /// True if executions that have already started may continue while the budget is used up.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

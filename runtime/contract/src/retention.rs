@@ -25,7 +25,7 @@ pub struct SetRetention {
     /// Set the rule of the event log.
     #[serde(default)]
     pub events: bool,
-    /// How long to keep each one after it finishes, at least one second.
+    /// The time to keep each one after it finishes, at least one second.
     pub max_age_ms: Option<u64>,
     /// The number of the newest to keep, at least 1.
     pub max_count: Option<u64>,
@@ -49,7 +49,7 @@ pub struct SetRetentionRule {
     /// Set the rule of the event log.
     #[serde(default)]
     pub events: bool,
-    /// How long to keep each one after it finishes, at least one second.
+    /// The time to keep each one after it finishes, at least one second.
     pub max_age_ms: Option<u64>,
     /// The number of the newest to keep, at least 1.
     pub max_count: Option<u64>,
@@ -146,7 +146,7 @@ pub struct LaneRetention {
     pub lane_id: LaneId,
     /// True if it keeps everything.
     pub forever: bool,
-    /// How long an execution is kept after it finishes.
+    /// The time for which an execution is kept after it finishes.
     pub max_age_ms: Option<u64>,
     /// The number of the newest ended executions that stay.
     pub max_count: Option<u64>,
@@ -157,7 +157,7 @@ pub struct LaneRetention {
 pub struct SetFlowRetention {
     /// The flow.
     pub flow_id: FlowId,
-    /// How long to keep the flow after it finishes, at least one second.
+    /// The time to keep the flow after it finishes, at least one second.
     pub max_age_ms: Option<u64>,
     /// Delete the flow's time, so that the rules of its members apply.
     #[serde(default)]
@@ -175,7 +175,7 @@ impl SetFlowRetention {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct FlowRetentionSet {
-    /// How long the flow is kept after it finishes. If unset, the retention rules of its members apply.
+    /// The time for which the flow is kept after it finishes. If unset, the retention rules of its members apply.
     pub max_age_ms: Option<u64>,
     /// The end of that time, if the flow has ended.
     pub due_at: Option<Rfc3339>,

@@ -34,14 +34,15 @@ pub struct PutSchedule {
     pub time_zone: Option<String>,
     /// An interval of at least 1,000 ms. It counts from `starts_at`, or else from 1970.
     pub every_ms: Option<u64>,
-    /// What to do if the previous run has not finished; by default `skip`.
+    /// The action to take if the previous run has not finished; by default `skip`.
     #[serde(default)]
     pub overlap: Overlap,
     /// Cancels the previous run if no worker has started it when the next is due. It cannot be combined with overlap
     /// `allow` or catch-up `all`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replace_unclaimed: bool,
-    /// What to do if several runs are due at once; by default `latest`. `all` needs the overlap `allow` or `queue`.
+    /// The action to take if several runs are due at once; by default `latest`. `all` needs the overlap `allow` or
+    /// `queue`.
     #[serde(default)]
     pub catch_up: CatchUp,
     /// Skips a run that is overdue by more than this time, which must be at least 1,000 ms.
@@ -248,7 +249,7 @@ pub struct ScheduleView {
     pub time_zone: Option<String>,
     /// Its interval.
     pub every_ms: Option<u64>,
-    /// What to do if the previous run has not finished.
+    /// The action to take if the previous run has not finished.
     pub overlap: Overlap,
     /// True if a run that no worker has started is cancelled when the next run is due.
     #[serde(default)]

@@ -140,7 +140,7 @@ pub struct AdvanceRequest {
     pub max_jumps: Option<u32>,
     /// The lanes that have a worker. Time is not skipped while work is ready in these lanes. The default is all lanes.
     pub lanes: Option<Vec<LaneId>>,
-    /// How much real time the request may take: 10,000 by default, and at most 25,000.
+    /// The real time that the request may take: 10,000 by default, and at most 25,000.
     pub wait_ms: u64,
     /// Leases to renew as time passes. The clock does not jump while a worker holds a lease, unless you list that lease
     /// here or in `lapse`.

@@ -52,7 +52,7 @@ pub struct PrefetchingPoll {
     pub worker_id: String,
     /// The body of `poll_tasks`.
     pub request: PollTasksRequest,
-    /// How many of the credits are for prefetching, beyond the worker's free slots. They only receive tasks that may
+    /// The number of credits that are for prefetching, beyond the worker's free slots. They only receive tasks that may
     /// wait for a slot. A server before 0.4.0 rejects the whole batch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefetch: Option<u32>,

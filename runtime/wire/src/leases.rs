@@ -29,7 +29,7 @@ pub struct ClaimRequest {
     pub capabilities: Vec<String>,
     /// The duration of the lease.
     pub lease_ttl_ms: u32,
-    /// How long to wait for work. By default the call returns immediately.
+    /// The time to wait for work. By default the call returns immediately.
     pub max_wait_ms: Option<u64>,
     /// A UUID. A retry with the same UUID returns the same work.
     #[serde(alias = "idempotency_key")]

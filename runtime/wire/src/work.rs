@@ -228,7 +228,7 @@ pub const ERASED_HEADER: &str = "leasehold-erased";
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ResultQuery {
-    /// How long to wait for the execution to finish, at most 60,000 ms. The header `Leasehold-State` then has the final
+    /// The time to wait for the execution to finish, at most 60,000 ms. The header `Leasehold-State` then has the final
     /// state, and is absent if the execution has not finished. The status is 204 if there is no result. If the result
     /// was erased, the 204 also has the header `Leasehold-Erased: true`.
     pub wait_ms: Option<u64>,

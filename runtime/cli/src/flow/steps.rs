@@ -113,7 +113,7 @@ pub struct Policy {
     /// With `quorum`, the number of upstream members that must succeed.
     #[arg(long)]
     pub k: Option<u64>,
-    /// What to do with the other upstream members once the join is satisfied: `cancel_remaining` or `let_run`.
+    /// The action for the other upstream members once the join is satisfied: `cancel_remaining` or `let_run`.
     #[arg(long)]
     pub on_satisfied: Option<String>,
     /// The server.
@@ -159,7 +159,7 @@ pub struct CancelHeader {
     /// Which members to cancel: `cancel_all`, `cancel_pending` (those that have not started) or `flow_only` (none).
     #[arg(long, default_value = "cancel_all")]
     pub policy: String,
-    /// How long the engine waits before it cancels the members itself, in milliseconds.
+    /// The time that the engine waits before it cancels the members itself, in milliseconds.
     #[arg(long)]
     pub grace_ms: Option<u64>,
     /// The server.

@@ -33,6 +33,7 @@ mod expire_execution;
 mod expire_suspension;
 mod fail_execution;
 mod fencing;
+mod finished_waits;
 pub mod flow;
 mod format_check;
 pub(crate) mod forwarded;
@@ -477,7 +478,7 @@ fn run(command: &Command, mut view: FlowView<'_>, on: &On<'_>) -> Verdict {
 /// The order matters, because each call sees what the earlier ones have staged. For example, `steps::follow` may change
 /// more executions, which the flow counts and the indexes must then include.
 fn follow(view: &mut FlowView<'_>, command: &Command, context: &Context) -> Result<(), Halt> {
-    waiting::close_waits_of_finished(&mut view.view, context.now);
+    finished_waits::close_waits_of_finished(&mut view.view, context.now);
     view.view.follow_waits();
     steps::follow(&mut view.view, context)?;
     mailbox::follow(&mut view.view, context.now)?;

@@ -100,7 +100,7 @@ impl fmt::Display for MailboxAddress {
     }
 }
 
-/// What happens when a mailbox's first message permanently fails or expires. It does not apply to a rejection.
+/// The action to take when a mailbox's first message permanently fails or expires. It does not apply to a rejection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]

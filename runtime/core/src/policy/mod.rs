@@ -69,8 +69,8 @@ pub struct ExecutionPolicy {
     /// Which workers may take it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub routing_requirements: Option<RoutingRequirements>,
-    /// How long after the submit the idempotency key is valid, one day by default. The key always lasts until the
-    /// execution finishes. With 0, the key is not stored.
+    /// The time after the submit for which the idempotency key is valid, one day by default. The key always lasts until
+    /// the execution finishes. With 0, the key is not stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dedup_window_ms: Option<u64>,
     /// The storage options for an attempt's output.

@@ -12,7 +12,7 @@ pub struct Extras {
     pub quota_policy_id: Option<QuotaPolicyId>,
     /// Its admission state with its budgets and its quota policy.
     pub gate: super::limits::AdmissionState,
-    /// How long the execution is kept after it finishes.
+    /// The time for which the execution is kept after it finishes.
     pub retention_ms: Option<u64>,
     /// The span that submitted it.
     pub trace_context: Option<TraceContext>,

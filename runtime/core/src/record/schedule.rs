@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 const AHEAD_MS: u64 = 2_000;
 
 wire_enum!(
-    /// What to do if the previous run has not finished.
+    /// The action to take if the previous run has not finished.
     #[derive(Default)]
     #[non_exhaustive]
     Overlap {
@@ -126,7 +126,7 @@ pub struct Timing {
 /// All that determines whether and when a nominal time gets its run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct RunPolicy {
-    /// What to do if the previous run has not finished.
+    /// The action to take if the previous run has not finished.
     pub overlap: Overlap,
     /// The rule for several due times.
     pub catch_up: CatchUp,

@@ -12,7 +12,7 @@ const SEPARATOR: &str = "\0subject:";
 /// Precedes the pointer, from format 6 on.
 const UNTIL_REJECTED: &str = "\0until_rejected:";
 
-/// How far a worker has got with notifying the senders of signals.
+/// A worker's progress in notifying the senders of signals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]

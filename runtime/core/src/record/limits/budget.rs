@@ -47,7 +47,7 @@ impl Extension for ResetCalendar {
     const TAG: u16 = Tag::ResetCalendar as u16;
 }
 
-/// What happens to a running execution whose reported usage exceeds a hard limit.
+/// The effect on a running execution whose reported usage exceeds a hard limit.
 ///
 /// If a reservation lacks only room that others have reserved, `fail` acts like `suspend`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, utoipa::ToSchema)]
