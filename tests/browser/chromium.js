@@ -63,6 +63,11 @@ export async function logIn(page, dashboard, key) {
 
 /** Saves a picture of the whole page, and returns all that is wrong with it. */
 export async function inspect(page, picture) {
+  // A state that has just changed fades in, and has too little contrast until then.
+  await page.emulateMedia({ reducedMotion: "reduce" });
+  await page.evaluate(() => {
+    for (const one of document.querySelectorAll(".mark, .pill")) one.getAnimations().forEach((fade) => fade.finish());
+  });
   await page.evaluate(() => document.fonts.ready.then(() => {}));
   mkdirSync(dirname(picture), { recursive: true });
   // Hiding the caret would add a style, which the CSP forbids.

@@ -100,7 +100,7 @@ def call_everything(text):
     repeats = client.submit_many("relay", [text] * 2, lane=OWN, idempotency_key=key)
     repeats.append(client.submit("relay", text, lane=OWN, idempotency_key=key, refuse_different=True))
     assert [(one.is_duplicate, one.differs) for one in repeats] == [(True, [])] * 3
-    with pytest.raises(Refused, match="another payload"):
+    with pytest.raises(Refused, match="a different payload"):
         client.submit("relay", 1, lane=OWN, idempotency_key=key, refuse_different=True)
 
 

@@ -147,7 +147,7 @@ def test_a_repeat_in_another_spelling_is_the_same_submit_and_the_same_flow(befor
             if (before, after) != ("none", "both"):
                 flow(second, change)
         second.submit_many("t", [SPELLINGS["same"], SPELLINGS["reordered"]], idempotency_key="k")
-        with pytest.raises(Refused, match="another payload"):
+        with pytest.raises(Refused, match="a different payload"):
             submit(second, "other")
         with pytest.raises(Refused, match="another flow"):
             flow(second, "other")

@@ -165,7 +165,7 @@ test.each([
   await new Client({ url, codec: codecs[before] }).submit(task("t", { input: bytes }), float, terms);
   const client = new Client({ url, codec: codecs[after] });
   expect((await client.submit("t", spellings.same, terms)).differs).toEqual([]);
-  await expect(client.submit("t", spellings.other, terms)).rejects.toThrow("another payload");
+  await expect(client.submit("t", spellings.other, terms)).rejects.toThrow("a different payload");
 });
 
 test.each(no_envelopes)("%s is no envelope, and stays as it is", async (text) => {
