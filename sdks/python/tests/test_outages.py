@@ -97,7 +97,7 @@ def test_finished_work_is_reported_after_its_lease_has_run_out(url, mock_server,
         eventually(lambda: waiting.status()["public_state"] == "suspended")
         assert [task.result(PATIENCE) for task in tasks.values()] == list(tasks)
     for kind, effect in ("long", "is cancelled"), ("result", "is kept until the server responds"):
-        assert any(f"{tasks[kind].id} has expired" in line and line.endswith(effect) for line in caplog.messages)
+        assert any(f"{tasks[kind].id} has expired" in line and f"{effect}." in line for line in caplog.messages)
     assert sorted(journal(tasks["steps"])) == ["result quiet", "result talk"]
     assert [name for name, count in runs.items() if count > 1] == ["long"]
 

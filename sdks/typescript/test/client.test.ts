@@ -134,9 +134,7 @@ test("a mistake in the options is refused before anything is sent", async () => 
   );
   // @ts-expect-error The payload is a number.
   await expect(client.submit(task<number>("job"), "x".repeat(1 << 20))).rejects.toThrow("pass a reference");
-  await expect(client.submit("job", 1, { singleton: "a", replacing: "a" })).rejects.toThrow(
-    "either singleton or replacing",
-  );
+  await expect(client.submit("job", 1, { singleton: "a", replacing: "a" })).rejects.toThrow("singleton and replacing");
   await expect(client.pauseSchedule("..")).rejects.toThrow("name must be");
   expect(sent).toEqual([]);
 });
