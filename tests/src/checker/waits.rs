@@ -27,6 +27,8 @@ const PAGE: usize = 100;
 #[derive(Default)]
 struct Told {
     suspended: bool,
+    /// True from a claim until the execution suspends or ends. Its worker may open a suspension without an event.
+    may_be_notifying: bool,
     delivered: Vec<(SignalKey, SignalEffect)>,
 }
 
@@ -243,14 +245,25 @@ fn told(contents: &Contents, report: &mut Report) -> BTreeMap<Uuid, Told> {
     for event in contents.events.iter().map(|logged| &logged.event) {
         let id = event.execution_id;
         // A trimmed log may begin within a suspension.
-        let told =
-            all.entry(id.uuid()).or_insert_with(|| Told { suspended: contents.log_start.is_some(), ..Told::default() });
+        let is_trimmed = contents.log_start.is_some();
+        let first = || Told { suspended: is_trimmed, may_be_notifying: is_trimmed, delivered: Vec::new() };
+        let told = all.entry(id.uuid()).or_insert_with(first);
         for fact in &event.facts {
             match fact {
-                Fact::Lease { what: LeaseFact::Released { reason }, .. } => told.suspended = reason == "suspend",
-                Fact::Lease { .. } | Fact::Completed { .. } => told.suspended = false,
+                Fact::Lease { what, .. } => {
+                    told.suspended = matches!(what, LeaseFact::Released { reason } if reason == "suspend");
+                    told.may_be_notifying = !told.suspended;
+                }
+                Fact::Completed { .. } => {
+                    told.suspended = false;
+                    told.may_be_notifying = false;
+                }
                 Fact::SignalDelivered { signal_id, waitpoint_id, effect, .. } => {
-                    report.ensure(told.suspended, id, Rule::SignalHistory, || {
+                    let is_satisfied = |(key, earlier): &(SignalKey, SignalEffect)| {
+                        key.waitpoint_id == *waitpoint_id && *earlier == SignalEffect::ResumeConditionSatisfied
+                    };
+                    let is_open = told.suspended || (told.may_be_notifying && !told.delivered.iter().any(is_satisfied));
+                    report.ensure(is_open, id, Rule::SignalHistory, || {
                         format!("{signal_id} ({}) while it was not suspended", effect.as_str())
                     });
                     told.suspended &= *effect != SignalEffect::ResumeConditionSatisfied;
