@@ -152,7 +152,7 @@ pub async fn a_mailbox_is_refused_where_no_order_can_hold(case: &mut Case) {
     meets(case.engine.put_schedule(schedule).await, "invalid_input");
     let mut flow = crate::flows::shapes::fan_in(case, 2, crate::flows::graph::all_of());
     flow.nodes[1].execution.policy_json = good.policy_json;
-    assert!(meets(case.engine.submit_flow(flow).await, "invalid_input").to_string().contains("a flow"));
+    assert!(meets(case.engine.submit_flow(flow).await, "invalid_input").to_string().contains("a flow cannot"));
     assert_eq!(listed(case, json!({})).await, [""; 0]);
 }
 
