@@ -65,7 +65,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Timers fire {{ $value | humanizeDuration }} late'
-          description: 'Check the commit latency and the node's CPU usage. Spread out timers that are due at the same time.'
+          description: 'Check the commit latency and the node''s CPU usage. Spread out timers that are due at the same time.'
       - alert: LeaseholdCommitsFail
         expr: 'sum by (job, instance, result) (increase(leasehold_commits_total{result!="ok"}[2m])) > 0'
         for: 3m
@@ -97,7 +97,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Node {{ $labels.instance }} keeps restarting or losing its partitions'
-          description: 'Check the node's log for panics, an expired node lease and restarts of the store.'
+          description: 'Check the node''s log for panics, an expired node lease and restarts of the store.'
       - alert: LeaseholdPartitionsFree
         expr: 'min by (job) (leasehold_partitions{state="unserved"}) > 0'
         for: 10s
@@ -113,7 +113,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The lease of node {{ $labels.instance }} is about to expire'
-          description: 'Check the heartbeat latency, the store and the node's CPU usage.'
+          description: 'Check the heartbeat latency, the store and the node''s CPU usage.'
       - alert: LeaseholdLinkDown
         expr: 'leasehold_link_up == 0'
         for: 1m
@@ -169,4 +169,4 @@ groups:
           severity: warning
         annotations:
           summary: 'A finding needs attention: {{ $labels.code }}'
-          description: '`leasehold findings` and the dashboard's overview show the problem and how to fix it.'
+          description: '`leasehold findings` and the dashboard''s overview show the problem and how to fix it.'

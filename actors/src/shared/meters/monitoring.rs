@@ -224,7 +224,8 @@ fn resolved(expression: &str) -> String {
 fn alerts() -> String {
     let mut text = "# Written by `cargo xtask monitoring`.\ngroups:\n  - name: leasehold\n    rules:\n".to_owned();
     for [name, severity, lasting, expression, summary, remedy] in ALERTS {
-        let expression = resolved(expression);
+        // YAML escapes an apostrophe between single quotes by doubling it.
+        let [expression, summary, remedy] = [&*resolved(expression), summary, remedy].map(|s| s.replace('\'', "''"));
         writeln!(text, "      - alert: Leasehold{name}\n        expr: '{expression}'\n        for: {lasting}").unwrap();
         writeln!(text, "        labels:\n          severity: {severity}\n        annotations:").unwrap();
         writeln!(text, "          summary: '{summary}'\n          description: '{remedy}'").unwrap();
