@@ -56,6 +56,8 @@ impl Tools {
         let mut command = Command::new(if program.contains('/') { folder.join(program) } else { program.into() });
         command.args(words).current_dir(folder).stdin(Stdio::null());
         command.env("PATH", &self.path).env("LEASEHOLD_BINARY", &self.server);
+        // The tests start hundreds of Python processes. Without a cache, each would compile all that it imports.
+        command.env_remove("PYTHONDONTWRITEBYTECODE").env("PYTHONPYCACHEPREFIX", self.venv.join("bytecode"));
         // A developer's own server must get no test's work.
         command.env_remove("LEASEHOLD_URL").env_remove("LEASEHOLD_TOKEN").env_remove("LEASEHOLD_CA_FILE");
         command

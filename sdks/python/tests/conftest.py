@@ -8,6 +8,8 @@ import threading
 import time
 from contextlib import ExitStack, contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from importlib.util import cache_from_source
+from pathlib import Path
 from urllib.parse import urlsplit
 from uuid import uuid4
 
@@ -113,7 +115,9 @@ def python(tmp_path):
 
         def start(*arguments, **files):
             for name, text in files.items():
-                (tmp_path / f"{name}.py").write_text(text)
+                (source := tmp_path / f"{name}.py").write_text(text)
+                # Python would reuse the bytecode of a version with the same size that was written in the same second.
+                Path(cache_from_source(source)).unlink(missing_ok=True)
             return programs.enter_context(Program([sys.executable, "-u", *arguments], cwd=tmp_path))
 
         yield start

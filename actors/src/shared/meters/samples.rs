@@ -27,7 +27,9 @@ impl Default for SampleSet {
 
 impl SampleSet {
     fn sample(&mut self, metric: Metric, labels: &[&str]) -> &mut Sample {
-        debug_assert_eq!(labels.len(), TABLE[metric as usize].labels.len(), "{metric:?}");
+        if cfg!(any(debug_assertions, feature = "chaos")) {
+            assert_eq!(labels.len(), TABLE[metric as usize].labels.len(), "{metric:?}");
+        }
         // A kind is the caller's text, and the scrape may be read in a terminal.
         let labels = labels.iter().map(|label| label.replace(char::is_control, "\u{fffd}"));
         self.0[metric as usize].entry(labels.collect()).or_default()

@@ -108,7 +108,9 @@ impl RefusalCause {
     #[doc(hidden)]
     pub fn error(self, values: &[&dyn Display]) -> EngineError {
         let sentence = ROWS[self as usize].sentence;
-        debug_assert_eq!(sentence.matches(VALUE).count(), values.len(), "{sentence}");
+        if cfg!(any(debug_assertions, feature = "test-checks")) {
+            assert_eq!(sentence.matches(VALUE).count(), values.len(), "{sentence}");
+        }
         let mut values = values.iter();
         let mut detail = String::new();
         for part in sentence.split(VALUE) {

@@ -101,7 +101,9 @@ macro_rules! name_id {
         impl $name {
             /// Takes a name compiled into the program, without checking it.
             pub fn new(name: &'static str) -> Self {
-                debug_assert!($check(name, $kind).is_ok(), "{} is not a {}", name, $kind);
+                if cfg!(any(debug_assertions, feature = "test-checks")) {
+                    assert!($check(name, $kind).is_ok(), "{} is not a {}", name, $kind);
+                }
                 Self(Arc::from(name))
             }
 
