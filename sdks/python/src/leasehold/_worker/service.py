@@ -187,6 +187,7 @@ class Service:
         return [lease for slots in self._slots for lease in slots.running]
 
     async def _drain(self, polling: list[asyncio.Task[None]]) -> None:
+        self._log.info("worker %s is shutting down; running tasks have %g s to finish", self._worker.name, self._grace)
         for slots in self._slots:
             slots.close()
         poll_end = time.monotonic() + (0 if self._hangs_up else POLL_WAIT + 1)
