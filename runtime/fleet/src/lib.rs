@@ -56,6 +56,7 @@ mod blocking;
 mod capacity;
 mod catalogue;
 mod context;
+mod dropped_wait;
 mod failure_window;
 mod handle;
 mod intake;

@@ -9,7 +9,7 @@
 use futures::FutureExt;
 use leasehold_contract::{EngineError, SuspendArgs};
 use std::convert::Infallible;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::Notify;
 use tokio::task::Id;
 
@@ -54,6 +54,19 @@ pub enum Pause {
     Done,
 }
 
+/// The call that closes a dropped wait, until the engine has responded to it.
+#[derive(Debug, Default)]
+pub(crate) struct DroppedWait {
+    call: Mutex<Option<Box<SuspendArgs>>>,
+    pub dropped: Notify,
+}
+
+impl DroppedWait {
+    pub fn call(&self) -> MutexGuard<'_, Option<Box<SuspendArgs>>> {
+        self.call.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 /// The suspension state that a handler shares with the code that runs it.
 #[derive(Debug, Default)]
 pub struct Pausing {
@@ -61,6 +74,7 @@ pub struct Pausing {
     /// Notified when the handler's future must be dropped.
     left: Notify,
     task: OnceLock<Id>,
+    pub(crate) dropped_wait: DroppedWait,
 }
 
 impl Pausing {

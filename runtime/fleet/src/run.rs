@@ -3,6 +3,7 @@
 //! If the handler returns a suspension that is already satisfied, it runs again under the same lease.
 
 use crate::adaptive_prefetch::WAIT_MAX_MS;
+use crate::dropped_wait;
 use crate::lease::{Lease, Returned};
 use crate::outcome::{CATEGORY_PANIC, HandlerOutcome};
 use crate::pausing::Pause;
@@ -199,14 +200,20 @@ async fn report(slot: Slot, outcome: Option<HandlerOutcome>) -> Option<Slot> {
 async fn run_once(pool: &Arc<Pool>, lease: &Arc<Lease>, task: Task) -> Ended {
     let handler = AssertUnwindSafe(async { (pool.handler)(task, pool.clone(), lease.clone()).await }).catch_unwind();
     let handler = pin!(handler);
+    let run = async {
+        let ended = slow_polls::watch(pool, lease, handler).await;
+        dropped_wait::close(pool, lease).await;
+        ended
+    };
     tokio::select! {
         biased;
-        ended = slow_polls::watch(pool, lease, handler) => match ended {
+        ended = run => match ended {
             Ok(outcome) => Ended::Outcome(outcome),
             Err(panic) => Ended::Panicked(panic_message(&*panic)),
         },
         () = lease.pausing.left() => Ended::Left,
         () = pool.abandon.cancelled() => Ended::Abandoned,
+        never = dropped_wait::watch(pool, lease) => match never {},
         () = outlived_lease(pool, lease) => {
             tracing::warn!(
                 kind = &*lease.kind,

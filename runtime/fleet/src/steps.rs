@@ -2,7 +2,7 @@
 
 use crate::context::{HandlerContext, unless_full};
 use crate::retry::Until;
-use crate::{Host, linger};
+use crate::{Host, dropped_wait, linger};
 use futures::FutureExt;
 use leasehold_contract::{
     EngineResult, ListSteps, NewEntry, StepPage, StepPark, StepsWritten, TaskSteps, WriteOutcome, WriteSteps,
@@ -39,6 +39,10 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         entries: Vec<NewEntry>,
         park: Option<StepPark>,
     ) -> EngineResult<StepsWritten> {
+        if park.is_some() {
+            dropped_wait::close(&self.pool, &self.lease).await;
+        }
+
         let mut sequence = self.lease.writes.lock().await;
         *sequence += 1;
         let mut args = WriteSteps::new(self.execution_id(), self.fence(), *sequence, seen);

@@ -4,9 +4,10 @@ import asyncio
 import queue
 
 import pytest
-from conftest import PATIENCE, forward, start
+from conftest import PATIENCE, forward, start, working
 
 from leasehold import Wait, Worker
+from leasehold.steps import suspend
 
 with_keys = pytest.mark.parametrize("keys", [["ann"], ["ann", "ben"]])
 
@@ -57,3 +58,55 @@ def test_a_wait_notifies_its_senders_through_an_older_server(leasehold, mock_ser
     for waitpoint in sent.get(timeout=PATIENCE):
         leasehold.client.signal(waitpoint, "approved")
     assert (run.result(), refused) == (keys, ["started"])
+
+
+def hanging(sent):
+    async def tell(waitpoints):
+        sent.put(waitpoints)
+        await asyncio.Event().wait()
+
+    return tell
+
+
+@with_keys
+def test_a_shutdown_keeps_the_waitpoints(leasehold, keys):
+    sent = queue.Queue()
+    first_worker = Worker(url=leasehold.url)
+    first_worker.on("t")(waiting_for(keys, hanging(sent)))
+    run = leasehold.client.submit("t")
+    with working(first_worker):
+        first = sent.get(timeout=PATIENCE)
+
+    leasehold.stub("t", waiting_for(keys, sent.put))
+    leasehold.start(Worker())
+    assert sent.get(timeout=PATIENCE) == first
+    for waitpoint in first:
+        leasehold.client.signal(waitpoint, "approved")
+    assert run.result() == keys
+
+
+def test_a_hung_notification_does_not_hold_up_a_wait_that_has_ended(leasehold, monkeypatch):
+    monkeypatch.setattr(suspend, "END_CHECK_INTERVAL", 0.05)
+    sent = queue.Queue()
+    run = start(leasehold, waiting_for(["ann", "ben"], hanging(sent)))
+    for waitpoint in sent.get(timeout=PATIENCE):
+        leasehold.client.signal(waitpoint, "approved")
+    assert (run.result(), sent.empty()) == (["ann", "ben"], True)
+
+
+@with_keys
+def test_a_wait_that_is_cancelled_during_its_notification_closes(leasehold, keys):
+    async def handler(steps):
+        async def give_up(_):
+            limit.reschedule(0)
+            await asyncio.Event().wait()
+
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(None) as limit:
+                await waiting_for(keys, give_up)(steps)
+        await steps.sleep("later", 3600)
+
+    run = start(leasehold, handler)
+    leasehold.advance()
+    assert run.status()["public_state"] == "delayed"
+    assert leasehold.client.call("read_suspension", execution_id=run.id)["closed"]

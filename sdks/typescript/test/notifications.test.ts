@@ -45,3 +45,40 @@ test.for(cases)("a wait notifies $keys through an older server", async ({ keys }
   await until(async () => expect((await run.status()).public_state).toBe("completed"));
   expect([await run.result(), refusals]).toEqual([true, 1]);
 });
+
+test.for(cases)("a shutdown keeps the waitpoints of $keys", async ({ keys }) => {
+  const e = await engine();
+  const sent: Waitpoint[][] = [];
+  const voting = () =>
+    worker({ url: e.url }).on("t", async (_, steps, ctx) => {
+      const hang = () => new Promise((_, reject) => ctx.signal.addEventListener("abort", reject));
+      const notify = (waitpoints: Waitpoint[]) => sent.push(waitpoints) > 1 || hang();
+      await steps.wait("vote", Wait.quorum(keys.length, keys, { notify }));
+    });
+  const first = voting();
+  await first.start();
+  await e.client.submit("t");
+  await until(() => expect(sent).toHaveLength(1));
+  await first.stop({ grace: { seconds: 0 } });
+
+  await voting().start();
+  await until(() => expect(sent).toHaveLength(2));
+  expect(sent[1]).toEqual(sent[0]);
+});
+
+test("a hung notification does not hold up a wait that has ended", async () => {
+  const e = await engine();
+  const hung: (() => void)[] = [];
+  const notify = async (waitpoints: Waitpoint[]) => {
+    await e.client.signal(waitpoints[0]!, "approved");
+    await new Promise<void>((resolve) => hung.push(resolve));
+  };
+  const w = worker().on("t", async (_, steps) => {
+    return (await steps.wait("vote", Wait.quorum(1, ["ann", "ben"], { notify }))).isApproved;
+  });
+  await e.start(w);
+  const run = await e.client.submit("t");
+  await until(async () => expect((await run.status()).public_state).toBe("completed"));
+  expect([await run.result(), hung.length]).toEqual([true, 1]);
+  hung[0]!();
+});

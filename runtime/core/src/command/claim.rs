@@ -7,7 +7,7 @@
 use super::expire_execution::{ExpirePhase, expire};
 use super::grants::reclaim_execution;
 use super::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
-use super::{Decide, groups, lanes};
+use super::{Decide, groups, interrupted_wait, lanes};
 use crate::capability::{CapabilitySet, TIMEOUTS_CAPABILITY};
 use crate::decision::{Context, Rejection};
 use crate::format::Format;
@@ -112,6 +112,14 @@ impl Decide for Claim {
             return Ok(ClaimOutcome::Skipped(Skip::Gone));
         }
 
+        // The cap comes first, because a resume delay turns the reclaim into an ordinary claim.
+        if reclaim && reclaim_execution::end_if_capped(view, &execution, None, now).is_some() {
+            return Ok(ClaimOutcome::Skipped(Skip::ReclaimCapExceeded));
+        }
+        if interrupted_wait::apply_resume_delay(view, &execution, now) {
+            return Ok(ClaimOutcome::Skipped(Skip::Gone));
+        }
+
         let grantee = Grantee {
             worker_id: self.worker_id.clone(),
             worker_instance_id: self.worker_instance_id.clone(),
@@ -120,7 +128,7 @@ impl Decide for Claim {
             lease_id: self.lease_id,
             lease_ttl_ms: self.lease_ttl_ms,
         };
-        // Other commands can override the policy, time limits, reclaim cap and logged reason. This one overrides
+        // Other commands can override the policy, time limits and logged reason. This one overrides
         // nothing, so it passes `None` here and below.
         let fresh = FreshAttempt {
             attempt_id: self.attempt_id,
@@ -130,9 +138,6 @@ impl Decide for Claim {
         };
 
         let claimed = if reclaim {
-            if reclaim_execution::end_if_capped(view, &execution, None, now).is_some() {
-                return Ok(ClaimOutcome::Skipped(Skip::ReclaimCapExceeded));
-            }
             leasing::start_attempt(view, &execution, &grantee, fresh, HandleKind::Reclaimed, None, now)
         } else if execution.vector().attempt_state() == AttemptState::AttemptInterrupted {
             leasing::resume_attempt(view, &execution, &grantee, None, "claim_resumed", now)?

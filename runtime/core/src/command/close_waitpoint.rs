@@ -1,7 +1,7 @@
 //! `close_waitpoint`: closes a pending waitpoint that has expired or will not be used.
 
 use super::Decide;
-use super::waiting::close_waitpoints;
+use super::waiting::{abandon_suspension, close_waitpoints};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, StateKind};
 use crate::ids::{ExecutionId, WaitpointId};
@@ -54,8 +54,16 @@ impl Decide for CloseWaitpoint {
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<CloseWaitpointOutcome, Rejection> {
         let waitpoint =
             view.waitpoint(self.execution_id, self.waitpoint_id).ok_or(ContentionKind::WaitpointNotFound)?;
+        let mut waits = view.waits(self.execution_id);
+        let is_notifying = waits.open().is_some_and(|open| open.is_notifying() && open.waitpoints.len() == 1);
         match waitpoint.state {
             WaitpointState::Closed => return Ok(CloseWaitpointOutcome::AlreadyClosed),
+            // A 0.4.0 worker that has taken over a notification reports its failure in this way.
+            WaitpointState::Active if is_notifying && self.because == GiveUp::Abandonment => {
+                abandon_suspension(view, &mut waits, context.now);
+                view.put_waits(waits);
+                return Ok(CloseWaitpointOutcome::Closed);
+            }
             WaitpointState::Active => return Err(StateKind::WaitpointNotPending.into()),
             WaitpointState::Pending => {}
         }
@@ -68,7 +76,6 @@ impl Decide for CloseWaitpoint {
             GiveUp::Abandonment => CloseReason::ProactiveClose,
         };
 
-        let mut waits = view.waits(self.execution_id);
         close_waitpoints(view, &mut waits, &[self.waitpoint_id], reason, context.now);
         view.put_waits(waits);
         Ok(CloseWaitpointOutcome::Closed)

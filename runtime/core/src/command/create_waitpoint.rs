@@ -3,7 +3,7 @@
 
 use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::waiting::OPEN_WAITPOINTS_MAX;
-use super::{Decide, text};
+use super::{Decide, interrupted_wait, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, EngineError};
 use crate::ids::{AttemptIndex, ExecutionId, WaitpointId};
@@ -15,7 +15,7 @@ use crate::view::View;
 ///
 /// Refused, in this order, with `invalid_input` (key), the errors of fence validation (`stale_lease` for a different
 /// attempt), `waitpoint_already_exists`, `invalid_input` (too many open) and `hmac_secret_not_initialized`. A second
-/// call creates another waitpoint, even with the same key.
+/// call creates another waitpoint, even with the same key. Only the waitpoint of an interrupted notification is reused.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CreateWaitpoint {
     /// The id of the execution.
@@ -81,6 +81,11 @@ impl Decide for CreateWaitpoint {
         }
         let now = context.now;
         let mut waits = view.waits(self.execution_id);
+        if let Some(existing) = interrupted_wait::waitpoint(view, &waits, &held.lease, &self.waitpoint_key)
+            && let Some(hmac_token) = existing.token.clone()
+        {
+            return Ok(PendingWaitpoint { waitpoint_id: existing.waitpoint_id, hmac_token });
+        }
         if waits.open_waitpoints.len() >= OPEN_WAITPOINTS_MAX {
             let detail = format!("waitpoints: {} open, at most {OPEN_WAITPOINTS_MAX}", waits.open_waitpoints.len());
             return Err(EngineError::invalid_input(detail).into());

@@ -43,6 +43,7 @@ mod grants;
 mod groups;
 mod hold_execution;
 mod index_tags;
+mod interrupted_wait;
 mod keep_losses;
 mod keyring;
 mod lane_shares;

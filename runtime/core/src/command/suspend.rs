@@ -8,7 +8,7 @@ mod notification;
 
 use super::fencing::{self, FenceTriple, Held, OnExpiry, Override, Source};
 use super::waiting::{OPEN_WAITPOINTS_MAX, abandon_suspension, close_suspension};
-use super::{Decide, leasing, text};
+use super::{Decide, interrupted_wait, leasing, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, ContentionKind, EngineError, StateKind, ValidationKind};
 use crate::format::Format;
@@ -307,8 +307,16 @@ impl Suspend {
         mut waits: Waits,
         now: TimestampMs,
     ) -> Result<SuspendOutcome, EngineError> {
+        let pointer = Note::read(self.continuation_metadata_pointer.as_deref()).pointer;
         let outcome = if let Some(notification) = self.notification() {
             self.stage_notification(notification, view, held, &mut waits, now)?
+        } else if let Some(interrupted) = interrupted_wait::repeated(&waits, &held.lease, &self.waitpoints, pointer) {
+            let second_call = Self { suspension_id: interrupted.suspension_id, ..self.clone() };
+            // `create_waitpoint` knows only the key. If another step has got the waitpoint, its wait must start again.
+            if interrupted.note().pointer != pointer {
+                abandon_suspension(view, &mut waits, now);
+            }
+            second_call.stage_notification(Notification::Sent, view, held, &mut waits, now)?
         } else {
             let details = self.open(view, &held.execution, &mut waits, now)?;
             match waits.open() {
@@ -393,6 +401,7 @@ fn release_lease(
     now: TimestampMs,
 ) -> Result<SuspendOutcome, EngineError> {
     let mut next = (*held.execution).clone();
+    next.exempt_pause(now);
     // A proxy may have held up this call, so some of the run's time may be exempt from the timeout.
     next.apply_allowance(now)?;
     leasing::suspend(view, &mut next, suspension.suspension_id, suspension.reason.suspended_for(), now);

@@ -14,6 +14,9 @@ pub(crate) struct TimeoutOnCall {
     lease_epoch: LeaseEpoch,
     /// The time that the attempt had left when the lease was issued.
     pub limit_ms: u64,
+    /// Set while the worker notifies the senders of a wait with several waitpoints: the time that the run had used by
+    /// then. Unlike a date, it needs no correction after a clock jump.
+    paused_after_ms: Option<u64>,
 }
 
 impl Extension for TimeoutOnCall {
@@ -38,7 +41,7 @@ impl Extension for UsedAllowance {
 impl Execution {
     /// Marks the lease that has just been issued.
     pub(crate) fn set_timeout_on_call(&mut self, limit_ms: u64) -> Result<(), EngineError> {
-        self.set_extension(&TimeoutOnCall { lease_epoch: self.lease_epoch, limit_ms })
+        self.set_extension(&TimeoutOnCall { lease_epoch: self.lease_epoch, limit_ms, paused_after_ms: None })
     }
 
     /// Returns the mark of the current lease. A damaged mark counts as none, so the timer still ends the attempt.
@@ -57,7 +60,7 @@ impl Execution {
     #[doc(hidden)]
     pub fn times_out_on_call(&self, now: TimestampMs) -> bool {
         self.attempt_timeout_at().is_some_and(|at| at <= now)
-            && self.timeout_on_call().is_some()
+            && self.timeout_on_call().is_some_and(|mark| mark.paused_after_ms.is_none())
             && self.grace_until().is_none_or(|until| until <= now)
     }
 
@@ -66,6 +69,29 @@ impl Execution {
         let Some(mark) = self.timeout_on_call() else { return false };
         self.attempt_timeout = Some(AttemptTimeout::At(now.plus(mark.limit_ms)));
         true
+    }
+
+    /// Starts or ends a pause in which no call triggers the timeout. Its time counts if the run continues afterwards.
+    pub(crate) fn set_timeout_paused(&mut self, is_paused: bool, now: TimestampMs) -> Result<(), EngineError> {
+        // A timer cannot pause, so this marks a lease that has one.
+        if is_paused
+            && self.timeout_on_call().is_none()
+            && let Some((timeout_at, lease)) = self.attempt_timeout_at().zip(self.lease.as_ref())
+        {
+            let limit_ms = timeout_at.since(lease.acquired_at);
+            self.set_timeout_on_call(limit_ms)?;
+        }
+
+        let Some((mark, timeout_at)) = self.timeout_on_call().zip(self.attempt_timeout_at()) else { return Ok(()) };
+        let used_ms = mark.paused_after_ms.unwrap_or(now.since(timeout_at.minus(mark.limit_ms)));
+        self.set_extension(&TimeoutOnCall { paused_after_ms: is_paused.then_some(used_ms), ..mark })
+    }
+
+    /// Adds the length of the pause to the time limit. Call it just before the lease is released.
+    pub(crate) fn exempt_pause(&mut self, now: TimestampMs) {
+        if let Some(TimeoutOnCall { limit_ms, paused_after_ms: Some(used_ms), .. }) = self.timeout_on_call() {
+            self.attempt_timeout = Some(AttemptTimeout::At(now.plus(limit_ms).minus(used_ms)));
+        }
     }
 
     /// Returns what the current attempt has left of its allowance. A damaged record leaves nothing.

@@ -7,7 +7,7 @@ use leasehold_contract::{
     SuspendOutcome, SuspensionView,
 };
 use leasehold_core::ids::WaitpointId;
-use leasehold_core::record::ResumeTrigger;
+use leasehold_core::record::{ResumeTrigger, TimeoutBehavior};
 use leasehold_core::suspension::note::Notification;
 use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, SuspendError};
@@ -15,6 +15,9 @@ use std::time::Duration;
 
 /// The time before a task is given back whose signals cannot be decoded.
 const UNDECODED_PAUSE: Duration = Duration::from_secs(5);
+
+/// The time between two checks whether a wait has ended during its notification.
+const END_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The engine operations that a wait calls. Each is repeated during an outage, while the lease lasts.
 pub(crate) struct WaitCalls(pub Coded);
@@ -108,6 +111,27 @@ impl WaitCalls {
             Err(SuspendError::Refused(error)) if self.0.engine().fault(&error) == Fault::Content => Ok(None),
             answer => answer.map(Some).map_err(|error| self.suspend_failed(error)),
         }
+    }
+
+    /// Returns once the open suspension has closed or reached a timeout that ends it.
+    pub async fn wait_ended(&self) {
+        loop {
+            self.0.engine().clock().sleep(END_CHECK_INTERVAL).await;
+            match self.has_wait_ended().await {
+                Ok(true) => return,
+                Ok(false) => {}
+                Err(error) => tracing::debug!(%error, "cannot check whether a wait has ended; trying again"),
+            }
+        }
+    }
+
+    async fn has_wait_ended(&self) -> EngineResult<bool> {
+        let open = self.engine().read_suspension(self.0.execution_id()).await?.filter(|last| last.closed.is_none());
+        let Some(open) = open else { return Ok(true) };
+        let Some(timeout) = open.timeout.filter(|timeout| timeout.behavior != TimeoutBehavior::Escalate) else {
+            return Ok(false);
+        };
+        Ok(timeout.at <= self.engine().server_time_ms().await?)
     }
 
     fn suspend_failed(&self, error: SuspendError) -> Halt {

@@ -20,7 +20,9 @@ const PENDING: Duration = Duration::from_hours(1);
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 
 /// The function of [`Wait::telling`].
-type Notify<'a> = Box<dyn FnOnce(Vec<Issued>) -> BoxFuture<'a, Result<(), HandlerError>> + Send + 'a>;
+type Notify<'a> = Box<dyn FnOnce(Vec<Issued>) -> Notifying<'a> + Send + 'a>;
+
+type Notifying<'a> = BoxFuture<'a, Result<(), HandlerError>>;
 
 /// Suspends the execution and ends the run. If signals end the wait first, returns its suspension instead.
 ///
@@ -100,7 +102,16 @@ impl NotifyingWait<'_> {
 
         let issued = Issued::all(self.calls.0.execution_id(), details);
         let has_one_waitpoint = issued.len() == 1;
-        let Err(error) = notify(issued).await else {
+        args.resume_policy.resume_delay_ms = None;
+        let closing = args.clone().with_notification(Notification::Failed);
+        let mut notification = self.calls.0.closing_on_drop(closing, notify(issued)).boxed();
+        let notified = tokio::select! {
+            biased;
+            notified = &mut notification => notified,
+            () = self.calls.wait_ended(), if !has_one_waitpoint => return self.release_early(args, notification).await,
+        };
+
+        let Err(error) = notified else {
             return self.calls.suspend(args.with_notification(Notification::Sent), None).await;
         };
         // A shutdown may have caused the failure. The next worker then continues with the same waitpoints.
@@ -114,6 +125,16 @@ impl NotifyingWait<'_> {
             return Err(Halt::Untold(error));
         }
         self.log_restart(&error);
+        Ok(outcome)
+    }
+
+    /// Lets the workflow continue in another run, while this one finishes a notification that has outlasted its wait.
+    async fn release_early(&self, args: SuspendArgs, notification: Notifying<'_>) -> Result<SuspendOutcome, Halt> {
+        let outcome = self.calls.suspend(args.with_notification(Notification::Sent), None).await?;
+        if let Err(error) = notification.await {
+            let execution = self.calls.0.execution_id();
+            tracing::warn!(%execution, step = self.step, ?error, "a notification failed after its wait had ended");
+        }
         Ok(outcome)
     }
 

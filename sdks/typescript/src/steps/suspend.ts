@@ -1,7 +1,8 @@
 // Sends the requests that suspend an execution, and notifies the senders of signals.
 import type { Wire } from "../api/types.js";
 import { hasFault, isOutage, isRefused, messageOf, Permanent, Refused, Transient } from "../core/errors.js";
-import { isLockout } from "../worker/lease.js";
+import { pause } from "../core/time.js";
+import { isLockout, type Lease } from "../worker/lease.js";
 import type { Site } from "./site.js";
 
 /**
@@ -31,6 +32,9 @@ interface NotifyingWait extends Pick<Site, "state" | "name"> {
 
 /** The delay before a wait with several waitpoints starts again, after notifying the senders has failed. */
 const RESTART = { resume_delay_ms: 5000 };
+
+/** The time between two checks whether a wait has ended during its notification. */
+const END_CHECK_INTERVAL_MS = 5000;
 
 /** Suspends the execution and returns its waitpoints. If the wait has already ended, keeps the lease instead. */
 export async function release(state: Site["state"], request: SuspendRequest): Promise<Opened | undefined> {
@@ -65,8 +69,9 @@ export async function notifyAndRelease(wait: NotifyingWait, request: SuspendRequ
   if (!answer) return notifyBeforeFormat7(wait, request);
 
   const opened = "Suspended" in answer ? answer.Suspended : answer.AlreadySatisfied;
+  const notification = notifySenders(wait, opened);
   try {
-    await notifySenders(wait, opened);
+    await (opened.additional_waitpoints.length === 0 ? notification : untilWaitEnds(lease, notification));
   } catch (error) {
     // A shutdown may have caused the failure. The next worker then continues with the same waitpoints.
     if (lease.signal.aborted) throw error;
@@ -77,7 +82,34 @@ export async function notifyAndRelease(wait: NotifyingWait, request: SuspendRequ
     logRestart(wait, error);
     return release(state, { ...request, notification: "failed", resume_policy: RESTART });
   }
-  return release(state, { ...request, notification: "sent" });
+
+  const suspended = await release(state, { ...request, notification: "sent" });
+  // If the wait has ended first, the workflow continues in another run while this one finishes the notification.
+  await notification.catch((error: unknown) => {
+    lease.log.warn(`A notification failed after its wait had ended: ${messageOf(error)}`);
+  });
+  return suspended;
+}
+
+/** Awaits a notification, but only until its suspension has closed or reached a timeout that ends it. */
+async function untilWaitEnds(lease: Lease, notification: Promise<void>): Promise<void> {
+  const settled = new AbortController();
+  const stopWatching = () => settled.abort();
+  notification.then(stopWatching, stopWatching);
+  do {
+    await pause(END_CHECK_INTERVAL_MS, settled.signal);
+    if (settled.signal.aborted || lease.reason) return notification;
+  } while (!(await hasWaitEnded(lease)));
+}
+
+async function hasWaitEnded(lease: Lease): Promise<boolean> {
+  try {
+    const { closed, timeout } = await lease.host.connection.call("read_suspension", { execution_id: lease.task.id });
+    return !!closed || (!!timeout && timeout.behavior !== "escalate" && timeout.at <= lease.now());
+  } catch (error) {
+    lease.log.warn(`Cannot check whether a wait has ended, so the check will be repeated: ${messageOf(error)}`);
+    return false;
+  }
 }
 
 /** Suspends in one call. Only a single waitpoint can be created and sent out before that call. */

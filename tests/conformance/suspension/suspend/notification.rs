@@ -1,11 +1,11 @@
 //! A suspension in two calls, between which the worker notifies the senders of signals.
 
 use crate::case::Case;
-use leasehold_contract::{Claimed, SuspendArgs, SuspendOutcome};
+use leasehold_contract::{Claimed, CloseWaitpoint, GiveUp, SuspendArgs, SuspendOutcome};
 use leasehold_core::record::{ResumeTrigger, SuspendDetails};
 use leasehold_core::state::PublicState;
 use leasehold_core::suspension::note::Notification::{self, Failed, Sent, Started};
-use leasehold_core::suspension::{CompositeBody, ResumeCondition};
+use leasehold_core::suspension::{CompositeBody, ResumeCondition, WaitpointBinding};
 use leasehold_tests::harness::keyed;
 
 /// Returns the arguments of a wait for a signal at each of two waitpoints.
@@ -101,4 +101,57 @@ pub async fn a_timeout_during_the_notification_refuses_signals_and_acts_afterwar
     case.engine.suspend(&held.handle, args.with_notification(Sent)).await.unwrap();
     case.engine.expire_suspension(id).await.unwrap();
     assert_eq!(case.engine.read_execution_state(id).await, Ok(Some(PublicState::Failed)));
+}
+
+pub async fn a_late_failure_leaves_the_next_wait_open(case: &mut Case) {
+    let held = case.leased().await;
+    let (cancelled, next) = (both(case), both(case));
+    call(case, &held, &cancelled, Started, PublicState::Active).await;
+    call(case, &held, &next, Started, PublicState::Active).await;
+    let late = case.engine.suspend(&held.handle, cancelled.with_notification(Failed)).await;
+    assert_eq!(late.unwrap_err().code(), "waitpoint_not_found");
+    call(case, &held, &next, Sent, PublicState::Suspended).await;
+}
+
+pub async fn an_older_worker_continues_an_interrupted_wait_of_the_same_step(case: &mut Case) {
+    let of_step =
+        |case: &Case, step: &str| SuspendArgs { continuation_metadata_pointer: Some(step.into()), ..both(case) };
+    for (step, effect) in [("vote", "resume_condition_satisfied"), ("another", "appended_to_waitpoint")] {
+        let held = case.leased().await;
+        let id = held.execution.execution_id;
+        let opened = call(case, &held, &of_step(case, "vote"), Started, PublicState::Active).await;
+        case.deliver(case.signal_to(id, &opened.primary)).await;
+        case.lapse(held).await;
+
+        let held = case.reclaim_lost(id).await;
+        let outcome = case.engine.suspend(&held.handle, of_step(case, step)).await.unwrap();
+        let SuspendOutcome::Suspended { details, .. } = outcome else { panic!("{outcome:?}") };
+        assert_eq!(details == opened, step == "vote");
+        assert_eq!(case.deliver(case.signal_to(id, &details.additional_waitpoints[0])).await, effect);
+    }
+}
+
+pub async fn an_older_worker_gets_the_single_waitpoint_of_an_interrupted_wait(case: &mut Case) {
+    for notification_fails in [true, false] {
+        let held = case.leased().await;
+        let execution_id = held.execution.execution_id;
+        let opened = call(case, &held, &case.suspension_on(&["a"], keyed("a")), Started, PublicState::Active).await;
+        let waitpoint_id = opened.primary.waitpoint_id;
+        case.lapse(held).await;
+
+        let held = case.reclaim_lost(execution_id).await;
+        let pending = case.engine.create_waitpoint(&held.handle, "a".into(), 60_000).await.unwrap();
+        assert_eq!((pending.waitpoint_id, &pending.hmac_token), (waitpoint_id, &opened.primary.waitpoint_token));
+
+        if notification_fails {
+            let close = CloseWaitpoint { execution_id, waitpoint_id, because: GiveUp::Abandonment };
+            case.engine.close_waitpoint(close).await.unwrap();
+            assert_eq!(case.waits(execution_id).await.open_waitpoints, []);
+            case.engine.complete(&held.handle, None).await.unwrap();
+        } else {
+            let waitpoints = vec![WaitpointBinding::UsePending { waitpoint_id }];
+            case.suspend(held, SuspendArgs { waitpoints, ..case.suspension_on(&["a"], keyed("a")) }).await;
+            assert_eq!(case.deliver(case.signal_to(execution_id, &opened.primary)).await, "resume_condition_satisfied");
+        }
+    }
 }

@@ -3,12 +3,15 @@
 //! The first call opens the suspension, and signals count from then on. The worker keeps its lease until the second
 //! call. If it crashes before that, the execution is reclaimed as usual, and the next worker repeats both calls with
 //! the same suspension id. It gets the same waitpoints, so links that were sent and votes that were cast stay valid.
+//!
+//! Released workers notify the senders of several waitpoints after releasing the lease, and their programs may rely on
+//! that. So for such a wait, the attempt timeout pauses between the two calls, and `sent` always ends the run.
 
 use super::{Suspend, details, release_lease};
 use crate::command::fencing::Held;
 use crate::command::waiting::{abandon_suspension, resume};
 use crate::error::{ContentionKind, EngineError};
-use crate::record::{Execution, ResumeTrigger, SuspendOutcome, Suspension, TimeoutBehavior, Waitpoint, Waits};
+use crate::record::{Execution, SuspendOutcome, Suspension, TimeoutBehavior, Waitpoint, Waits};
 use crate::suspension::note::Notification;
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -26,6 +29,12 @@ impl Suspend {
     ) -> Result<SuspendOutcome, EngineError> {
         let is_new = waits.current.as_ref().is_none_or(|current| current.suspension_id != self.suspension_id);
         if is_new {
+            // The call that closes a cancelled wait may arrive after the next wait has started.
+            let keeps_lease = notification == Notification::Failed && self.resume_policy.resume_delay_ms.is_none();
+            let is_later = |current: &Suspension| current.created_at >= held.lease.acquired_at;
+            if keeps_lease && waits.current.as_ref().is_some_and(is_later) {
+                return Err(ContentionKind::WaitpointNotFound.into());
+            }
             self.open(view, &held.execution, waits, now)?;
         }
         // If the second call finds no suspension, the store has lost the first, and the senders hold invalid tokens.
@@ -36,25 +45,29 @@ impl Suspend {
         let suspension = waits.current.as_mut().ok_or(ContentionKind::WaitpointNotFound)?;
         let waitpoints = self.waitpoints_of(view, suspension)?;
         let details = details(self.suspension_id, &waitpoints)?;
+        let has_several = waitpoints.len() > 1;
         if notification == Notification::Started {
-            mark_as_continued(view, &held.execution, now);
+            // If the handler has cancelled its wait, the second call may have overtaken this one.
+            let is_abandoned = !suspension.is_open() && suspension.outcome_at().is_none();
+            keep_lease(view, &held.execution, has_several && !is_abandoned, now)?;
             return Ok(SuspendOutcome::AlreadySatisfied { details });
         }
 
-        let Some(closed) = &suspension.closed else {
+        if suspension.is_open() {
             confirm(suspension, &held.execution);
             return release_lease(view, held, suspension, details, now);
-        };
+        }
 
         // The wait is already over. The worker continues, unless it must pause first or start the wait again.
         let requested_ms = self.resume_policy.resume_delay_ms.unwrap_or(0);
-        let has_outcome = closed.resume_trigger != Some(ResumeTrigger::AutoResume);
+        let has_outcome = suspension.outcome_at().is_some();
         let delay_ms = if has_outcome { suspension.policy.resume_delay_ms.unwrap_or(0) } else { requested_ms };
         let keeps_lease = match notification {
             Notification::Failed if requested_ms == 0 => true,
-            _ => has_outcome && delay_ms == 0,
+            _ => has_outcome && delay_ms == 0 && !has_several,
         };
         if keeps_lease {
+            keep_lease(view, &held.execution, false, now)?;
             return Ok(SuspendOutcome::AlreadySatisfied { details });
         }
 
@@ -76,13 +89,23 @@ impl Suspend {
     }
 }
 
-/// Makes the next task of this attempt a resumed one, also after a give-back. Only such a task carries the suspension.
-fn mark_as_continued(view: &mut View<'_>, execution: &Execution, now: TimestampMs) {
+/// Updates the execution after a call that leaves the worker its lease.
+fn keep_lease(
+    view: &mut View<'_>,
+    execution: &Execution,
+    pauses_timeout: bool,
+    now: TimestampMs,
+) -> Result<(), EngineError> {
     let mut next = execution.clone();
-    if let Some(attempt) = next.attempt.as_mut().filter(|attempt| attempt.resumed_at.is_none()) {
-        attempt.resumed_at = Some(now);
+    next.set_timeout_paused(pauses_timeout, now)?;
+    // This makes the attempt's next task a resumed one, also after a give-back. Only such a task has the suspension.
+    if let Some(attempt) = &mut next.attempt {
+        attempt.resumed_at.get_or_insert(now);
+    }
+    if next != *execution {
         view.put_execution(Arc::new(next));
     }
+    Ok(())
 }
 
 /// Marks the senders as notified. The condition and the timeout stay as the first call has set them.

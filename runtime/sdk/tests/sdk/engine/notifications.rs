@@ -1,12 +1,15 @@
 //! Tests waits whose worker is interrupted while it notifies the senders of signals.
 
 use crate::engine::mistakes::revoke;
-use crate::engine::rig::{Rig, plain, retries};
+use crate::engine::rig::{Rig, limited, plain, retries};
 use crate::engine::waits::Desk;
-use leasehold_contract::Reads;
+use leasehold_contract::{Reads, Suspension};
 use leasehold_core::state::PublicState;
+use leasehold_fleet::Host;
 use leasehold_memory::MemoryStore;
-use leasehold_sdk::{Context, Data, HandlerError, Issued, Json, Payload, Resumed, Steps, Wait, Waits, WorkerBuilder};
+use leasehold_sdk::{
+    Context, Data, HandlerError, Issued, Json, Payload, Resumed, Steps, TimeoutBehavior, Wait, Waits, WorkerBuilder,
+};
 use std::time::Duration;
 
 /// Sends the waitpoints. The first call then hangs until its run is cancelled.
@@ -17,6 +20,11 @@ async fn hang_once(desk: &Desk, context: &Context, issued: Vec<Issued>) -> Resul
     }
     context.token().cancelled().await;
     Err(HandlerError::transient("interrupted"))
+}
+
+async fn work_for(context: &Context, seconds: u64) {
+    // tidy: sleep because the clock is the test's own
+    context.engine().clock().sleep(Duration::from_secs(seconds)).await;
 }
 
 fn keys_of(resumed: Resumed) -> Json<Vec<String>> {
@@ -141,4 +149,107 @@ async fn a_failed_attempt_closes_its_waitpoints_before_the_retry() {
     let issued = rig.until(letters.recv()).await.unwrap();
     rig.until(rig.client.signal(&issued[1], "done").send()).await.unwrap();
     assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), ["b"]);
+}
+
+#[tokio::test]
+async fn a_slow_notification_counts_toward_the_timeout_only_with_one_waitpoint() {
+    let rig = Rig::start().await;
+    let (desk, mut letters) = Desk::new();
+    let vote = |Payload(keys): Payload<Vec<String>>, desk: Data<Desk>, context: Context, steps: Steps| async move {
+        let tell = |issued| async {
+            // This is longer than the timeout and its allowance of 30 s.
+            work_for(&context, 50).await;
+            desk.mail(issued).await
+        };
+        let resumed = steps.wait("vote", Wait::any_of(keys).telling(tell)).await?;
+        work_for(&context, 8).await;
+        Ok::<_, HandlerError>(keys_of(resumed))
+    };
+    rig.worker().data(desk).on("vote", vote).start().await.unwrap();
+    let submit = |keys: &[&str]| rig.client.submit_json("vote", &keys).timeout(Duration::from_secs(10)).retries(0);
+
+    let id = submit(&["ann", "ben"]).await.unwrap().execution_id;
+    let issued = rig.until(letters.recv()).await.unwrap();
+    rig.until(rig.client.signal(&issued[1], "done").send()).await.unwrap();
+    assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), ["ben"]);
+
+    let id = submit(&["ann"]).await.unwrap().execution_id;
+    rig.outcome(id).await;
+    assert_eq!(rig.failures(id).await, [Some("timeout".to_owned())]);
+}
+
+#[tokio::test]
+async fn a_hung_notification_does_not_hold_up_a_wait_that_has_ended() {
+    for expected in [&["ann"][..], &[]] {
+        let rig = Rig::start().await;
+        let (desk, mut letters) = Desk::new();
+        let vote = |desk: Data<Desk>, steps: Steps| async move {
+            let hang = |issued| async {
+                desk.mail(issued).await?;
+                std::future::pending::<Result<(), HandlerError>>().await
+            };
+            let wait = Wait::any_of(["ann", "ben"])
+                .timeout(Duration::from_secs(20), TimeoutBehavior::AutoResumeWithTimeoutSignal)
+                .telling(hang);
+            Ok::<_, HandlerError>(keys_of(steps.wait("vote", wait).await?))
+        };
+        rig.worker().data(desk).on("vote", vote).start().await.unwrap();
+        let id = rig.client.submit("vote", "").ordered_by("customer").await.unwrap().execution_id;
+
+        for waitpoint in &rig.until(letters.recv()).await.unwrap()[..expected.len()] {
+            rig.until(rig.client.signal(waitpoint, "done").send()).await.unwrap();
+        }
+        assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), expected);
+        assert!(letters.try_recv().is_err());
+    }
+}
+
+#[tokio::test]
+async fn a_wait_that_is_dropped_during_its_notification_closes_and_the_timeout_applies_again() {
+    let rig = Rig::start().await;
+    let (desk, mut letters) = Desk::new();
+    let vote = |desk: Data<Desk>, context: Context, steps: Steps| async move {
+        let wait = Wait::any_of(["ann", "ben"]).telling(|issued| hang_once(&desk, &context, issued));
+        tokio::select! {
+            _ = steps.wait("vote", wait) => {}
+            () = work_for(&context, 1) => {}
+        }
+        work_for(&context, 20).await;
+        Ok::<_, HandlerError>(())
+    };
+    rig.worker().data(desk).on("vote", vote).start().await.unwrap();
+    let id = rig.submit("vote", &limited(10_000)).await;
+    rig.until(letters.recv()).await.unwrap();
+
+    rig.pass(Duration::from_secs(2)).await;
+    assert!(rig.engine.read_suspension(id).await.unwrap().unwrap().closed.is_some());
+    assert_eq!(rig.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Active));
+    rig.outcome(id).await;
+    assert_eq!(rig.failures(id).await, [Some("timeout".to_owned())]);
+}
+
+#[tokio::test]
+async fn the_resume_delay_applies_after_an_interrupted_notification() {
+    let race = |desk: Data<Desk>, context: Context, steps: Steps| async move {
+        let wait = Wait::any_of(["a", "b"]).resume_delay(Duration::from_secs(90));
+        let resumed = steps.wait("race", wait.telling(|issued| hang_once(&desk, &context, issued))).await?;
+        Ok::<_, HandlerError>(keys_of(resumed))
+    };
+    for is_graceful in [false, true] {
+        let rig = Rig::start().await;
+        let (desk, mut letters) = Desk::new();
+        let first_worker = rig.worker().data(desk).on("race", race).start().await.unwrap();
+        let id = rig.submit("race", &limited(10_000)).await;
+        let issued = rig.until(letters.recv()).await.unwrap();
+        rig.until(rig.client.signal(&issued[1], "done").send()).await.unwrap();
+
+        if is_graceful {
+            rig.until(first_worker.drain(Duration::from_secs(1))).await;
+            rig.worker().data(Desk::new().0).on("race", race).start().await.unwrap();
+        } else {
+            revoke(&rig, id).await;
+        }
+        assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), ["b"]);
+        assert!(rig.clock_ms() >= 90_000);
+    }
 }

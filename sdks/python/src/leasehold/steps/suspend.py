@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 from uuid import uuid4
 
@@ -21,6 +22,9 @@ PENDING_MS = 3_600_000
 
 RESTART_DELAY_MS = 5000
 """The delay before a wait with several waitpoints starts again, after notifying the senders has failed."""
+
+END_CHECK_INTERVAL = 5
+"""The seconds between two checks whether a wait has ended during its notification."""
 
 
 class Suspension:
@@ -121,6 +125,9 @@ class Suspension:
         lease.task.pop("suspension", None)
         try:
             opened = (await self._send(request | {"notification": "started"}))["AlreadySatisfied"]
+        except asyncio.CancelledError:
+            await self._close_cancelled(request)
+            raise
         except Refused as refusal:
             if not is_for_content(refusal):
                 raise
@@ -128,7 +135,13 @@ class Suspension:
             return await self._notify_before_format_7(request)
 
         try:
-            await self._notify(opened)
+            if not opened["additional_waitpoints"]:
+                await self._notify(opened)
+            elif early_release := await self._notify_and_watch(opened, request):
+                return early_release
+        except asyncio.CancelledError:
+            await self._close_cancelled(request)
+            raise
         except Exception:
             # A shutdown may have caused the failure. The next worker then continues with the same waitpoints.
             if lease.reason:
@@ -140,6 +153,55 @@ class Suspension:
             self._log_restart()
             return await self._release(request | {"resume_policy": {"resume_delay_ms": RESTART_DELAY_MS}})
         return await self._release(request | {"notification": "sent"})
+
+    async def _notify_and_watch(self, opened: Json, request: Json) -> Json | None:
+        """Notifies the senders. If the wait ends first, releases the lease so that another run can continue."""
+        has_ended = False
+
+        async def release_at_end() -> Json | None:
+            nonlocal has_ended
+            while not has_ended:
+                await asyncio.sleep(END_CHECK_INTERVAL)
+                has_ended = await self._has_wait_ended()
+            return await self._release(request | {"notification": "sent"})
+
+        release = asyncio.create_task(release_at_end())
+        try:
+            await self._notify(opened)
+        except asyncio.CancelledError:
+            # Another run continues the workflow, so this handler must not continue after its cancellation.
+            if has_ended and await release:
+                self._run.end(Parked())
+            raise
+        except Exception:
+            if not has_ended:
+                raise
+            self._lease.log.exception("the notification of wait %r failed after the wait had ended", self._name)
+        finally:
+            if not has_ended:
+                release.cancel()
+        return await release if has_ended else None
+
+    async def _has_wait_ended(self) -> bool:
+        lease = self._lease
+        try:
+            last = await lease.read("read_suspension", lease.id)
+        except LeaseholdError as error:
+            lease.log.debug("cannot check whether wait %r has ended; trying again: %s", self._name, error)
+            return False
+        timeout = last.get("timeout")
+        has_timed_out = timeout and timeout["behavior"] != "escalate" and timeout["at"] <= lease.now()
+        return bool(last.get("closed") or has_timed_out)
+
+    async def _close_cancelled(self, request: Json) -> None:
+        """Closes a wait that the handler has cancelled. After a shutdown it stays open for the next worker."""
+        lease = self._lease
+        if lease.reason or self._run.is_stopping() or isinstance(self._run.ending, Parked):
+            return
+        try:
+            await self._send(request | {"notification": "failed"})
+        except LeaseholdError as error:
+            lease.log.debug("did not close the cancelled wait %r: %s", self._name, error)
 
     async def _notify_before_format_7(self, request: Json) -> Json | None:
         """Suspends in one call. Only a single waitpoint can be created and sent out before that call."""

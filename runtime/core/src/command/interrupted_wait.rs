@@ -1,0 +1,93 @@
+//! Continues a wait whose worker was interrupted while it notified the senders of signals.
+//!
+//! A current worker continues it by its suspension id. A 0.4.0 worker knows nothing of that and starts the wait again,
+//! so the engine recognises the wait and gives it the existing waitpoints.
+
+use super::leasing;
+use crate::record::{Attempt, AttemptTimeout, Execution, Lease, ResumeTrigger, Suspension, Waitpoint, Waits};
+use crate::state::{DelayReason, Park};
+use crate::suspension::WaitpointBinding;
+use crate::time::TimestampMs;
+use crate::view::View;
+use std::sync::Arc;
+
+impl Waits {
+    /// Returns the suspension that was open, with its notification unfinished, when this lease began.
+    fn inherited_by(&self, lease: &Lease) -> Option<&Suspension> {
+        let current = self.current.as_ref().filter(|current| current.is_notifying())?;
+        let was_open = current.is_open() || current.outcome_at().is_some_and(|at| at > lease.acquired_at);
+        (was_open && current.created_at <= lease.acquired_at).then_some(current)
+    }
+}
+
+impl Suspension {
+    /// Returns the time at which the wait ended. An abandoned suspension has no outcome, and its wait starts again.
+    pub(super) fn outcome_at(&self) -> Option<TimestampMs> {
+        let closed = self.closed.as_ref()?;
+        (closed.resume_trigger != Some(ResumeTrigger::AutoResume)).then_some(closed.at)
+    }
+}
+
+/// Returns the only waitpoint of an interrupted wait, if it is open and has this key.
+pub(super) fn waitpoint(view: &mut View<'_>, waits: &Waits, lease: &Lease, key: &str) -> Option<Arc<Waitpoint>> {
+    let open = waits.inherited_by(lease).filter(|suspension| suspension.is_open())?;
+    match &open.waitpoints[..] {
+        [only] if &*only.waitpoint_key == key => view.waitpoint(waits.execution_id, only.waitpoint_id),
+        _ => None,
+    }
+}
+
+/// Returns the interrupted suspension, if a one-call `suspend` repeats its wait or uses its waitpoint.
+pub(super) fn repeated<'a>(
+    waits: &'a Waits,
+    lease: &Lease,
+    bindings: &[WaitpointBinding],
+    pointer: Option<&str>,
+) -> Option<&'a Suspension> {
+    let suspension = waits.current.as_ref().filter(|current| current.is_notifying())?;
+    let is_same_step = waits.inherited_by(lease).is_some() && pointer.is_some() && suspension.note().pointer == pointer;
+
+    let is_same_wait = if let [WaitpointBinding::UsePending { waitpoint_id }] = bindings {
+        // If the wait ended just before `create_waitpoint`, the worker got a new waitpoint.
+        suspension.primary()?.waitpoint_id == *waitpoint_id || (is_same_step && !suspension.is_open())
+    } else {
+        let keys = bindings.iter().map(|binding| match binding {
+            WaitpointBinding::Fresh { waitpoint_key, .. } => Some(waitpoint_key.as_str()),
+            WaitpointBinding::UsePending { .. } => None,
+        });
+        is_same_step
+            && bindings.len() > 1
+            && keys.eq(suspension.waitpoints.iter().map(|bound| Some(&*bound.waitpoint_key)))
+    };
+    is_same_wait.then_some(suspension)
+}
+
+/// Applies a resume delay that the interrupted worker would have applied. Returns true if the claim must wait for it.
+pub(super) fn apply_resume_delay(view: &mut View<'_>, execution: &Execution, now: TimestampMs) -> bool {
+    let Some(delay_until) = resume_at(view, execution).filter(|at| *at > now) else { return false };
+    let park = Park::Until(DelayReason::ResumeDelay);
+
+    let mut next = execution.clone();
+    next.delay_until = Some(delay_until);
+    next.grant = None;
+    if execution.vector().is_reclaimable() {
+        // A reclaim would also have given it the whole timeout.
+        next.attempt_timeout = leasing::policy_attempt_timeout_ms(execution).map(AttemptTimeout::Remaining);
+        leasing::interrupt(view, &mut next, "resume_delay", park, now);
+    } else {
+        next.transition(execution.vector().parked(park), now);
+    }
+    view.put_execution(Arc::new(next));
+    true
+}
+
+fn resume_at(view: &mut View<'_>, execution: &Execution) -> Option<TimestampMs> {
+    // These checks come first, so that an ordinary claim loads nothing.
+    let was_interrupted =
+        execution.vector().is_reclaimable() || execution.attempt.as_ref().is_some_and(Attempt::was_cut_off);
+    let waits = execution.waits.filter(|_| was_interrupted).and_then(|_| view.find_waits(execution.id))?;
+
+    let suspension = waits.current.as_ref().filter(|current| current.is_notifying())?;
+    let delay_ms = suspension.policy.resume_delay_ms.filter(|ms| *ms > 0)?;
+    Some(suspension.outcome_at()?.plus(delay_ms))
+}
