@@ -94,6 +94,16 @@ def test_a_hung_notification_does_not_hold_up_a_wait_that_has_ended(leasehold, m
     assert (run.result(), sent.empty()) == (["ann", "ben"], True)
 
 
+def test_a_hung_notification_does_not_hold_up_the_timeout_of_its_wait(leasehold, monkeypatch):
+    monkeypatch.setattr(suspend, "END_CHECK_INTERVAL", 0.05)
+
+    async def handler(steps):
+        wait = Wait.quorum(1, ["ann", "ben"], tell=hanging(queue.Queue()), timeout=0.1)
+        return (await steps.wait("vote", wait)).is_timed_out
+
+    assert start(leasehold, handler).result() is True
+
+
 @with_keys
 def test_a_wait_that_is_cancelled_during_its_notification_closes(leasehold, keys):
     async def handler(steps):

@@ -66,19 +66,20 @@ test.for(cases)("a shutdown keeps the waitpoints of $keys", async ({ keys }) => 
   expect(sent[1]).toEqual(sent[0]);
 });
 
-test("a hung notification does not hold up a wait that has ended", async () => {
+test.for(["satisfied", "timed_out"])("a hung notification does not hold up a wait that is %s", async (how) => {
   const e = await engine();
   const hung: (() => void)[] = [];
   const notify = async (waitpoints: Waitpoint[]) => {
-    await e.client.signal(waitpoints[0]!, "approved");
+    if (how === "satisfied") await e.client.signal(waitpoints[0]!, "approved");
     await new Promise<void>((resolve) => hung.push(resolve));
   };
   const w = worker().on("t", async (_, steps) => {
-    return (await steps.wait("vote", Wait.quorum(1, ["ann", "ben"], { notify }))).isApproved;
+    const timeout = how === "timed_out" ? { seconds: 1 } : undefined;
+    return (await steps.wait("vote", Wait.quorum(1, ["ann", "ben"], { notify, timeout }))).how;
   });
   await e.start(w);
   const run = await e.client.submit("t");
   await until(async () => expect((await run.status()).public_state).toBe("completed"));
-  expect([await run.result(), hung.length]).toEqual([true, 1]);
+  expect([await run.result(), hung.length]).toEqual([how, 1]);
   hung[0]!();
 });

@@ -104,8 +104,8 @@ async function untilWaitEnds(lease: Lease, notification: Promise<void>): Promise
 
 async function hasWaitEnded(lease: Lease): Promise<boolean> {
   try {
-    const { closed, timeout } = await lease.host.connection.call("read_suspension", { execution_id: lease.task.id });
-    return !!closed || (!!timeout && timeout.behavior !== "escalate" && timeout.at <= lease.now());
+    const last = await lease.host.connection.call("read_suspension", { execution_id: lease.task.id });
+    return !!last.closed || (last.timeout_behavior !== "escalate" && (last.timeout_at ?? Infinity) <= lease.now());
   } catch (error) {
     lease.log.warn(`Cannot check whether a wait has ended, so the check will be repeated: ${messageOf(error)}`);
     return false;

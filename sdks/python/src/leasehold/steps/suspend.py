@@ -189,8 +189,8 @@ class Suspension:
         except LeaseholdError as error:
             lease.log.debug("cannot check whether wait %r has ended; trying again: %s", self._name, error)
             return False
-        timeout = last.get("timeout")
-        has_timed_out = timeout and timeout["behavior"] != "escalate" and timeout["at"] <= lease.now()
+        timeout_at = last.get("timeout_at")
+        has_timed_out = timeout_at and last["timeout_behavior"] != "escalate" and timeout_at <= lease.now()
         return bool(last.get("closed") or has_timed_out)
 
     async def _close_cancelled(self, request: Json) -> None:
