@@ -74,21 +74,13 @@ const ALL: [Phase; 3] = [
             "sdks",
             "browser",
         ],
-        background: &["sources", "build-all"],
+        // The simulations use the time that the browser leaves idle.
+        background: &["sources", "build-all", "sim", "further-sim"],
         niceness: 15,
     },
     Phase {
         foreground: &["rust-sdk", "binary", "further-tests", "differential", "conformance", "rules"],
-        background: &[
-            "doc-tests",
-            "budgets",
-            "without-anyhow",
-            "sim",
-            "further-sim",
-            "sim-handlers",
-            "sim-actors",
-            "sim-capacity",
-        ],
+        background: &["doc-tests", "budgets", "without-anyhow", "sim-handlers", "sim-actors", "sim-capacity"],
         niceness: 15,
     },
 ];
