@@ -34,6 +34,8 @@ def navigation(text: str) -> Navigation:
     sections: Navigation = [{"Overview": "README.md"}, {"Contents": str(CONTENTS)}]
     for section in text.split("\n## ")[1:]:
         links = re.findall(r"\[(.+?)\]\((.+?)\)", "".join(re.findall(r"^\|[^|]+", section, re.M)))
+        # The navigation can list only whole pages.
+        links = [(title, path) for title, path in links if "#" not in path]
         entries: Navigation = [{title: os.path.normpath(CONTENTS.parent / path)} for title, path in links]
         sections.append({section.partition("\n")[0]: entries})
     return sections

@@ -52,6 +52,7 @@ class Site(TestCase):
 
     def test_the_contents_give_the_navigation(self) -> None:
         text = "\n## Part\n| [A](a.md), [B](../b.md) | [C](c.md) |\n| API | All, in `target/site/api/rust/a.html` |\n"
+        text += "| [A section](a.md#section) | |\n"
         pages = [{"A": "docs/a.md"}, {"B": "b.md"}]
         assert navigation(contents(text, []))[-1] == {"Part": pages}
         assert navigation(contents(text, ["rust"]))[-1] == {"Part": [*pages, {"API": "api/rust/a.html"}]}
