@@ -20,7 +20,7 @@ pub struct Tool {
 pub const DENY: Tool = Tool { subcommand: "deny", version: "0.20.2", built: Some("cargo-deny=0.19.0") };
 
 /// Runs tests, each in a process of its own.
-pub const NEXTEST: Tool = Tool { subcommand: "nextest", version: "0.9.143", built: None };
+pub const NEXTEST: Tool = Tool { subcommand: "nextest", version: "0.9.143", built: Some("cargo-nextest=0.9.132") };
 
 impl Tool {
     /// Installs the tool unless some version of it is there.
