@@ -4,7 +4,7 @@
 //! call to [`crate::run`]. That makes none when it drops the whole handler, because the next worker continues the wait.
 
 use crate::HandlerContext;
-use crate::lease::Lease;
+use crate::lease::{Lease, means_lost};
 use crate::pausing::DroppedWait;
 use crate::pool::Pool;
 use crate::retry::{Until, retry};
@@ -53,8 +53,15 @@ pub(crate) async fn close(pool: &Pool, lease: &Lease) {
 
     let handle = pool.host.handle(&lease.claimed);
     let send = || pool.host.engine().suspend(&handle, (*closing).clone());
-    if let Err(error) = Box::pin(retry(pool, lease, Until::Refused, send)).await {
-        tracing::debug!(execution = %lease.claimed.execution_id, %error, "did not close a dropped wait");
+    // After a lost lease, or once the next wait has started, this call is no longer needed.
+    if let Err(error) = Box::pin(retry(pool, lease, Until::Refused, send)).await
+        && !(lease.is_lost() || means_lost(&error) || error.code() == "waitpoint_not_found")
+    {
+        tracing::warn!(
+            execution = %lease.claimed.execution_id,
+            %error,
+            "could not close a wait that the handler has cancelled; it still accepts signals, but nothing reads them"
+        );
     }
     lease.pausing.dropped_wait.call().take_if(|call| call.suspension_id == closing.suspension_id);
 }

@@ -113,9 +113,9 @@ pub struct SuspendRequest {
     /// the lease, unless you set a delay in `resume_policy.resume_delay_ms`. Whenever the response is `Suspended`, your
     /// lease has ended.
     ///
-    /// If `timeout_at` passes between the two calls, the timeout takes effect only after `"sent"`. Until then, a wait
-    /// with one waitpoint still accepts signals. A wait with several waitpoints rejects late signals with
-    /// `waitpoint_closed`, unless its `timeout_behavior` is `escalate`.
+    /// If `timeout_at` passes between the two calls, `escalate` takes effect on time. Any other timeout takes effect
+    /// only after `"sent"`. Until then, a wait with one waitpoint still accepts signals, and a wait with several
+    /// rejects them with `waitpoint_closed`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub notification: Option<Notification>,
     /// Makes a repeat safe.

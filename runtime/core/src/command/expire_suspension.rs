@@ -1,5 +1,5 @@
 //! `expire_suspension`: apply the timeout behavior of a suspension at its deadline. Safe at any time; it acts at most
-//! once, on a suspended execution only.
+//! once, on a suspended execution only. The exception is `escalate`, which also acts during a wait's notification.
 //!
 //! An outcome whose name ends in `Cleaned` means that there was nothing to do. Nothing is deleted.
 
@@ -72,10 +72,11 @@ impl Decide for ExpireSuspension {
         let Some(execution) = view.find_execution(self.execution_id) else {
             return Ok(ExpireSuspensionOutcome::NotFoundCleaned);
         };
-        if execution.vector().lifecycle_phase() != LifecyclePhase::Suspended {
+        let waits = view.waits(self.execution_id);
+        let can_escalate = waits.open().is_some_and(|open| open.is_notifying() && open.armed_timeout().is_some());
+        if !can_escalate && execution.vector().lifecycle_phase() != LifecyclePhase::Suspended {
             return Ok(ExpireSuspensionOutcome::NotSuspendedCleaned);
         }
-        let waits = view.waits(self.execution_id);
         let Some(suspension) = waits.open() else {
             return Ok(ExpireSuspensionOutcome::NoActiveSuspensionCleaned);
         };
@@ -136,6 +137,11 @@ fn escalate(view: &mut View<'_>, execution: &Execution, mut waits: Waits, timeou
     let Some(suspension) = waits.current.as_mut() else { return };
     suspension.reason = SuspensionReason::WaitingForOperatorReview;
     suspension.timeout = None;
+    if suspension.is_notifying() {
+        // The worker keeps its lease. Its second call suspends the execution with the new reason.
+        return view.put_waits(waits);
+    }
+
     let mut next = execution.clone();
     next.blocking_detail = Some(format!("suspension escalated: timeout at {timeout_at}"));
     let vector = next.vector().suspended(suspension.reason.suspended_for());

@@ -20,9 +20,9 @@ pub(super) fn blockers(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec
     }
     let mut found = match execution.vector().lifecycle_phase() {
         LifecyclePhase::Terminal => return ended(execution, facts, tree),
-        LifecyclePhase::Active if !facts.needs_claim(execution) => Vec::new(),
-        LifecyclePhase::Active => vec![lost_lease(execution, facts.now)],
-        LifecyclePhase::Suspended => {
+        LifecyclePhase::Active if facts.needs_claim(execution) => vec![lost_lease(execution, facts.now)],
+        // A running execution has an open suspension while its worker notifies the senders of signals.
+        LifecyclePhase::Active | LifecyclePhase::Suspended => {
             facts.waits.iter().filter_map(|waits| waits.open()).map(|open| suspended(execution, open)).collect()
         }
         LifecyclePhase::Submitted | LifecyclePhase::Runnable => parked(execution, facts, tree),
@@ -126,7 +126,7 @@ fn suspended(execution: &Execution, suspension: &Suspension) -> Blocker {
     let detail = execution.blocking_detail.as_deref();
     let mut blocker = match (&suspension.reason, open.first()) {
         (SuspensionReason::WaitingForOperatorReview, _) => {
-            resume(Cause::NeedsReview, OPERATOR, "it needs a review").because(detail)
+            resume(Cause::NeedsReview, OPERATOR, "it needs a review by an operator").because(detail)
         }
         (SuspensionReason::PausedByBudget, _) => {
             resume(Cause::StoppedByBudget, OPERATOR, "a budget stopped it").because(detail)
@@ -140,13 +140,16 @@ fn suspended(execution: &Execution, suspension: &Suspension) -> Blocker {
         }
         (_, Some(_)) => Blocker::new(Cause::SignalMissing, APPLICATION, lacks("signal")).help(&["waitpoints", &id]),
         _ if *suspension.condition == ResumeCondition::TimeoutOnly => {
-            resume(Cause::Sleeping, ENGINE, "it waits for its timeout")
+            resume(Cause::Sleeping, ENGINE, "it is suspended until its timeout expires")
         }
         (reason, None) => {
             resume(Cause::Paused, OPERATOR, "it is paused until an operator resumes it").because(Some(reason.as_str()))
         }
     };
     blocker.detail.extend(suspension.timeout.map(|timeout| format!("; on timeout: {}", timeout.behavior)));
+    if suspension.is_notifying() {
+        blocker.detail.push_str("; the worker has not finished sending this wait's notification");
+    }
     blocker.until(suspension.timeout.map(|timeout| timeout.at))
 }
 
@@ -190,7 +193,7 @@ fn parked(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
         _ if execution.gate().waits_for.is_some() => unhandled(execution).into_iter().collect(),
         _ => {
             let text = format!(
-                "it is blocked as {}; unblock it with POST /v1/executions/{id}/unblock",
+                "it is blocked with the reason {}; unblock it with POST /v1/executions/{id}/unblock",
                 vector.blocking_reason()
             );
             vec![Blocker::new(Cause::Blocked, APPLICATION, text).because(detail)]
@@ -211,8 +214,8 @@ fn unhandled(execution: &Execution) -> Option<Blocker> {
 fn delayed(execution: &Execution, until: Option<TimestampMs>) -> Blocker {
     let blocker = match brief::of_delay(execution) {
         Cause::RetryBackoff => {
-            Blocker::new(Cause::RetryBackoff, ENGINE, format!("it waits for retry {}", execution.retry_count))
-                .because(last_error(execution))
+            let detail = format!("it is waiting to start retry number {}", execution.retry_count);
+            Blocker::new(Cause::RetryBackoff, ENGINE, detail).because(last_error(execution))
         }
         _ => Blocker::new(Cause::Delayed, ENGINE, "it is scheduled to start later"),
     };
@@ -225,7 +228,7 @@ fn dependencies(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
         && !(flow.sealed && member.inbound.is_complete())
     {
         let detail = if flow.sealed {
-            "a dependency is staged but not applied"
+            "one of its dependencies was added to the flow (staged), but is not applied to this execution yet"
         } else {
             "its flow has not been fully submitted yet"
         };
@@ -249,7 +252,8 @@ fn upstreams(cause: Cause, owner: &str, verb: &str, facts: &Facts) -> Vec<Blocke
     });
     let more = facts.upstream_count.saturating_sub(facts.upstreams.len());
     let rest = facts.flow.as_ref().filter(|_| more > 0).map(|(flow, _)| {
-        Blocker::new(cause, owner, format!("it {verb} {more} more")).help(&["flow", "show", &flow.flow_id.to_string()])
+        let detail = format!("it {verb} {more} more of the flow's members");
+        Blocker::new(cause, owner, detail).help(&["flow", "show", &flow.flow_id.to_string()])
     });
     named.chain(rest).collect()
 }

@@ -294,6 +294,11 @@ impl Suspension {
         self.note().notification.is_some()
     }
 
+    /// Returns the timeout if it may act. During a notification only `escalate` may, since it leaves the wait open.
+    pub(crate) fn armed_timeout(&self) -> Option<SuspensionTimeout> {
+        self.timeout.filter(|timeout| timeout.behavior == TimeoutBehavior::Escalate || !self.is_notifying())
+    }
+
     /// The first of its waitpoints.
     pub fn primary(&self) -> Option<&BoundWaitpoint> {
         self.waitpoints.first()
@@ -371,8 +376,7 @@ impl Waits {
     /// When the next of its deadlines acts: that of the open suspension, or
     /// the expiry of a pending waitpoint.
     pub fn due_at(&self) -> Option<TimestampMs> {
-        let suspension =
-            self.open().filter(|open| !open.is_notifying()).and_then(|open| open.timeout).map(|timeout| timeout.at);
+        let suspension = self.open().and_then(Suspension::armed_timeout).map(|timeout| timeout.at);
         self.expiries.iter().map(|(_, at)| *at).chain(suspension).min()
     }
 }

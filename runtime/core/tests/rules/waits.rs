@@ -7,6 +7,7 @@ pub mod fixture;
 mod invariant;
 mod list;
 mod mark;
+mod notification;
 mod order;
 mod pending;
 mod settle;

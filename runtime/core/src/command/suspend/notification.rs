@@ -5,7 +5,8 @@
 //! the same suspension id. It gets the same waitpoints, so links that were sent and votes that were cast stay valid.
 //!
 //! Released workers notify the senders of several waitpoints after releasing the lease, and their programs may rely on
-//! that. So for such a wait, the attempt timeout pauses between the two calls, and `sent` always ends the run.
+//! that. So for such a wait, the first call frees the quota slot and pauses the attempt timeout, and `sent` always ends
+//! the run.
 
 use super::{Suspend, details, release_lease};
 use crate::command::fencing::Held;
@@ -93,11 +94,16 @@ impl Suspend {
 fn keep_lease(
     view: &mut View<'_>,
     execution: &Execution,
-    pauses_timeout: bool,
+    is_notifying_several: bool,
     now: TimestampMs,
 ) -> Result<(), EngineError> {
     let mut next = execution.clone();
-    next.set_timeout_paused(pauses_timeout, now)?;
+    next.set_timeout_paused(is_notifying_several, now)?;
+    // The notification may wait for another task with the same quota, such as one that sends the mail.
+    if is_notifying_several && next.gate().seated {
+        next.extras.change(|extras| extras.gate.seated = false);
+    }
+
     // This makes the attempt's next task a resumed one, also after a give-back. Only such a task has the suspension.
     if let Some(attempt) = &mut next.attempt {
         attempt.resumed_at.get_or_insert(now);

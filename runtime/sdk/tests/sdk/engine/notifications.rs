@@ -3,7 +3,8 @@
 use crate::engine::mistakes::revoke;
 use crate::engine::rig::{Rig, limited, plain, retries};
 use crate::engine::waits::Desk;
-use leasehold_contract::{Reads, Suspension};
+use leasehold_contract::{CreateQuotaPolicy, ListApprovals, Quotas, Reads, Suspension};
+use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::state::PublicState;
 use leasehold_fleet::Host;
 use leasehold_memory::MemoryStore;
@@ -252,4 +253,50 @@ async fn the_resume_delay_applies_after_an_interrupted_notification() {
         assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), ["b"]);
         assert!(rig.clock_ms() >= 90_000);
     }
+}
+
+#[tokio::test]
+async fn a_notification_of_several_waitpoints_can_wait_for_a_task_with_the_same_quota() {
+    let (rig, quota) = (Rig::start().await, QuotaPolicyId::from_uuid(uuid::Uuid::nil()));
+    let policy = CreateQuotaPolicy { max_concurrent: 1, ..CreateQuotaPolicy::new(quota) };
+    rig.engine.create_quota_policy(policy).await.unwrap();
+    let (desk, mut letters) = Desk::new();
+    let vote = move |client: Data<leasehold_sdk::Client>, desk: Data<Desk>, steps: Steps| async move {
+        let tell = |issued| async {
+            let mail = client.submit("mail", "").quota(quota).await?.execution_id;
+            client.wait(mail, Duration::from_hours(1)).await?;
+            desk.mail(issued).await
+        };
+        Ok::<_, HandlerError>(keys_of(steps.wait("vote", Wait::any_of(["ann", "ben"]).telling(tell)).await?))
+    };
+    rig.worker().data(rig.client.clone()).data(desk).on("vote", vote).on("mail", || async {}).start().await.unwrap();
+    let id = rig.client.submit("vote", "").quota(quota).await.unwrap().execution_id;
+
+    let issued = rig.until(letters.recv()).await.unwrap();
+    rig.until(rig.client.signal(&issued[1], "done").send()).await.unwrap();
+    assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), ["ben"]);
+}
+
+#[tokio::test]
+async fn a_wait_escalates_during_a_hung_notification_and_the_next_worker_still_notifies() {
+    let rig = Rig::start().await;
+    let (desk, mut letters) = Desk::new();
+    let vote = |desk: Data<Desk>, context: Context, steps: Steps| async move {
+        let wait = Wait::any_of(["ann", "ben"]).timeout(Duration::from_secs(20), TimeoutBehavior::Escalate);
+        let resumed = steps.wait("vote", wait.telling(|issued| hang_once(&desk, &context, issued))).await?;
+        Ok::<_, HandlerError>(keys_of(resumed))
+    };
+    rig.worker().data(desk).on("vote", vote).start().await.unwrap();
+    let id = rig.submit("vote", &plain()).await;
+    let issued = rig.until(letters.recv()).await.unwrap();
+
+    rig.pass(Duration::from_secs(21)).await;
+    let listed = rig.until(rig.client.approvals(ListApprovals::default())).await.unwrap();
+    assert_eq!(listed.items.iter().map(|approval| approval.needs_review).collect::<Vec<_>>(), [true]);
+    assert_eq!(rig.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Active));
+
+    revoke(&rig, id).await;
+    assert_eq!(rig.until(letters.recv()).await.unwrap(), issued);
+    rig.until(rig.client.signal(&issued[0], "done").send()).await.unwrap();
+    assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), ["ann"]);
 }

@@ -201,7 +201,11 @@ class Suspension:
         try:
             await self._send(request | {"notification": "failed"})
         except LeaseholdError as error:
-            lease.log.debug("did not close the cancelled wait %r: %s", self._name, error)
+            # After a lost lease, or once the next wait has started, this call is no longer needed.
+            is_replaced = isinstance(error, Refused) and error.code == "waitpoint_not_found"
+            if not (lease.is_lost or is_replaced):
+                warning = "cannot close the cancelled wait %r; it still accepts signals, but nothing reads them: %s"
+                lease.log.warning(warning, self._name, error)
 
     async def _notify_before_format_7(self, request: Json) -> Json | None:
         """Suspends in one call. Only a single waitpoint can be created and sent out before that call."""
