@@ -81,7 +81,8 @@ impl Cluster {
         if refused.insert(caller) {
             tracing::warn!(
                 node = %caller,
-                "rejected a node that this store does not list; it uses a copy of the store, or its lease has expired"
+                "rejected a call from a node that this store does not list; that node uses a copy of the store, or \
+                 its lease has expired"
             );
         }
         false

@@ -99,7 +99,8 @@ async fn wait_for_replicas(env: &Env, partition: Partition) -> StoreResult<()> {
         *reported_at = Some(env.clock.monotonic());
         tracing::warn!(
             reason,
-            "delivering children and messages without waiting for a replica; a failover could lose or repeat them"
+            "starting child executions and delivering messages without waiting for a replica of the store; a failover \
+             could lose or repeat them"
         );
         let lag = ReplicaLag { at: env.time.now(), reason };
         Incidents::update(&*env.backend, |incidents| incidents.replica_lag = Some(lag.clone())).await?;

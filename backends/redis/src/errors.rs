@@ -61,7 +61,7 @@ pub(crate) fn half_written(partition: Partition, why: &str) -> StoreError {
 
 fn quarantine(why: &str) -> String {
     format!(
-        "the partition was left half written and is out of service ({why}); restore it from a backup, or repair its \
-         keys by hand and delete the field `broken` of its head key"
+        "the partition was left half written and is out of service ({why}); restore a backup, or follow \
+         \"Repairing a broken partition\" in docs/stores/redis.md"
     )
 }

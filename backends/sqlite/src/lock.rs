@@ -86,7 +86,7 @@ impl Drop for FileLock {
         let database = if self.holds_database { self.database.unlock() } else { Ok(()) };
         // Closing is not enough: a child that is just starting shares the descriptor.
         if let Err(error) = database.and(self.file.unlock()) {
-            tracing::warn!(%error, "the database may stay locked until this process ends");
+            tracing::warn!(%error, "could not unlock the database; it may stay locked until this process ends");
         }
     }
 }

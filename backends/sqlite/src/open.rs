@@ -75,7 +75,11 @@ pub(crate) async fn open(options: &SqliteOptions, counters: &Arc<Counters>) -> S
     let version: String = sqlx::query_scalar("SELECT sqlite_version()").fetch_one(&readers).await.map_err(cannot)?;
     let copying = wal::may_copy_beside(&version).then(|| copying(options, &path));
     if copying.is_none() {
-        tracing::warn!(version, "commits will pause during WAL checkpoints; link SQLite 3.51.3 or newer");
+        tracing::warn!(
+            version,
+            "commits will pause during WAL checkpoints because this SQLite version is too old; link SQLite 3.51.3 \
+             or newer"
+        );
     }
     Ok(Opened { path, lock, writer, readers, served, for_backups, files, copying })
 }

@@ -193,8 +193,8 @@ impl Wal {
             tracing::warn!(
                 bytes = self.bytes(),
                 limit = self.limit_bytes,
-                "the WAL is still over its size limit after a checkpoint; the checkpoint is retried. Check whether \
-                 another program has a long read open"
+                "the WAL is still over its size limit after a checkpoint; the checkpoint is retried. Another program \
+                 may be keeping a read transaction open on the database"
             );
         }
         self.over.store(!copied, Relaxed);

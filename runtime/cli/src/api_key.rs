@@ -51,7 +51,7 @@ enum Verb {
     Update {
         #[command(flatten)]
         terms: Terms,
-        /// Clear the setting with this flag name. May be repeated.
+        /// Remove a setting from the API key. Name the setting by its flag, such as max-priority. May be repeated.
         #[arg(long, value_delimiter = ',', value_name = "FLAG")]
         unset: Vec<Term>,
         #[command(flatten)]

@@ -62,7 +62,7 @@ pub enum ClusterCommand {
     },
     /// Unpin a partition, so that rebalancing can move it again.
     Unpin {
-        /// The partition, as for `move`.
+        /// The partition to unpin: 7 or fp:7 for flows, b:7 for budgets, q:7 for quotas.
         #[arg(value_parser = partition, required_unless_present = "all")]
         partition: Option<Partition>,
         /// Remove all pins.

@@ -46,7 +46,7 @@ pub struct SeedKeyArgs {
 /// Show which keys sign and verify waitpoint tokens.
 #[derive(Args, Debug)]
 pub struct KeysArgs {
-    /// The partition whose keys to show.
+    /// Show the signing keys of this partition.
     #[arg(long, default_value_t = 0)]
     pub partition: u16,
     /// The server.

@@ -73,7 +73,7 @@ struct Target {
     /// The lane name.
     #[arg(value_parser = |text: &str| LaneId::try_new(text.trim()))]
     lane: LaneId,
-    /// The reason that `describe-lane` and `explain` show.
+    /// The reason for changing the lane's state, shown by `describe-lane` and `explain`.
     #[arg(long)]
     reason: Option<String>,
     #[command(flatten)]

@@ -14,7 +14,7 @@ use serde_json::json;
 pub struct PromoteArgs {
     /// The execution id.
     id: String,
-    /// Promote the execution even if it is not due yet.
+    /// Make the execution ready to run now, even if its delay has not ended.
     #[arg(long)]
     now: bool,
     #[command(flatten)]

@@ -31,13 +31,13 @@ pub struct SignalArgs {
     /// The category of the signal.
     #[arg(long, default_value = "")]
     pub category: String,
-    /// The sender of the signal.
+    /// The name of the signal's sender, used by wait conditions that count distinct senders.
     #[arg(long, default_value = "")]
     pub source: String,
     /// Prevent duplicates: sending again with the same key has no effect.
     #[arg(long)]
     pub idempotency_key: Option<String>,
-    /// The delay before the execution resumes, in milliseconds.
+    /// If this signal ends the wait, resume the execution after this many milliseconds.
     #[arg(long, default_value_t = 0)]
     pub resume_delay_ms: u64,
     /// The server.

@@ -19,7 +19,7 @@ const TEXT_MAX: usize = 80;
 pub struct StepsArgs {
     /// The execution id.
     pub id: String,
-    /// Begin after the entry with this number.
+    /// List only the entries that come after the entry with this number.
     #[arg(long)]
     pub after: Option<u64>,
     /// The maximum number of entries to list, from 1 to 10,000. A page is also limited to about 4 MiB.

@@ -59,10 +59,10 @@ pub struct SubmitArgs {
     /// The policy for retries, timeouts and routing, as JSON.
     #[arg(long, value_name = "JSON")]
     pub policy: Option<String>,
-    /// A budget to attach; may be repeated.
+    /// A budget (spending limit) that this execution's runs count against. May be repeated.
     #[arg(long, value_name = "NAME|ID", value_parser = leasehold_core::ids::BudgetId::resolve)]
     pub budget: Vec<leasehold_core::ids::BudgetId>,
-    /// A quota policy to attach.
+    /// A quota policy (rate or concurrency limit) that this execution counts against.
     #[arg(long, value_name = "NAME|ID", value_parser = leasehold_core::ids::QuotaPolicyId::resolve)]
     pub quota: Option<leasehold_core::ids::QuotaPolicyId>,
     /// The texts of `budget` and `quota` as they were typed.

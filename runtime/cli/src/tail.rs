@@ -26,10 +26,11 @@ pub struct TailArgs {
     /// Wait for the execution to finish, and print only the output of its last attempt.
     #[arg(long, requires = "id")]
     last_attempt: bool,
-    /// Wait for the execution to finish, and print its text without the output of failed step tries or lost attempts.
+    /// Wait for the execution to finish, and print the text that it streamed. Text from failed tries of a step and
+    /// from lost attempts is left out.
     #[arg(long, requires = "id", conflicts_with = "last_attempt")]
     text: bool,
-    /// Begin at `now`, at `start` or after a cursor. The default is `now`, or `start` with --no-follow.
+    /// Where to begin: `now`, `start` or a cursor to continue after. Defaults to `now`, or `start` with --no-follow.
     #[arg(long, alias = "cursor")]
     from: Option<String>,
     /// Print the existing events and exit, instead of waiting for new ones.

@@ -36,7 +36,7 @@ pub(crate) fn label(field: &str, value: &str) -> Result<(), EngineError> {
 /// Refuses a label that is too long or carries a control character.
 pub(crate) fn line(field: &str, value: &str) -> Result<(), EngineError> {
     if value.contains(char::is_control) {
-        return Err(EngineError::invalid_input(format!("{field}: control character")));
+        return Err(EngineError::invalid_input(format!("{field}: must not contain a control character")));
     }
     label(field, value)
 }
@@ -75,13 +75,14 @@ pub(crate) fn optional(
 
 fn within(field: &str, value: &str, bytes: RangeInclusive<usize>) -> Result<(), EngineError> {
     if value.len() < *bytes.start() {
-        return Err(EngineError::invalid_input(format!("{field}: empty")));
+        return Err(EngineError::invalid_input(format!("{field}: must not be empty")));
     }
     if value.len() > *bytes.end() {
-        return Err(EngineError::invalid_input(format!("{field}: {} bytes, at most {}", value.len(), bytes.end())));
+        let detail = format!("{field}: {} bytes, at most {} are allowed", value.len(), bytes.end());
+        return Err(EngineError::invalid_input(detail));
     }
     if value.contains('\0') {
-        return Err(EngineError::invalid_input(format!("{field}: NUL byte")));
+        return Err(EngineError::invalid_input(format!("{field}: must not contain a NUL byte")));
     }
     Ok(())
 }

@@ -50,7 +50,7 @@ where
     T::Err: fmt::Display,
 {
     if text.contains(|c: char| c.is_whitespace() || c.is_control()) {
-        return Err(Refusal::invalid_input(format!("{field}: whitespace or a control character")));
+        return Err(Refusal::invalid_input(format!("{field}: must not contain whitespace or a control character")));
     }
     parse(field, text)
 }

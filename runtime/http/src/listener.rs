@@ -6,7 +6,7 @@ use thiserror::Error;
 
 /// A listener that anybody on the network could use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("{0} can be reached from other machines and no token is set; set one, or allow this explicitly")]
+#[error("{0} can be reached from other machines, but no token is set")]
 pub struct InsecureListener(pub SocketAddr);
 
 /// Refuses an address that other machines can reach when no token is set,

@@ -43,7 +43,10 @@ pub(crate) enum Refusal {
     Secret,
     #[error("it belongs to another store; check the store and the cluster address of both nodes")]
     Store,
-    #[error("another node, {0}, listens there; wait for the restart to be noticed, or give each node its own address")]
+    #[error(
+        "another node, {0}, listens there; this is temporary after a restart, but otherwise check that each node has \
+         its own address"
+    )]
     Node(NodeId),
     #[error(
         "it tried to reach node {0}, not this node; this is temporary after a restart, but otherwise check that each \

@@ -72,7 +72,11 @@ pub(crate) async fn complete(mut options: ClusterOptions, store_url: Option<Stri
         };
         let address = SocketAddr::new(ip, bound.port()).to_string();
         if ip.is_loopback() {
-            tracing::warn!(address, "only nodes on this machine can reach this one; for others, set cluster.advertise");
+            tracing::warn!(
+                address,
+                "only nodes on this machine can reach this node, because it advertises a loopback address; set \
+                 cluster.advertise to an address that other machines can reach"
+            );
         }
         if options.label == options.address {
             options.label.clone_from(&address);

@@ -53,7 +53,7 @@ enum ServeError {
     Config(#[from] ConfigError),
     #[error("{0}")]
     Setting(String),
-    #[error("http.listen: {0} (http.token, http.allow_insecure)")]
+    #[error("http.listen: {0}; set http.token, or set http.allow_insecure = true to run without one")]
     Insecure(#[from] InsecureListener),
     #[error("http.listen: {0}: {1}")]
     Listen(SocketAddr, io::Error),

@@ -107,7 +107,8 @@ export function durable<T extends { readonly settings: object } | ((settings: ne
 ): T {
   checkOptions(options);
   if (typeof agent !== "function") return durableAgent(agent as unknown as Agent, options) as unknown as T;
-  if (UNSUPPORTED.test(agent.name)) throw new TypeError(`durable cannot wrap ${agent.name}; call it in steps.run`);
+  if (UNSUPPORTED.test(agent.name))
+    throw new TypeError(`durable() does not support ${agent.name}; call it in steps.run instead`);
   const wrapped = (call: Settings) => {
     const calls = begin(call, options);
     const result = agent((calls ? hooked(calls, call) : call) as never);

@@ -61,7 +61,10 @@ export function watchActor<State = Record<string, unknown>>(options: WatchOption
     if (url.includes("/watch?")) return "";
     if (name !== undefined && key !== undefined) return watchPath({ name, key, namespace });
     if (typeof token === "object" && token.path) return token.path;
-    throw new TypeError("watchActor needs either the whole result of readToken as its token, or a name and a key");
+    throw new TypeError(
+      "watchActor cannot tell which actor to watch: pass `name` and `key`, " +
+        "or set `token` to the whole object that readToken() returned",
+    );
   };
   return watch(source(options, pathOf), signal) as AsyncGenerator<{
     state: State | null;

@@ -70,7 +70,7 @@ pub async fn checks_come_in_their_order(case: &mut Case) {
     let odd = CancelFlowHeader { reason: "a\0b".to_owned(), grace_ms: u64::MAX, ..heading(flow, CancelAll) };
     refused(case, flow, case.engine.cancel_flow_header(odd), "invalid_input").await;
     let long = CancelFlowHeader { grace_ms: GRACE_MS_MAX + 1, ..heading(flow, CancelAll) };
-    let detail = format!("{} ms, at most {GRACE_MS_MAX}", GRACE_MS_MAX + 1);
+    let detail = format!("the grace period must be at most {GRACE_MS_MAX} ms, but is {} ms", GRACE_MS_MAX + 1);
     refused_as(case, flow, case.engine.cancel_flow_header(long), "invalid_grace_ms", &detail).await;
     let longest = CancelFlowHeader { grace_ms: GRACE_MS_MAX, ..heading(flow, CancelAll) };
     refused(case, flow, case.engine.cancel_flow_header(longest), "flow_not_found").await;

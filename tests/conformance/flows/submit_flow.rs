@@ -269,7 +269,11 @@ pub async fn what_cannot_become_a_flow_leaves_nothing(case: &mut Case) {
         spec
     };
     for (spec, code, detail) in [
-        (change(|spec| spec.nodes[1].name.clear()), "invalid_input", "nodes[1]: name: 1 to 256 bytes without NUL"),
+        (
+            change(|spec| spec.nodes[1].name.clear()),
+            "invalid_input",
+            "nodes[1]: name: must have 1 to 256 bytes and no NUL byte",
+        ),
         (change(|spec| spec.nodes[1].name = "0".into()), "invalid_input", "nodes[1]: name: 0 is taken"),
         (
             change(|spec| spec.nodes[1].execution.namespace = Namespace::new("other")),
@@ -327,11 +331,11 @@ pub async fn what_cannot_become_a_flow_leaves_nothing(case: &mut Case) {
 pub async fn a_flow_has_its_limits(case: &mut Case) {
     let mut nodes = spec(case, 10_001, &[]);
     let error = refused(case, nodes.flow_id, case.engine.submit_flow(nodes.clone()), "invalid_input").await;
-    assert!(error.to_string().ends_with("flow nodes: 10001, at most 10000"), "{error}");
+    assert!(error.to_string().ends_with("flow nodes: got 10001, but the limit is 10000"), "{error}");
     nodes.nodes.truncate(2);
     let edges = spec(case, 2, &vec![(0, 1); 50_001]);
     let error = refused(case, edges.flow_id, case.engine.submit_flow(edges.clone()), "invalid_input").await;
-    assert!(error.to_string().ends_with("flow edges: 50001, at most 50000"), "{error}");
+    assert!(error.to_string().ends_with("flow edges: got 50001, but the limit is 50000"), "{error}");
 }
 
 pub async fn it_grows_like_any_other(case: &mut Case) {

@@ -105,9 +105,9 @@ pub async fn another_attempt_index_is_stale(case: &mut Case) {
 pub async fn a_key_no_store_can_keep_is_refused(case: &mut Case) {
     let held = case.leased().await;
     for (key, words) in [
-        (String::new(), "waitpoint_key: empty"),
-        ("x".repeat(257), "waitpoint_key: 257 bytes, at most 256"),
-        ("a\0".to_owned(), "waitpoint_key: NUL byte"),
+        (String::new(), "waitpoint_key: must not be empty"),
+        ("x".repeat(257), "waitpoint_key: 257 bytes, at most 256 are allowed"),
+        ("a\0".to_owned(), "waitpoint_key: must not contain a NUL byte"),
     ] {
         let call = case.engine.create_waitpoint(&held.handle, key, MINUTE_MS);
         let error = case.refused(held.execution.execution_id, call, "invalid_input").await;
@@ -122,7 +122,7 @@ pub async fn a_thousand_and_24_may_be_open(case: &mut Case) {
     let made = join_all((0..1024).map(|_| case.pending(&held, MINUTE_MS))).await;
     let one_more = case.engine.create_waitpoint(&held.handle, "a".to_owned(), MINUTE_MS);
     let error = case.refused(id, one_more, "invalid_input").await;
-    assert_eq!(detail(&error), "waitpoints: 1024 open, at most 1024");
+    assert_eq!(detail(&error), "waitpoints: an execution can have at most 1024 open waitpoints");
     let suspend = case.engine.suspend(&held.handle, case.suspension());
     case.other_refused(id, suspend, "invalid_input").await;
     case.engine.close_waitpoint(leasehold_tests::harness::abandonment(id, made[512].waitpoint_id)).await.unwrap();

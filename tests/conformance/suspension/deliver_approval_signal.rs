@@ -188,26 +188,32 @@ pub async fn texts_no_store_can_keep_are_refused(case: &mut Case) {
     for (args, words) in [
         (
             DeliverApprovalSignal { signal_name: long.clone(), ..of(case, &waiting) },
-            "signal_name: 257 bytes, at most 256",
+            "signal_name: 257 bytes, at most 256 are allowed",
         ),
-        (DeliverApprovalSignal { signal_name: "\0".into(), ..of(case, &waiting) }, "signal_name: NUL byte"),
+        (
+            DeliverApprovalSignal { signal_name: "\0".into(), ..of(case, &waiting) },
+            "signal_name: must not contain a NUL byte",
+        ),
         (
             DeliverApprovalSignal { signal_name: "__timeout__".into(), ..of(case, &waiting) },
             "reserved_signal_name: __timeout__",
         ),
         (
             DeliverApprovalSignal { idempotency_suffix: long.clone(), ..of(case, &waiting) },
-            "idempotency_suffix: 257 bytes, at most 256",
+            "idempotency_suffix: 257 bytes, at most 256 are allowed",
         ),
         (
             DeliverApprovalSignal { idempotency_suffix: "\0".into(), ..of(case, &waiting) },
-            "idempotency_suffix: NUL byte",
+            "idempotency_suffix: must not contain a NUL byte",
         ),
         (
             DeliverApprovalSignal { source_identity: long.clone(), ..of(case, &waiting) },
-            "source_identity: 257 bytes, at most 256",
+            "source_identity: 257 bytes, at most 256 are allowed",
         ),
-        (DeliverApprovalSignal { source_identity: "\0".into(), ..of(case, &waiting) }, "source_identity: NUL byte"),
+        (
+            DeliverApprovalSignal { source_identity: "\0".into(), ..of(case, &waiting) },
+            "source_identity: must not contain a NUL byte",
+        ),
     ] {
         let error = case.refused(waiting.id, case.engine.deliver_approval_signal(args), "invalid_input").await;
         assert_eq!(detail(&error), words);

@@ -265,7 +265,7 @@ pub async fn payloads_are_opaque_bytes_up_to_64_kib(case: &mut Case) {
     let oversized =
         DeliverSignal { payload: Some(Bytes::from(vec![0; 65_537])), ..case.signal_to(waiting.id, waiting.primary()) };
     let error = case.refused(waiting.id, case.engine.deliver_signal(oversized.clone()), "payload_too_large").await;
-    assert_eq!(detail(&error), "65537 bytes, at most 65536");
+    assert_eq!(detail(&error), "the signal's payload has 65537 bytes, but the limit is 65536");
     assert!(case.find_signal(waiting.id, key(&oversized)).await.is_none());
 }
 
@@ -283,7 +283,10 @@ pub async fn texts_no_store_can_keep_are_refused(case: &mut Case) {
         ("idempotency_key", |args, text| args.idempotency_key = Some(text)),
     ];
     for (field, set) in fields {
-        for (text, words) in [("x".repeat(257), "257 bytes, at most 256"), ("a\0b".to_owned(), "NUL byte")] {
+        for (text, words) in [
+            ("x".repeat(257), "257 bytes, at most 256 are allowed"),
+            ("a\0b".to_owned(), "must not contain a NUL byte"),
+        ] {
             let mut args = case.signal_to(waiting.id, waiting.primary());
             set(&mut args, text);
             let error = case.refused(waiting.id, case.engine.deliver_signal(args), "invalid_input").await;

@@ -49,7 +49,8 @@ impl Kinds {
         if dropped > 0 && !self.activity.phases.aborted.is_cancelled() {
             tracing::warn!(
                 dropped,
-                "messages to keyed actors were dropped during the shutdown; use shutdown_gracefully"
+                "messages to keyed actors were dropped during the shutdown; call shutdown_gracefully to give \
+                 the actors time to handle their queued messages"
             );
         }
     }

@@ -131,7 +131,8 @@ impl Reads for EngineHandle {
     ) -> EngineResult<ExecutionPage> {
         let index = self.flow_partition(partition)?;
         if let Some(stranger) = cursor.filter(|id| id.home() != index) {
-            return Err(EngineError::invalid_input(format!("cursor {stranger} is not in partition {partition}")));
+            let detail = format!("cursor {stranger} is not in partition {partition}; use a cursor from its own pages");
+            return Err(EngineError::invalid_input(detail));
         }
         let backend = &self.env.backend;
         let after = cursor.map(|id| id.uuid());

@@ -45,8 +45,8 @@ impl EngineHandle {
                     tracing::warn!(
                         execution = %id,
                         %error,
-                        "a member of a cancelled flow could not be watched; it may still be running. Check it with \
-                         `leasehold explain`"
+                        "could not confirm that a member of a cancelled flow has ended; it may still be running. \
+                         Check it with `leasehold explain`"
                     );
                 }
                 CancelWaited::Settled { failed: failed.into_iter().map(|(id, _)| id).collect() }

@@ -119,7 +119,8 @@ impl EngineHandle {
         const OP: &str = "list_flows";
         let index = self.flow_partition(partition)?;
         if let Some(stranger) = cursor.filter(|id| self.flow_home(*id) != index) {
-            return Err(EngineError::invalid_input(format!("cursor {stranger} is not in partition {partition}")));
+            let detail = format!("cursor {stranger} is not in partition {partition}; use a cursor from its own pages");
+            return Err(EngineError::invalid_input(detail));
         }
         let backend = &self.env.backend;
         let page = paging::page(

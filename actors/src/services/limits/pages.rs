@@ -16,7 +16,7 @@ const LIMIT_MAX: u32 = 1000;
 pub(crate) fn page_limit(limit: Option<u32>) -> EngineResult<u32> {
     let limit = limit.unwrap_or(LIMIT_DEFAULT);
     if !(1..=LIMIT_MAX).contains(&limit) {
-        return Err(EngineError::invalid_input(format!("limit: {limit}, must be from 1 to {LIMIT_MAX}")));
+        return Err(EngineError::invalid_input(format!("limit: must be from 1 to {LIMIT_MAX}, but is {limit}")));
     }
     Ok(limit)
 }

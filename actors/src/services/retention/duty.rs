@@ -163,7 +163,7 @@ impl Duty {
         };
         let mut reports = self.engine.env.retention.reports();
         if let (None, Some(cause)) = (&reports.trouble, &trouble) {
-            tracing::warn!(?cause, "retention is paused and will be retried");
+            tracing::warn!(?cause, "retention is paused and will be retried; old data may pile up until it resumes");
         }
         reports.trouble = trouble;
         wait

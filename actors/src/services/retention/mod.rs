@@ -94,7 +94,9 @@ pub(crate) async fn set_retention_rule(
 fn change(engine: &EngineHandle, args: &SetRetentionRule) -> EngineResult<ChangeRetention> {
     let keep = Keep { max_age_ms: args.max_age_ms, max_count: args.max_count };
     if [keep != Keep::FOREVER, args.forever, args.inherit].into_iter().filter(|given| *given).count() != 1 {
-        return Err(EngineError::invalid_input("set exactly one of: limits (max_age_ms, max_count), forever, inherit"));
+        return Err(EngineError::invalid_input(
+            "set exactly one of these: limits (max_age_ms, max_count or both), forever, or inherit",
+        ));
     }
     if args.keep_failed_ms.is_some() && (args.events || keep == Keep::FOREVER) {
         return Err(EngineError::invalid_input(

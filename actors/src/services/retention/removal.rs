@@ -36,7 +36,7 @@ pub(super) fn unless_corrupt<T: Default>(result: EngineResult<T>) -> EngineResul
         Err(error) if error.code() == "corruption" => {
             tracing::warn!(
                 %error,
-                "retention cannot remove a corrupt record or the records that were read in the same batch; run \
+                "retention found a corrupt record and skipped it, along with the other records in its batch; run \
                  `leasehold doctor --deep`"
             );
             Ok(T::default())

@@ -163,7 +163,8 @@ impl EngineHandle {
         let index = self.flow_partition(partition)?;
         if let Some(stranger) = cursor.filter(|cursor| cursor.execution_id.home() != index) {
             let id = stranger.execution_id;
-            return Err(EngineError::invalid_input(format!("cursor {id} is not in partition {partition}")));
+            let detail = format!("cursor {id} is not in partition {partition}; use a cursor from its own pages");
+            return Err(EngineError::invalid_input(detail));
         }
         let backend = &self.env.backend;
         let page = paging::page(cursor, limit, place, |after, limit| async move {

@@ -44,13 +44,13 @@ pub(super) struct List {
     /// Also show each state's size, schema version and time of last change.
     #[arg(long)]
     details: bool,
-    /// Only actors without messages whose state has not changed for this long, such as 30d.
+    /// Only actors that have an empty mailbox and whose state has not changed for this long, such as 30d.
     #[arg(long, value_name = "DURATION", value_parser = leasehold_input::duration)]
     idle: Option<Duration>,
-    /// Only states of at least this size.
+    /// Only actors whose stored state has at least this many bytes.
     #[arg(long, value_name = "BYTES")]
     min_bytes: Option<u64>,
-    /// Only states whose schema version is below this number, to find states that still need migrating.
+    /// Only actors whose state has a schema version below this number. Use it to find states that need migrating.
     #[arg(long, value_name = "SCHEMA")]
     schema_below: Option<u32>,
     /// Continue from the cursor that the previous page printed.

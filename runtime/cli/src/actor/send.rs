@@ -26,7 +26,7 @@ pub(super) struct Message {
     /// Read the JSON argument from this file, or from stdin with `-`.
     #[arg(long, conflicts_with = "argument")]
     argument_file: Option<PathBuf>,
-    /// The lane. By default the message takes the lane, priority and policy that the actor's workers declare.
+    /// The lane (queue) to send to. Defaults to the lane, priority and policy that the actor's workers declare.
     #[arg(long)]
     lane: Option<LaneId>,
     /// Prevent duplicates: if a message with this key already exists, use it instead of sending another.

@@ -216,7 +216,7 @@ impl Walk {
         } else if self.skipped > 0 {
             Finding::warning(check, counts, "some records changed during the check; run the check again")
         } else if self.mended > 0 {
-            Finding::warning(check, counts, "find the cause, such as a manual edit or a partial restore")
+            Finding::warning(check, counts, "find the cause of the damage, such as a manual edit or a partial restore")
         } else {
             Finding::ok(check, counts)
         }

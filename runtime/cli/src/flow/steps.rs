@@ -75,7 +75,7 @@ pub struct Ends {
     /// The dependency id. `flow stage` generates one by default, and `flow apply` requires it.
     #[arg(long)]
     pub edge_id: Option<String>,
-    /// The revision of the flow's graph that you last saw.
+    /// The revision of the flow's graph that you last saw. `flow stage` fails if the graph has changed since then.
     #[arg(long)]
     pub revision: u64,
     /// The server.
@@ -113,7 +113,7 @@ pub struct Policy {
     /// With `quorum`, the number of upstream members that must succeed.
     #[arg(long)]
     pub k: Option<u64>,
-    /// The action for the other upstream members once the join is satisfied: `cancel_remaining` or `let_run`.
+    /// What to do with unfinished upstream members once the join is satisfied: `cancel_remaining` or `let_run`.
     #[arg(long)]
     pub on_satisfied: Option<String>,
     /// The server.

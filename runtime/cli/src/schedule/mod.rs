@@ -38,7 +38,7 @@ enum Verb {
     Show(Named),
     /// List the schedules.
     List {
-        /// Only schedules declared by this owner.
+        /// Only schedules that workers declare in code under this owner name, which is usually a service's name.
         #[arg(long)]
         owner: Option<String>,
         /// Continue from the cursor that the previous page printed.
@@ -68,13 +68,13 @@ enum Verb {
     Backfill {
         #[command(flatten)]
         named: Named,
-        /// The start of the range, such as 2027-01-05T00:00Z or 7d.
+        /// The start of the range: a time such as 2027-01-05T00:00Z, or an age such as 7d (seven days ago).
         #[arg(long, alias = "from-at", value_name = "TIME|AGE", value_parser = When::past)]
         from: When,
         /// The end of the range (exclusive).
         #[arg(long, alias = "until-at", value_name = "TIME|AGE", value_parser = When::past, default_value = "now")]
         until: When,
-        /// Also create runs that may have already run and been deleted by retention.
+        /// Also backfill periods so old that retention may have deleted their runs. Those runs may then be repeated.
         #[arg(long)]
         again: bool,
     },

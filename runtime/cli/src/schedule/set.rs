@@ -28,7 +28,7 @@ pub(super) struct Definition {
     /// Run at a fixed interval, such as 5m. Intervals count from --starts-at, or from the Unix epoch by default.
     #[arg(long, value_name = "DURATION", value_parser = ms)]
     every: Option<u64>,
-    /// The action to take if the previous run has not finished.
+    /// What to do when a run is due but the previous run has not finished.
     #[arg(long, default_value = "skip", ignore_case = true, value_parser = word(Overlap::ALL, Overlap::as_str))]
     overlap: Overlap,
     /// If no worker has started the previous run when the next one is due, cancel the previous run.
@@ -71,10 +71,10 @@ pub(super) struct Definition {
     /// The policy for retries, timeouts and routing, as JSON.
     #[arg(long, value_name = "JSON")]
     policy: Option<String>,
-    /// A budget to attach; may be repeated.
+    /// A budget (spending limit) that each run counts against. May be repeated.
     #[arg(long, value_name = "NAME|ID", value_parser = BudgetId::resolve)]
     budget: Vec<BudgetId>,
-    /// A quota policy to attach.
+    /// A quota policy (rate or concurrency limit) that each run counts against.
     #[arg(long, value_name = "NAME|ID", value_parser = QuotaPolicyId::resolve)]
     quota: Option<QuotaPolicyId>,
     /// Submit a task of this kind to the lane `default` whenever a run fails permanently or expires.

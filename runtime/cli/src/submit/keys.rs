@@ -14,10 +14,10 @@ pub(super) struct Keys {
     /// Apply the quota policy's limits separately to this key, such as a customer id.
     #[arg(long, value_name = "KEY")]
     quota_key: Option<String>,
-    /// Do not submit if an unfinished execution has the same kind and key.
+    /// Do not submit if an unfinished execution of the same kind was submitted with this key.
     #[arg(long, value_name = "KEY", conflicts_with_all = ["idempotency_key", "replacing", "debounce"])]
     pub singleton: Option<String>,
-    /// Cancel any unfinished execution with the same kind and key, and submit this one instead.
+    /// Cancel any unfinished execution of the same kind that was submitted with this key, and submit this one instead.
     #[arg(long, value_name = "KEY", conflicts_with_all = ["idempotency_key", "debounce"])]
     replacing: Option<String>,
     /// If an execution with the same kind and key has not started yet, replace its payload and delay instead of

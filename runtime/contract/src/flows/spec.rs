@@ -135,7 +135,7 @@ impl FlowSpec {
         for (index, node) in self.nodes.iter().enumerate() {
             node.execution.refuse_mailbox("a flow")?;
             if node.name.is_empty() || node.name.len() > KIND_BYTES_MAX || node.name.contains('\0') {
-                return Err(refuse(index, "name: 1 to 256 bytes without NUL"));
+                return Err(refuse(index, "name: must have 1 to 256 bytes and no NUL byte"));
             }
             if numbers.insert(&node.name, index as u32).is_some() {
                 return Err(refuse(index, &format!("name: {} is taken", node.name)));
@@ -286,8 +286,8 @@ mod tests {
         quorum.nodes[0].policy = Some(PolicySpec { kind: "quorum".into(), on_satisfied: None, k: None });
         for (spec, expected) in [
             (spec(&["a", "a"], &[]), "nodes[1]: name: a is taken"),
-            (spec(&[""], &[]), "nodes[0]: name: 1 to 256 bytes"),
-            (spec(&[&"x".repeat(257)], &[]), "nodes[0]: name: 1 to 256 bytes"),
+            (spec(&[""], &[]), "nodes[0]: name: must have 1 to 256 bytes"),
+            (spec(&[&"x".repeat(257)], &[]), "nodes[0]: name: must have 1 to 256 bytes"),
             (spec(&["a"], &[("a", "b")]), "edges[0]: there is no node b"),
             (spec(&["a"], &[("a", "a")]), "self_referencing_edge"),
             (spec(&["a", "b"], &[("a", "b"), ("b", "a")]), "cycle_detected"),

@@ -186,7 +186,7 @@ impl CreateExecution {
         if self.input_payload.len() > PAYLOAD_BYTES_MAX {
             return Err(EngineError::validation(
                 ValidationKind::PayloadTooLarge,
-                format!("payload of {} bytes, at most {PAYLOAD_BYTES_MAX}", self.input_payload.len()),
+                format!("the payload has {} bytes, but the limit is {PAYLOAD_BYTES_MAX}", self.input_payload.len()),
             ));
         }
         crate::tags::validate_tags(&self.tags)
@@ -355,7 +355,8 @@ impl CreateExecution {
         let is_closed =
             lane.as_ref().is_some_and(|lane| matches!(lane.state, LaneState::Draining | LaneState::Disabled));
         if is_closed && writer == Writer::Waits {
-            return Err(EngineError::invalid_input(format!("lane {}: accepts no submissions", self.lane_id)).into());
+            let detail = format!("lane {}: accepts no submissions, because it is draining or disabled", self.lane_id);
+            return Err(EngineError::invalid_input(detail).into());
         }
 
         // Build the execution before touching the holder, because a debounce copies its delay and deadlines.

@@ -87,7 +87,7 @@ impl Decide for CreateWaitpoint {
             return Ok(PendingWaitpoint { waitpoint_id: existing.waitpoint_id, hmac_token });
         }
         if waits.open_waitpoints.len() >= OPEN_WAITPOINTS_MAX {
-            let detail = format!("waitpoints: {} open, at most {OPEN_WAITPOINTS_MAX}", waits.open_waitpoints.len());
+            let detail = format!("waitpoints: an execution can have at most {OPEN_WAITPOINTS_MAX} open waitpoints");
             return Err(EngineError::invalid_input(detail).into());
         }
 

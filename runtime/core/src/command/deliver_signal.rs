@@ -125,7 +125,7 @@ impl DeliverSignal {
 
         let size = self.payload.as_ref().map_or(0, Bytes::len);
         if size > SIGNAL_PAYLOAD_BYTES_MAX {
-            let detail = format!("{size} bytes, at most {SIGNAL_PAYLOAD_BYTES_MAX}");
+            let detail = format!("the signal's payload has {size} bytes, but the limit is {SIGNAL_PAYLOAD_BYTES_MAX}");
             return Err(EngineError::validation(ValidationKind::PayloadTooLarge, detail));
         }
         Ok(())

@@ -104,7 +104,7 @@ pub(super) struct FreshAttempt {
 /// Refuses a lease that would expire immediately.
 pub(super) fn check_ttl(lease_ttl_ms: u64) -> Result<(), EngineError> {
     if lease_ttl_ms == 0 {
-        return Err(EngineError::invalid_input("lease_ttl_ms: 0, at least 1"));
+        return Err(EngineError::invalid_input("lease_ttl_ms: must be at least 1, but is 0"));
     }
     Ok(())
 }

@@ -54,7 +54,7 @@ impl Decide for UpdateProgress {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<ProgressUpdated, Rejection> {
         if let Some(percent) = self.percent.filter(|percent| *percent > 100) {
-            return Err(EngineError::invalid_input(format!("percent: {percent}, at most 100")).into());
+            return Err(EngineError::invalid_input(format!("percent: must be from 0 to 100, but is {percent}")).into());
         }
         text::optional(text::reason, "message", self.message.as_deref())?;
 

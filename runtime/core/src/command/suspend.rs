@@ -281,7 +281,10 @@ impl Suspend {
         }
 
         if waits.open_waitpoints.len() > OPEN_WAITPOINTS_MAX {
-            let detail = format!("waitpoints: {} open, at most {OPEN_WAITPOINTS_MAX}", waits.open_waitpoints.len());
+            let detail = format!(
+                "waitpoints: the execution would have {} open waitpoints, but the limit is {OPEN_WAITPOINTS_MAX}",
+                waits.open_waitpoints.len()
+            );
             return Err(EngineError::invalid_input(detail));
         }
         for waitpoint in waitpoints {

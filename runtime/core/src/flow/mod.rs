@@ -53,7 +53,7 @@ pub fn check_edges(count: usize) -> Result<(), EngineError> {
 
 fn within(what: &str, count: usize, max: u32) -> Result<(), EngineError> {
     if count > max as usize {
-        return Err(EngineError::invalid_input(format!("flow {what}: {count}, at most {max}")));
+        return Err(EngineError::invalid_input(format!("flow {what}: got {count}, but the limit is {max}")));
     }
     Ok(())
 }

@@ -210,12 +210,12 @@ fn sizes(bindings: &[WaitpointBinding], condition: &ResumeCondition) -> Result<(
     condition.keys().try_for_each(|key| text::name("waitpoint_key", key))?;
     bindings.iter().filter_map(WaitpointBinding::fresh_key).try_for_each(|key| text::name("waitpoint_key", key))?;
     if bindings.len() > BINDINGS_MAX {
-        let detail = format!("waitpoints: {}, at most {BINDINGS_MAX}", bindings.len());
+        let detail = format!("waitpoints: got {}, but the limit is {BINDINGS_MAX}", bindings.len());
         return Err(EngineError::invalid_input(detail));
     }
     let items = condition.nodes().map(|node| 1 + node.own_keys().len()).sum::<usize>();
     if items > CONDITION_ITEMS_MAX {
-        let detail = format!("resume_condition: {items} nodes and keys, at most {CONDITION_ITEMS_MAX}");
+        let detail = format!("resume_condition: has {items} nodes and keys, but the limit is {CONDITION_ITEMS_MAX}");
         return Err(EngineError::invalid_input(detail));
     }
     Ok(())

@@ -62,7 +62,7 @@ handlers! {
 }
 
 fn percent(given: i64) -> Result<u8, Refusal> {
-    u8::try_from(given).map_err(|_| Refusal::invalid_input(format!("percent: {given}, from 0 to 100")))
+    u8::try_from(given).map_err(|_| Refusal::invalid_input(format!("percent: must be from 0 to 100, but is {given}")))
 }
 
 /// Puts the cause of a progress into its message, as the engine takes it.

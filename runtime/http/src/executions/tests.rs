@@ -108,9 +108,18 @@ mod progress {
         for (body, error) in [
             (json!({"percent": 5}), "fence_required: "),
             (json!({"fence": {"lease_epoch": 1}, "percent": 5}), "partial_fence_triple: "),
-            (json!({"handle": lease["handle"], "percent": 101}), "invalid_input: percent: 101"),
-            (json!({"handle": lease["handle"], "percent": 256}), "invalid_input: percent: 256"),
-            (json!({"handle": lease["handle"], "percent": -1}), "invalid_input: percent: -1"),
+            (
+                json!({"handle": lease["handle"], "percent": 101}),
+                "invalid_input: percent: must be from 0 to 100, but is 101",
+            ),
+            (
+                json!({"handle": lease["handle"], "percent": 256}),
+                "invalid_input: percent: must be from 0 to 100, but is 256",
+            ),
+            (
+                json!({"handle": lease["handle"], "percent": -1}),
+                "invalid_input: percent: must be from 0 to 100, but is -1",
+            ),
         ] {
             let answer = api.post(&id, "progress", body).await;
             assert_eq!(answer.status, StatusCode::BAD_REQUEST);

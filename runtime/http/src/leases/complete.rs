@@ -40,7 +40,7 @@ pub(crate) async fn handle(
     let result_payload = result.bytes;
     if let Some(bytes) = result_payload.as_ref().filter(|bytes| bytes.len() > PAYLOAD_BYTES_MAX) {
         let detail = format!(
-            "result of {} bytes, at most {PAYLOAD_BYTES_MAX}; {}",
+            "the result has {} bytes, but the limit is {PAYLOAD_BYTES_MAX}; {}",
             bytes.len(),
             CompleteRequest::WHEN_TOO_LARGE
         );

@@ -60,7 +60,8 @@ impl Encryption {
         let keys: Result<BTreeMap<_, _>, String> = keys.into_iter().map(parse).collect();
         let keys = keys.map_err(EngineError::invalid_input)?;
         if !keys.contains_key(current) {
-            return Err(EngineError::invalid_input(format!("current must be one of the key names: {:?}", keys.keys())));
+            let detail = format!("current must name one of the encryption keys: {:?}", keys.keys());
+            return Err(EngineError::invalid_input(detail));
         }
         Ok(Self { current: current.to_owned(), keys })
     }

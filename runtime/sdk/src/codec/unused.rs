@@ -62,7 +62,11 @@ impl Codec {
     ) -> EngineResult<Vec<String>> {
         let store = self.objects()?;
         let Some(store_id) = engine.store_id().await? else {
-            tracing::warn!(reason = NO_IDENTITY, "skipped the cleanup of codec objects");
+            tracing::warn!(
+                reason = NO_IDENTITY,
+                "did not delete unused payloads from the codec's store, because it is unknown which ones belong to \
+                 this server"
+            );
             return Ok(Vec::new());
         };
         let mut used = Used(BTreeSet::new());

@@ -353,7 +353,8 @@ impl Choice {
                 return Ok(Won { name: TIMEOUT.to_owned(), value: None });
             }
             _ => {
-                let reason = "the stored choice is none of its branches; give the changed step a new name";
+                let reason = "the branch that this step chose in an earlier run no longer matches any of its \
+                              branches; if you changed the branches, give the step a new name";
                 return Err(Blocked::Misuse(reason.to_owned()));
             }
         };

@@ -70,7 +70,8 @@ async fn read_entries(context: &Coded, after: u64) -> EngineResult<Vec<StepEntry
 pub(super) async fn next_page(context: &Coded, after: u64) -> EngineResult<Vec<StepEntry>> {
     let items = read_entries(context, after).await?;
     if items.first().is_none_or(|first| first.seq != after + 1) {
-        return Err(EngineError::invalid_input(format!("the journal has no entry {}", after + 1)));
+        let detail = format!("cannot read the workflow's steps: the journal has no entry {}", after + 1);
+        return Err(EngineError::invalid_input(detail));
     }
     Ok(items)
 }

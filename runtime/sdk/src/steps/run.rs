@@ -427,7 +427,10 @@ impl Site {
             }
             Err(HandlerOutcome::Fail { reason, .. }) => {
                 if is_shielded && context.is_lease_lost() {
-                    self.warn(&format!("dropped a try that failed after the lease was lost; no undo runs: {reason}"));
+                    self.warn(&format!(
+                        "a step failed after the worker lost its lease, so the failure is not recorded and the \
+                         step's undo will not run: {reason}"
+                    ));
                 }
                 Err(Stop::Leave)
             }

@@ -81,7 +81,8 @@ impl StepCursor {
         })?;
         if pointer.len() > DOCUMENT_BYTES_MAX {
             return Err(Halt::Misused(format!(
-                "the steps before {step:?} keep {} bytes, at most {DOCUMENT_BYTES_MAX}: keep less of them with Waits::step",
+                "the steps before {step:?} have saved {} bytes of results, but the limit is {DOCUMENT_BYTES_MAX}; \
+                 keep less of them with Waits::step",
                 pointer.len()
             )));
         }

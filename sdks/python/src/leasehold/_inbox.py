@@ -52,7 +52,7 @@ async def create(connection: Any, schema: str | None, requests: list[Request], b
     sql = Sql(connection)
     if sql.dialect not in ("postgresql", "sqlite"):
         raise ValueError(
-            f"within needs the PostgreSQL or SQLite database that Leasehold uses, not {sql.dialect}; {ELSEWHERE}"
+            f"within= needs the PostgreSQL or SQLite database that Leasehold uses, not {sql.dialect}; {ELSEWHERE}"
         )
     if not re.fullmatch(r"\w{1,63}", schema := schema or "leasehold", re.ASCII):
         raise ValueError(f"invalid schema name {schema!r}; use 1 to 63 ASCII letters, digits or underscores")
@@ -166,7 +166,8 @@ def check(request: Request, body: Json, size: int = 0) -> None:
 
     policy, tags, priority = body.get("policy", {}), body.get("tags", {}), body.get("priority", 0)
     require(
-        "policy" not in request.options, "within cannot be combined with a raw policy; use the named options instead"
+        "policy" not in request.options,
+        "within cannot be combined with a raw policy (policy=); use options such as retries and timeout instead",
     )
     require(
         "refuse_different" not in body,

@@ -308,7 +308,7 @@ class Transport:
                             if line.startswith((b"data:", b":")):  # A colon opens a sign of life.
                                 servers.is_proven, heard = True, time.monotonic()
                                 backoff = None
-                raise Unanswered(EOFError("the stream ended early"), was_sent=True)
+                raise Unanswered(EOFError("the server's event stream ended early"), was_sent=True)
             except (Unanswered, Refused) as cause:
                 if isinstance(cause, Refused) and not is_outage(cause):
                     raise await self._explained(operation, url, cause) from None
@@ -337,7 +337,7 @@ def _request(operation: str, arguments: Json) -> tuple[str, str, bytes | None]:
             if part.startswith("{"):
                 given = rest.pop(part[1:-1], None)
                 if given in (None, "", ".", ".."):
-                    raise ValueError(f"{operation} needs {part[1:-1]}, which cannot be {given!r}")
+                    raise ValueError(f"{operation} needs a valid value for the argument {part[1:-1]}, got {given!r}")
                 parts[at] = quote(str(given), safe="")
         path = "/".join(parts)
     has_body = method not in ("GET", "DELETE")

@@ -123,7 +123,7 @@ class Context(_Facts):
         """
         if isinstance(amounts.get("key"), str):
             raise TypeError(
-                "key= would be read as a budget dimension; "
+                "ctx.spend treats every keyword argument as an amount to spend, so it does not accept key=; "
                 "pass the key by position, as in ctx.spend(budget, step.idempotency_key(), tokens=350)"
             )
         await _count(self._lease, "report_usage", budget, uuid4().hex if key is None else key, amounts)

@@ -77,9 +77,12 @@ class Flow(Generic[Submitted]):
         """
         task, quorum = as_task(task), 1 if any_of else quorum
         if any_of and (after or takes):
-            raise ValueError(f"{name}: any_of cannot be combined with after or takes; use quorum=1 with those instead")
+            raise ValueError(
+                f"{name}: any_of cannot be combined with after or takes; "
+                "move the members of any_of to after, and set quorum=1"
+            )
         if always and quorum is not None:
-            raise ValueError(f"{name}: always cannot be combined with any_of or quorum")
+            raise ValueError(f"{name}: the option always cannot be combined with any_of or quorum")
         after, takes, any_of = _names(after), _names(takes), _names(any_of)
         if cancel_rest is None and quorum is not None and quorum < len({*after, *takes, *any_of}):
             self._warn(

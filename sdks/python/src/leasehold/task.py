@@ -240,7 +240,7 @@ class Child:
             raise TypeError("an undo does not accept delay; start its handler with steps.sleep instead")
         if options.get("group") is not None:
             raise TypeError(
-                "an undo does not accept group, because it must still run after cancel_all; remove the option"
+                "an undo does not accept group=, because it must still run after cancel_all; remove the option"
             )
         self._request = Request.of(task, payload, child_options(options) | {"group": None})
 
@@ -300,7 +300,7 @@ class Request:
         options, policy = self.options, policy_of(self.options)
         key, delay, deadline = self._key(policy), options.get("delay"), options.get("deadline")
         if "mailbox" in options and "ordered_by" not in options:
-            raise ValueError("mailbox needs a key to order by; set ordered_by too")
+            raise ValueError("the option mailbox only works together with ordered_by; set ordered_by too")
         if "debounce" in options:
             delay = options["debounce"].wait
         return present(
@@ -349,9 +349,9 @@ def hook_of(given: Task[Any, Any] | str) -> Request:
     task = as_task(given)
     options = present(**task.options)
     for name in options.keys() & {"after_failure", "ordered_by"}:
-        raise ValueError(f"after_failure: the task {task.kind!r} cannot have {name}")
+        raise ValueError(f"the task {task.kind!r} is used as after_failure, so it cannot have the option {name}")
     if isinstance(options.get("deadline"), datetime):
-        raise ValueError(f"after_failure: the task {task.kind!r} needs a duration as its deadline")
+        raise ValueError(f"after_failure: the task {task.kind!r} needs a duration as its deadline, not a datetime")
     try:
         decode(_SAMPLE.data, task.input)
     except Misfit as error:

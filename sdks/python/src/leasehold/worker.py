@@ -70,7 +70,7 @@ class Worker:
         if prefetch is not None and (type(prefetch) is not int or not 0 <= prefetch <= 65_536):
             raise ValueError(f"prefetch must be an integer from 0 to 65536, got {prefetch!r}")
         if min(ms(lease, "lease"), ms(blocked_max, "blocked_max")) < 100:
-            raise ValueError("lease and blocked_max must be at least 0.1 s")
+            raise ValueError(f"lease and blocked_max must be at least 0.1 s, got {lease!r} and {blocked_max!r}")
         self.name, self._slots, self._version, self._journal_cache = name, slots, version, journal_cache
         self._prefetch, self._handling = prefetch, handling(step_defaults, on_bug)
         self._transport = Transport(AsyncIo, url, token, ca_file, proxy)

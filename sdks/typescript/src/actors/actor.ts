@@ -127,7 +127,7 @@ export function actor(name: string, options?: ActorOptions<Methods> & { state?: 
   const { state, methods: given, schema = 1, migrate, ...shared } = options ?? { methods: {} };
   checkMailbox(name, "key");
   if (name === ORDERED) throw new TypeError('The name "ordered" is reserved; choose a different actor name');
-  if (options && !(state && given)) throw new TypeError(`The actor ${name} needs a state and methods`);
+  if (options && !(state && given)) throw new TypeError(`The actor ${name} needs the options state and methods`);
   if (!Number.isInteger(schema) || schema < 1)
     throw new TypeError(`schema must be a positive integer, got ${String(schema)}`);
   const methods = {} as Methods;
@@ -196,7 +196,7 @@ export function message(
     throw new TypeError("An actor message does not accept orderedBy: it is always queued in the actor's mailbox");
   if (made.policy?.group)
     throw new TypeError(
-      "An actor message does not accept group, because other callers share the actor; remove the option",
+      "An actor message does not accept group as an option, because other callers share the actor; remove it",
     );
   if (made.input_payload !== undefined)
     throw new TypeError(`The argument of ${task.kind} cannot be bytes; send a JSON value`);

@@ -158,7 +158,7 @@ export class Draft {
   /** Returns what is to be stored. It throws unless that fits, and reads back as the same value. */
   async result(codec: Codec): Promise<Stored> {
     const { actor, stored, value, unknown } = this;
-    if (!isObject(value) || Array.isArray(value)) throw new TypeError("it must be an object");
+    if (!isObject(value) || Array.isArray(value)) throw new TypeError("the state must be an object");
     const own = dump(value);
     const text = Object.keys(unknown).length > 0 ? dump({ ...unknown, ...(JSON.parse(own) as Members) }) : own;
     const size = codec.size(sizeOf(text));

@@ -81,7 +81,8 @@ export interface AgentOptions {
 export function checkOptions(options: AgentOptions): void {
   const { name, budget, reserve = 1, approval, showArguments, stream, ...rest } = options;
   refuseUnknown(rest, "An agent");
-  if (!(reserve >= 1)) throw new RangeError("reserve must be at least 1, so that an exhausted budget stops the agent");
+  if (!(reserve >= 1))
+    throw new RangeError("reserve must be at least 1 token, or the agent would not stop when its budget runs out");
 }
 
 /** Makes one call of a model. It reports the tokens of each response, and writes its text if it gets `words`. */

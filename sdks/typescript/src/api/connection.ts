@@ -326,7 +326,7 @@ function readAuthority(file: string): string {
 /** Escapes one part of a path. A URL cannot hold the parts that select another route. */
 export function segment(value: unknown, name: string): string {
   const text = typeof value === "string" || typeof value === "number" ? String(value) : "";
-  if (/^\.{0,2}$/.test(text)) throw new TypeError(`${name} must be a string other than "", "." and ".."`);
+  if (/^\.{0,2}$/.test(text)) throw new TypeError(`${name} must be a non-empty string other than "." and ".."`);
   return encodeURIComponent(text);
 }
 

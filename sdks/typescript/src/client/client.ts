@@ -140,7 +140,7 @@ export class Client {
     });
     if (!holder) return undefined;
     if (holder.kind !== kind)
-      throw new TypeError(`The key belongs to ${holder.id}, which has the kind ${holder.kind}, not ${kind}`);
+      throw new TypeError(`The key belongs to execution ${holder.id}, which has the kind ${holder.kind}, not ${kind}`);
     return new Execution(this[link], holder.id, toTask(task).output, false, [], holder.earlier_holders);
   }
 

@@ -63,7 +63,7 @@ export async function fairLane(lane: string, key: string, count: number): Promis
 export function checkWithin({ policy: declared }: Task, options: CreateOptions): void {
   const hook = options.afterFailure ?? declared.afterFailure;
   if (options.policy ?? declared.policy ?? (hook && toTask(hook).policy.policy)) {
-    throw new TypeError("within cannot be combined with a raw policy; use the named options instead");
+    throw new TypeError("within cannot be combined with a raw policy; replace `policy` with options such as `retries`");
   }
   if (options.refuseDifferent)
     throw new TypeError(

@@ -42,7 +42,8 @@ function deriving(name: string, hex: string | undefined) {
 export function encryption({ keys, current }: { keys: Record<string, string | undefined>; current: string }): Layer {
   const known = new Map(Object.entries(keys).map(([name, hex]) => [name, deriving(name, hex)]));
   const own = known.get(current);
-  if (!own) throw new TypeError(`current must name one of the encryption keys: ${[...known.keys()].join(", ")}`);
+  if (!own)
+    throw new TypeError(`The option current must name one of the encryption keys: ${[...known.keys()].join(", ")}`);
   return {
     name: "aes-256-gcm",
     current,

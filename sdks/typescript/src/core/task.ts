@@ -196,7 +196,9 @@ export function child<Sent>(task: TaskLike<Sent>, payload: NoInfer<Sent>, policy
   if ("delay" in policy)
     throw new TypeError("An undo does not accept delay; start its handler with steps.sleep instead");
   if (policy.group)
-    throw new TypeError("An undo does not accept group, because it must still run after cancelAll; remove the option");
+    throw new TypeError(
+      "An undo does not accept group as an option, because it must still run after cancelAll; remove it",
+    );
   return { request: request(task, payload, { ...childPolicy(policy), group: null }, undefined, CHECKED_LATER) };
 }
 
@@ -324,7 +326,8 @@ export function head(task: Task, options: Policy): Request {
   const { retention, budgets, quota, quotaKey, requires, policy, afterFailure, ...order } = more;
   const { fairKey, orderedBy, mailbox, onFailure, spread, group, startWithin, startBy, ...rest } = order;
   if (orderedBy !== undefined) checkMailbox(mailbox ?? ORDERED, orderedBy);
-  else if (options.mailbox !== undefined) throw new TypeError("mailbox needs a key to order by; set orderedBy too");
+  else if (options.mailbox !== undefined)
+    throw new TypeError("The option mailbox only works together with orderedBy; set orderedBy too");
   if (![undefined, "pause", "skip"].includes(onFailure)) throw new TypeError('onFailure must be "pause" or "skip"');
   refuseUnknown(rest, `The task ${task.kind}`);
   const named = withoutUndefined({

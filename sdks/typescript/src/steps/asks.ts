@@ -20,7 +20,11 @@ export type StepAsks<M> = ((method: string, argument: unknown, options: StepAskO
 
 export function asks<Typed>(site: Site, to: AnyAddress): Typed {
   return calls<Typed, StepAskOptions>(to.actor, (method, argument, { undo, ...options }) => {
-    if (undo === undefined) throw new TypeError("steps.ask needs the option undo: the name of a method, or null");
+    if (undo === undefined)
+      throw new TypeError(
+        "steps.ask needs the option undo: name the method that reverses this call if the workflow does not succeed, " +
+          "or pass undo: null if there is nothing to reverse",
+      );
     if (undo !== null && options.idempotencyKey !== undefined && !site.state.journal.steps.has(site.name)) {
       throw new TypeError(
         "An ask with an idempotencyKey cannot have an undo, because other callers may rely on its result; " +

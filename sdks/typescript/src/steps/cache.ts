@@ -23,7 +23,8 @@ export async function readEntries(lease: Lease, after: number): Promise<Entry[]>
 /** Reads entries that are known to follow. */
 export async function nextPage(lease: Lease, after: number): Promise<Entry[]> {
   const entries = await readEntries(lease, after);
-  if (entries[0]?.seq !== after + 1) throw new Error(`the journal has no entry ${after + 1}`);
+  if (entries[0]?.seq !== after + 1)
+    throw new Error(`cannot read the workflow's steps: the journal has no entry ${after + 1}`);
   return entries;
 }
 

@@ -175,7 +175,10 @@ export class Choice {
       if (kind === "message" && step.of) checked = { value: state.journal.messages.get(step.of)?.value ?? "null" };
       else if (kind === "spawn" && !step.of) checked = resultOf(state.journal, source);
       else if (kind === "sleep" && !step.of && state.journal.endedBy(source)) checked = slept(state.journal, source);
-      else throw new Misuse(`the stored choice does not match any of the step's branches; ${RENAME}`);
+      else
+        throw new Misuse(
+          `the branch that this step chose in an earlier run no longer matches any of its branches; ${RENAME}`,
+        );
     } catch (error) {
       // A replay makes the choice anew.
       const timers = this.#rivals.flatMap(({ source }) => (source.kind === "sleep" ? [source.name] : []));

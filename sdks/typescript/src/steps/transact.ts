@@ -84,7 +84,8 @@ export class Transact<Tx, T> {
     if (typeof value !== "string") throw refused("transact stores JSON, so it cannot return bytes");
     if (!(await proof.isInTransaction())) {
       if (await proof.isRolledBack()) throw refused(`the step's changes were rolled back: ${RULE}`);
-      lease.log.warn(`Step ${JSON.stringify(this.site.name)} committed before its result was stored: ${RULE}.`);
+      const problem = "committed before its result was stored, so the two are not saved atomically";
+      lease.log.warn(`Step ${JSON.stringify(this.site.name)} ${problem}: ${RULE}.`);
     }
     const entry = await resultEntry(this.site, value, this.options);
     await proof.record(value);

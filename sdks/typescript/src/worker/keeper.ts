@@ -37,7 +37,9 @@ export class Keeper {
   async start(): Promise<void> {
     if (this.settings.exitsWhenFrozen && process.pid === 1) {
       const remedy = "start the container with an init process, as with docker run --init";
-      throw new LeaseholdError(`exitWhenFrozen cannot work, because process 1 cannot kill itself; ${remedy}.`);
+      throw new LeaseholdError(
+        `exitWhenFrozen cannot work, because this worker runs as PID 1, which cannot kill itself; ${remedy}.`,
+      );
     }
     this.#ticker = setInterval(() => this.#tick(), Math.min(1000, this.settings.blockedMaxMs / 4));
     await builtin("node:events").once(this.#spawn(), "online");

@@ -40,7 +40,7 @@ export function methodRegistration(actor: AnyActor, name: string, handlers: obje
     throw new TypeError(`${task.kind} must be declared in actor() and implemented as a function in worker.actor()`);
   if (handler.length > 3)
     throw new TypeError(
-      `${task.kind}: an actor method takes me, at most one argument, and steps; put several values into one object`,
+      `${task.kind}: an actor method takes at most (me, argument, steps); put several values into one object`,
     );
   if (method.pure && handler.length > 2)
     throw new TypeError(`${task.kind}: a pure method cannot use steps; remove the steps parameter or the pure option`);

@@ -235,7 +235,8 @@ export class Pool implements Host {
       await within(CANCEL_WAIT_MS, returned);
     }
     for (const lease of this.#leases.keys()) {
-      lease.log.warn("The handler did not stop in time for the shutdown, so its lease will expire.");
+      const effect = "If it still has its lease, the task runs again after that lease expires.";
+      lease.log.warn(`The handler did not stop in time for the shutdown. ${effect}`);
       lease.isDropped = true;
       lease.lose("shutdown");
     }

@@ -202,18 +202,21 @@ pub async fn texts_no_store_can_keep_are_refused(case: &mut Case) {
     refused(
         case,
         vec![
-            (reason(""), "reason_code: empty".into()),
-            (reason(&long), "reason_code: 257 bytes, at most 256".into()),
-            (reason("a\0b"), "reason_code: NUL byte".into()),
-            (on(""), "waitpoint_key: empty".into()),
-            (on(&long), "waitpoint_key: 257 bytes, at most 256".into()),
-            (on("a\0"), "waitpoint_key: NUL byte".into()),
-            (case.suspension_on(&["a"], by_name("a", &long)), "signal_name: 257 bytes, at most 256".into()),
-            (case.suspension().with_idempotency_key(long.clone()), "idempotency_key: 257 bytes, at most 256".into()),
-            (case.suspension().with_idempotency_key("\0"), "idempotency_key: NUL byte".into()),
+            (reason(""), "reason_code: must not be empty".into()),
+            (reason(&long), "reason_code: 257 bytes, at most 256 are allowed".into()),
+            (reason("a\0b"), "reason_code: must not contain a NUL byte".into()),
+            (on(""), "waitpoint_key: must not be empty".into()),
+            (on(&long), "waitpoint_key: 257 bytes, at most 256 are allowed".into()),
+            (on("a\0"), "waitpoint_key: must not contain a NUL byte".into()),
+            (case.suspension_on(&["a"], by_name("a", &long)), "signal_name: 257 bytes, at most 256 are allowed".into()),
+            (
+                case.suspension().with_idempotency_key(long.clone()),
+                "idempotency_key: 257 bytes, at most 256 are allowed".into(),
+            ),
+            (case.suspension().with_idempotency_key("\0"), "idempotency_key: must not contain a NUL byte".into()),
             (
                 case.suspension().with_continuation_metadata_pointer("x".repeat(16 * 1024 + 1)),
-                "continuation_metadata_pointer: 16385 bytes, at most 16384".into(),
+                "continuation_metadata_pointer: 16385 bytes, at most 16384 are allowed".into(),
             ),
         ],
     )
@@ -231,7 +234,7 @@ pub async fn a_suspension_has_256_waitpoints_at_most(case: &mut Case) {
     let keys: Vec<String> = (0..257).map(|number| format!("k{number}")).collect();
     let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
     let on = |keys: &[&str]| case.suspension_on(keys, count(2, CountKind::DistinctWaitpoints, None, keys));
-    refused(case, vec![(on(&keys), "waitpoints: 257, at most 256".into())]).await;
+    refused(case, vec![(on(&keys), "waitpoints: got 257, but the limit is 256".into())]).await;
     let held = case.leased().await;
     let args = on(&keys[..256]);
     let waiting = case.suspend(held, args).await;
@@ -246,7 +249,7 @@ pub async fn a_suspension_has_256_waitpoints_at_most(case: &mut Case) {
 
 pub async fn a_condition_has_a_thousand_and_24_items_at_most(case: &mut Case) {
     let of = |keys: usize| case.suspension_on(&["a"], count(1, CountKind::DistinctSignals, None, &vec!["a"; keys]));
-    refused(case, vec![(of(1024), "resume_condition: 1025 nodes and keys, at most 1024".into())]).await;
+    refused(case, vec![(of(1024), "resume_condition: has 1025 nodes and keys, but the limit is 1024".into())]).await;
     let held = case.leased().await;
     let args = of(1023);
     case.suspend(held, args).await;

@@ -157,7 +157,7 @@ impl DecideFlow for CancelFlowHeader {
         if self.grace_ms > GRACE_MS_MAX {
             return Err(EngineError::validation(
                 ValidationKind::InvalidGraceMs,
-                format!("{} ms, at most {GRACE_MS_MAX}", self.grace_ms),
+                format!("the grace period must be at most {GRACE_MS_MAX} ms, but is {} ms", self.grace_ms),
             )
             .into());
         }

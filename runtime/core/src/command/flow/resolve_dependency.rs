@@ -38,7 +38,7 @@ impl DecideFlow for ResolveDependency {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Resolution, Halt> {
         // The bucket classifies the outcome as succeeded, failed or skipped.
         let bucket = Bucket::of(self.upstream_outcome)
-            .ok_or_else(|| EngineError::invalid_input("upstream_outcome: none, which is no end"))?;
+            .ok_or_else(|| EngineError::invalid_input("upstream_outcome: must be a final outcome, but is none"))?;
         let invalid = || EngineError::validation(ValidationKind::InvalidDependency, "not applied");
         let edge = view
             .find_edge(FlowKey::Edge(self.flow_id, self.edge_id))?

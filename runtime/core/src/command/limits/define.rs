@@ -36,7 +36,7 @@ pub(super) fn check_dimensions(budget: &Budget, more: &Amounts) -> Result<(), En
     let all = [&budget.terms.hard_limits, &budget.terms.soft_limits, &budget.usage, &budget.reserved, more];
     let names: BTreeSet<_> = all.into_iter().flat_map(Amounts::keys).collect();
     if names.len() > DIMENSIONS_MAX {
-        let detail = format!("dimensions: the budget would have {}, at most {DIMENSIONS_MAX}", names.len());
+        let detail = format!("dimensions: the budget would have {}, but the limit is {DIMENSIONS_MAX}", names.len());
         return Err(EngineError::invalid_input(detail));
     }
     names.into_iter().try_for_each(|name| text::name("dimension", name))
@@ -53,7 +53,7 @@ fn normalise(budget: &mut Budget) -> Result<(), EngineError> {
     text::label("on_hard_limit", &terms.on_hard_limit)?;
     text::label("on_soft_limit", &terms.on_soft_limit)?;
     if (1..1000).contains(&terms.reset_interval_ms) {
-        return Err(EngineError::invalid_input("reset_interval_ms: at least 1000, or 0 for never"));
+        return Err(EngineError::invalid_input("reset_interval_ms: must be at least 1000, or 0 for no reset interval"));
     }
     check_dimensions(budget, &Amounts::new())
 }
@@ -61,9 +61,9 @@ fn normalise(budget: &mut Budget) -> Result<(), EngineError> {
 /// Returns the terms if their window and concurrency are in range.
 pub(super) fn checked(terms: QuotaTerms) -> Result<QuotaTerms, EngineError> {
     let detail = if !(1..=WINDOW_SECONDS_MAX).contains(&terms.window_seconds) {
-        format!("window_seconds: {}, must be from 1 to {WINDOW_SECONDS_MAX}", terms.window_seconds)
+        format!("window_seconds: must be from 1 to {WINDOW_SECONDS_MAX}, but is {}", terms.window_seconds)
     } else if terms.cap > SLOTS_MAX {
-        format!("max_concurrent: {}, at most {SLOTS_MAX}", terms.cap)
+        format!("max_concurrent: must be at most {SLOTS_MAX}, but is {}", terms.cap)
     } else {
         return Ok(terms);
     };

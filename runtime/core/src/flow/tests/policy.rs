@@ -62,8 +62,8 @@ fn limits_and_revisions_are_exact() {
     assert_eq!(check_nodes(FLOW_NODES_MAX as usize), Ok(()));
     assert_eq!(check_edges(FLOW_EDGES_MAX as usize), Ok(()));
     let text = |result: Result<(), crate::error::EngineError>| result.unwrap_err().to_string();
-    assert!(text(check_nodes(10_001)).ends_with("flow nodes: 10001, at most 10000"));
-    assert!(text(check_edges(50_001)).ends_with("flow edges: 50001, at most 50000"));
+    assert!(text(check_nodes(10_001)).ends_with("flow nodes: got 10001, but the limit is 10000"));
+    assert!(text(check_edges(50_001)).ends_with("flow edges: got 50001, but the limit is 50000"));
     assert_eq!(check_revision(4, 4), Ok(()));
     assert_eq!(check_revision(3, 4).unwrap_err().code(), "stale_graph_revision");
     assert_eq!(check_dependency_kind("success_only"), Ok(()));

@@ -213,14 +213,18 @@ fn sizes_are_bounded() {
     let many: Vec<_> = (0..=BINDINGS_MAX as u128).map(|n| fresh(n, &n.to_string())).collect();
     let keys = |n: usize| ResumeCondition::all_of_waitpoints((0..n).map(|key| key.to_string()));
     for (bindings, condition, expected) in [
-        (vec![fresh(1, "")], single(""), "waitpoint_key: empty"),
-        (vec![fresh(1, "")], ResumeCondition::OperatorOnly, "waitpoint_key: empty"),
-        (vec![fresh(1, &long)], single(&long), "waitpoint_key: 257 bytes, at most 256"),
-        (vec![fresh(1, "a\0")], single("a\0"), "waitpoint_key: NUL byte"),
-        (vec![pending(1)], named("a", &long), "signal_name: 257 bytes, at most 256"),
-        (many.clone(), keys(BINDINGS_MAX + 1), "waitpoints: 257, at most 256"),
+        (vec![fresh(1, "")], single(""), "waitpoint_key: must not be empty"),
+        (vec![fresh(1, "")], ResumeCondition::OperatorOnly, "waitpoint_key: must not be empty"),
+        (vec![fresh(1, &long)], single(&long), "waitpoint_key: 257 bytes, at most 256 are allowed"),
+        (vec![fresh(1, "a\0")], single("a\0"), "waitpoint_key: must not contain a NUL byte"),
+        (vec![pending(1)], named("a", &long), "signal_name: 257 bytes, at most 256 are allowed"),
+        (many.clone(), keys(BINDINGS_MAX + 1), "waitpoints: got 257, but the limit is 256"),
         (many[..BINDINGS_MAX].to_vec(), keys(BINDINGS_MAX), "ok"),
-        (vec![pending(1)], keys(CONDITION_ITEMS_MAX / 2), "resume_condition: 1025 nodes and keys, at most 1024"),
+        (
+            vec![pending(1)],
+            keys(CONDITION_ITEMS_MAX / 2),
+            "resume_condition: has 1025 nodes and keys, but the limit is 1024",
+        ),
     ] {
         assert_eq!(verdict(&bindings, &condition, None), expected);
     }

@@ -196,10 +196,10 @@ fn a_full_flow_takes_nothing_more() {
     fill(&mut world, FLOW_NODES_MAX, FLOW_EDGES_MAX);
     let one = world.create();
     let error = refused(world.run(add(flow_id, one)), "invalid_input");
-    assert_eq!(detail(&error), "flow nodes: 10001, at most 10000");
+    assert_eq!(detail(&error), "flow nodes: got 10001, but the limit is 10000");
     let args = world.stage_args(flow_id, a, b);
     let error = refused(world.run(args.clone()), "invalid_input");
-    assert_eq!(detail(&error), "flow edges: 50001, at most 50000");
+    assert_eq!(detail(&error), "flow edges: got 50001, but the limit is 50000");
     fill(&mut world, 2, FLOW_EDGES_MAX - 1);
     world.run(args).unwrap();
 }

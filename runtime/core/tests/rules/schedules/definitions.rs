@@ -21,7 +21,7 @@ fn a_definition_that_could_never_work_is_refused_with_its_cause() {
     let tags: serde_json::Map<_, _> = (0..63).map(|n| (format!("a.t{n}"), json!(""))).collect();
     let quorum = json!({"kind": "quorum", "k": 1, "on_satisfied": "let_run"});
     for (target, cause) in [
-        (execution("kind", json!("")), "execution: execution_kind: empty"),
+        (execution("kind", json!("")), "execution: execution_kind: must not be empty"),
         (execution("payload", json!("x".repeat(64 << 10))), "payload_too_large"),
         (execution("input_payload", json!("{}")), "not base64"),
         (json!({"execution": {"kind": "job", "payload": 1, "input_payload": ""}}), "give only one of them"),

@@ -213,7 +213,7 @@ fn a_malformed_entry_is_named_and_nothing_is_stored() {
     let child = |child: Value| json!({"kind": "spawn", "name": "a", "child": child});
     let cases = [
         (json!({"kind": "result"}), "invalid_input", "needs name"),
-        (json!({"kind": "result", "name": ""}), "invalid_input", "name: empty"),
+        (json!({"kind": "result", "name": ""}), "invalid_input", "name: must not be empty"),
         (json!({"kind": "result", "name": "n".repeat(257)}), "invalid_input", "at most 256"),
         (json!({"kind": "result", "name": "a", "sleep_ms": 1}), "invalid_input", "does not accept sleep_ms"),
         (json!({"kind": "result", "name": "a", "value": 1, "value_base64": "MQ"}), "invalid_input", "one of them"),
@@ -228,10 +228,14 @@ fn a_malformed_entry_is_named_and_nothing_is_stored() {
         (json!({"kind": "forget", "floor": 1}), "invalid_input", "must be the last"),
         (json!({"kind": "message"}), "invalid_input", "kind: must be"),
         (json!({"kind": "reslut", "name": "a"}), "invalid_input", "kind: must be"),
-        (child(json!({"kind": ""})), "invalid_input", "execution_kind: empty"),
+        (child(json!({"kind": ""})), "invalid_input", "execution_kind: must not be empty"),
         (child(json!({"kind": "k", "priority": 9001})), "invalid_input", "priority"),
         (child(json!({"kind": "k", "policy": []})), "invalid_policy_json", "expected an object"),
-        (json!({"kind": "result", "name": "a", "undo": {"kind": ""}}), "invalid_input", "execution_kind: empty"),
+        (
+            json!({"kind": "result", "name": "a", "undo": {"kind": ""}}),
+            "invalid_input",
+            "execution_kind: must not be empty",
+        ),
         (
             json!({"kind": "result", "name": "a", "undo": {"kind": "k", "payload": "x".repeat(65_536)}}),
             "payload_too_large",

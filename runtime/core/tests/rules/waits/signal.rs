@@ -251,7 +251,7 @@ fn texts_and_payload_are_bounded_before_anything_is_read() {
     args.execution_id = ExecutionId::from_parts(7, w.mint());
     args.payload = Some(Bytes::from(vec![0; SIGNAL_PAYLOAD_BYTES_MAX + 1]));
     let error = refused(w.run(args.clone()), "payload_too_large");
-    assert_eq!(detail(&error), "65537 bytes, at most 65536");
+    assert_eq!(detail(&error), "the signal's payload has 65537 bytes, but the limit is 65536");
     args.payload = None;
     let long = || "x".repeat(257);
     type Spoil = fn(&mut leasehold_core::command::DeliverSignal, String);

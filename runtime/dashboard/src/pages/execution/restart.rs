@@ -7,7 +7,9 @@ use leasehold_core::ids::ExecutionId;
 
 pub(super) fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
     let Some(lease) = &subject.snapshot.current_lease else {
-        return Err(EngineError::invalid_input("the execution is not running, so there is nothing to restart"));
+        return Err(EngineError::invalid_input(
+            "the execution is not running; Restart only interrupts a running handler and runs it again",
+        ));
     };
     let body = html! {
         p {

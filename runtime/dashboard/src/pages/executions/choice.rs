@@ -55,7 +55,7 @@ pub(super) fn bar(cx: &Cx, rows: &[FoundExecution]) -> Markup {
 fn chosen(fields: &Fields) -> EngineResult<Vec<ExecutionId>> {
     let (given, mut ids) = (fields.all("row"), Vec::new());
     if !(1..=ROWS_MAX).contains(&given.len()) {
-        return Err(EngineError::invalid_input(format!("select 1 to {ROWS_MAX} rows in the list")));
+        return Err(EngineError::invalid_input(format!("select 1 to {ROWS_MAX} rows in the list, then try again")));
     }
     for text in given {
         let id = text.parse::<ExecutionId>().map_err(|error| refused("row", &error))?;

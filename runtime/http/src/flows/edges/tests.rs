@@ -164,9 +164,10 @@ mod resolve_dependency {
             })
         };
         let path = format!("edges/{edge}/resolve");
-        for (outcome, detail) in
-            [("none", "none, which is no end"), ("great", "upstream_outcome: great is not a known outcome")]
-        {
+        for (outcome, detail) in [
+            ("none", "must be a final outcome, but is none"),
+            ("great", "upstream_outcome: great is not a known outcome"),
+        ] {
             let answer = api.post_flow(&flow, &path, body(outcome)).await;
             assert_eq!(answer.status.as_u16(), 400);
             assert!(answer.error().contains(detail), "{}", answer.body);

@@ -87,7 +87,11 @@ mod tests {
             ("grant_ttl_ms", json!(0), "invalid_input: grant_ttl_ms: must be from 1 to 60000, but is 0"),
             ("grant_ttl_ms", json!(60_001), "invalid_input: grant_ttl_ms: must be from 1 to 60000, but is 60001"),
             ("lane_id", json!(""), "invalid_input: lane_id: lane id is empty"),
-            ("worker_id", json!("a\tb"), "invalid_input: worker_id: whitespace or a control character"),
+            (
+                "worker_id",
+                json!("a\tb"),
+                "invalid_input: worker_id: must not contain whitespace or a control character",
+            ),
             ("worker_capabilities", json!([""]), "invalid_input: worker capabilities: empty_token"),
         ] {
             let mut body = Harness::grant_body("mail");

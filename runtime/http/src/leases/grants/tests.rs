@@ -95,7 +95,7 @@ mod claim_for_worker {
             (
                 "worker_instance_id",
                 json!("a b"),
-                "invalid_input: worker_instance_id: whitespace or a control character",
+                "invalid_input: worker_instance_id: must not contain whitespace or a control character",
             ),
             ("capabilities", json!(["a b"]), "invalid_input: worker capabilities: control_or_whitespace"),
         ] {
@@ -105,7 +105,7 @@ mod claim_for_worker {
             assert_eq!((answer.status, answer.error()), (StatusCode::BAD_REQUEST, error));
         }
         let answer = api.send(Method::POST, "/v1/workers/a%20b/claim", Some(good.clone())).await;
-        assert_eq!(answer.error(), "invalid_input: worker_id: whitespace or a control character");
+        assert_eq!(answer.error(), "invalid_input: worker_id: must not contain whitespace or a control character");
         assert_eq!(api.send(Method::POST, PATH, Some(good)).await.status, StatusCode::OK);
     }
 }
@@ -153,11 +153,21 @@ mod issue_claim_grant {
             ("grant_ttl_ms", json!(60_001), 400, "invalid_input: grant_ttl_ms: must be from 1 to 60000, but is 60001"),
             ("lane_id", json!(""), 400, "invalid_input: lane_id: lane id is empty"),
             ("lane_id", json!("post"), 409, "execution_not_in_eligible_set"),
-            ("worker_id", json!("a b"), 400, "invalid_input: worker_id: whitespace or a control character"),
+            (
+                "worker_id",
+                json!("a b"),
+                400,
+                "invalid_input: worker_id: must not contain whitespace or a control character",
+            ),
             ("worker_instance_id", json!(""), 400, "invalid_input: worker_instance_id: worker instance id is empty"),
             ("worker_capabilities", json!(["a,b"]), 400, "invalid_input: worker capabilities: comma_in_token"),
             ("worker_capabilities", json!(["cpu"]), 400, "capability_mismatch: cuda,gpu"),
-            ("capability_hash", json!("x".repeat(257)), 400, "invalid_input: capability_hash: 257 bytes, at most 256"),
+            (
+                "capability_hash",
+                json!("x".repeat(257)),
+                400,
+                "invalid_input: capability_hash: 257 bytes, at most 256 are allowed",
+            ),
         ] {
             let mut body = Harness::grant_body("mail");
             body[field] = value;

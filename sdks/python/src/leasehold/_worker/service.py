@@ -205,9 +205,8 @@ class Service:
             if not 0 < len(self._tasks) - len(self._running()) < unreported:
                 break
         for lease in self._running():
-            lease.log.warning(
-                "the handler of %s did not stop in time for the shutdown, so its lease will expire", lease.id
-            )
+            effect = "if it still has its lease, the task runs again after that lease expires"
+            lease.log.warning("the handler of %s did not stop in time for the shutdown; %s", lease.id, effect)
 
     def _offer(self, lanes: list[str], *, has_actors: bool) -> Json:
         worker = self._worker

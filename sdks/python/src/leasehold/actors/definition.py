@@ -217,7 +217,7 @@ class Address(Generic[A]):
             raise TypeError(f"an actor message does not accept {name!r}: it is always queued in the actor's mailbox")
         if "group" in merged:
             raise TypeError(
-                "an actor message does not accept group, because other callers share the actor; remove the option"
+                "an actor message does not accept group=, because other callers share the actor; remove the option"
             )
         if not request.payload.is_json:
             raise TypeError(f"the argument of {request.task.kind} cannot be bytes; send a JSON value")

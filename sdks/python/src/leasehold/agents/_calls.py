@@ -67,7 +67,7 @@ def checked(options: AgentOptions) -> AgentOptions:
     for name in options.keys() - AgentOptions.__optional_keys__:
         raise TypeError(f"an agent has no option {name!r}")
     if options.get("reserve", 1) < 1:
-        raise ValueError("reserve must be at least 1, so that an exhausted budget stops the agent")
+        raise ValueError("reserve must be at least 1 token, or the agent would not stop when its budget runs out")
     return options
 
 

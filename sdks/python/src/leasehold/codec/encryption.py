@@ -28,7 +28,7 @@ class Encryption:
             if not (isinstance(key, str) and re.fullmatch(r"[0-9a-fA-F]{64}", key.strip())):
                 raise ValueError(f"the key {name!r} must have 64 hex digits; make one with `openssl rand -hex 32`")
         if current not in keys:
-            raise ValueError(f"current must name one of the encryption keys: {', '.join(keys)}")
+            raise ValueError(f"the option current must name one of the encryption keys: {', '.join(keys)}")
         self.current = current
         """The name of the key with which it writes."""
         self._nonce_key = _derived(keys[current], b"nonce")

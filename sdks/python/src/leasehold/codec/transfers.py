@@ -77,7 +77,7 @@ def before_call(upload_bytes: int = 0) -> None:
     """Notes that a call of the store begins, or stops a try that is no longer needed."""
     if progress := _progress.get():
         if progress.is_over:
-            raise TimeoutError("the transfer has ended")
+            raise TimeoutError("the request to the codec's store was not sent, because it is no longer needed")
         progress.at = time.monotonic()
         progress.largest_upload = max(progress.largest_upload, upload_bytes)
 

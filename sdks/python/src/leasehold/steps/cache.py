@@ -32,7 +32,7 @@ async def catch_up(lease: Lease, journal: Journal) -> list[Json]:
     """Reads entries that are known to follow those of the journal."""
     entries = await read(lease, journal.length)
     if not entries or entries[0]["seq"] != journal.length + 1:
-        raise LeaseholdError(f"the journal has no entry {journal.length + 1}")
+        raise LeaseholdError(f"cannot read the workflow's steps: the journal has no entry {journal.length + 1}")
     return entries
 
 

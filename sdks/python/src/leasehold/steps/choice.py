@@ -179,7 +179,10 @@ class Choice:
             case str(won), ("sleep", name) if of is None and journal.ended_by(name):
                 self._decider = name
                 return slept(journal, name) or (won, None)
-        raise Misuse("the stored choice does not match any of the step's branches; give the changed step a new name")
+        raise Misuse(
+            "the branch that this step chose in an earlier run no longer matches any of its branches; "
+            "if you changed the branches, give the step a new name"
+        )
 
 
 async def close(run: Run, name: str, topic: str, returns: Any) -> list[bytes | None]:

@@ -134,7 +134,7 @@ class Transaction:
                 raise Halt(GIVE_BACK)
             value = await proof.find()
         except NoTransaction:
-            remedy = "pass transact a connection without autocommit"
+            remedy = "turn off autocommit on the connection that you pass to transact"
             raise Halt(Misuse(f'step "{step.name}": the connection did not begin a transaction; {remedy}')) from None
         except Exception as error:
             if "42P01" in _states(error) or "no such table" in str(error):
@@ -157,7 +157,11 @@ class Transaction:
         try:
             return await self._beside_database(look)
         except Exception as error:
-            self._lease.log.warning("the failed try of step %r is assumed to be rolled back: %s", step.name, error)
+            self._lease.log.warning(
+                "cannot check whether step %r committed before it failed, so a rollback is assumed: %s",
+                step.name,
+                error,
+            )
             return False
 
     async def _look_again(self, step: Step) -> Encoded | None:

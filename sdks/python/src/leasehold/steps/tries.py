@@ -80,7 +80,7 @@ def storable(value: Any, declared: Any, codec: Codec) -> Encoded:
     try:
         encoded = encode(value, declared)
         if not encoded.is_json and declared is not bytes:
-            raise Misfit("the step returned bytes; pass returns=bytes")
+            raise Misfit("the step returned bytes, but is not declared to return them; pass returns=bytes to the step")
         if (size := codec._size(len(encoded.data))) > VALUE_BYTES_MAX:
             remedy = "store it elsewhere and pass a reference"
             raise Misfit(f"payload_too_large: it is {size} bytes, but the limit is {VALUE_BYTES_MAX}; {remedy}")

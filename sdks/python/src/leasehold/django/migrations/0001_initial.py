@@ -8,7 +8,10 @@ from django.db import migrations, models
 
 def require_empty(apps: Any, editor: Any) -> None:
     if count := apps.get_model("leasehold", "OutboxTask").objects.using(editor.connection.alias).count():
-        raise CommandError(f"leasehold_outbox still has {count} task(s); run leasehold_worker, or delete the rows")
+        raise CommandError(
+            f"cannot drop the table, because leasehold_outbox still has {count} task(s); "
+            "run leasehold_worker to send them, or delete the rows"
+        )
 
 
 class Migration(migrations.Migration):  # type: ignore[misc]
