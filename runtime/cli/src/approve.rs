@@ -19,8 +19,8 @@ pub struct ApproveArgs {
     pub id: String,
     /// The waitpoint's id or key. You can omit it if the execution has only one open waitpoint.
     pub waitpoint: Option<String>,
-    /// The name of the person who is voting. Repeated votes under one name count once. A personal API key always votes
-    /// under its own name.
+    /// The name of the person who is voting. Each waitpoint of a quorum counts once, whoever votes at it. A personal
+    /// API key always votes under its own name.
     #[arg(long, default_value = "cli")]
     pub by: String,
     /// The server.

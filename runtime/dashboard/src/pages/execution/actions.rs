@@ -92,7 +92,7 @@ impl Action {
                 Self::Priority => is_open && state != Active,
                 Self::Hold => is_open && !matches!(state, Active | Suspended) && !is_held,
                 Self::Release => is_held,
-                Self::Resume => state == Suspended,
+                Self::Resume => state == Suspended || subject.is_blocked_by("needs_review"),
                 Self::Send => is_open && (has_steps || subject.is_blocked_by("waits_for_message")),
             }
     }

@@ -32,7 +32,7 @@ use leasehold_contract::{
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::mailbox::ADDRESS_TAG;
-use leasehold_core::state::PublicState;
+use leasehold_core::state::{OwnershipState, PublicState};
 use std::sync::Arc;
 
 pub(super) const ROUTES: &[Route] = &[
@@ -69,9 +69,11 @@ impl Subject {
         );
         let (Some(status), Some(snapshot)) = (status?, snapshot?) else { return Ok(None) };
         // An explanation of waiting work reads every partition, so it is kept until the execution changes.
-        // A vote and the end of an unwinding may leave its record as it is.
+        // A vote, an escalation during a notification and the end of an unwinding may leave its record as it is.
+        let is_running = status.info.state_vector.ownership_state() == OwnershipState::Leased;
         let for_ms = match status.info.public_state {
             PublicState::Suspended => 4000,
+            _ if is_running => 4000,
             _ if status.completed_at_ms.is_some() => 1000,
             _ => 30_000,
         };

@@ -126,7 +126,12 @@ impl<'a> Reason<'a> {
                         @if let Some(error) = &self.last_error { (error) }
                         p.soft {
                             @match (self.approval, first, status.completed_at_ms) {
-                                (Some(approval), ..) if !approval.needs_review => (approvals::terms(cx, approval)),
+                                (Some(approval), ..) if !approval.needs_review => {
+                                    (approvals::terms(cx, approval))
+                                    @if subject.state() == PublicState::Active {
+                                        " The worker has not finished sending the notification."
+                                    }
+                                },
                                 _ if error.is_some() => code.error { (error.map_or("", |text| readable(text))) },
                                 (_, Some(blocker), _) => (detail(cx, blocker)),
                                 (_, None, Some(at)) => { "It finished at " (cx.exact(at)) "." },

@@ -182,3 +182,26 @@ async fn a_subject_is_shown_to_those_who_may_read_payloads() {
         }
     }
 }
+
+#[tokio::test]
+async fn the_page_follows_a_wait_whose_notification_hangs() {
+    async fn hanging(steps: Steps) -> Result<String, HandlerError> {
+        let wait = Wait::quorum(2, ["finance", "risk"]).timeout(Duration::from_secs(3), TimeoutBehavior::Escalate);
+        let hang = |_| std::future::pending::<Result<(), HandlerError>>();
+        Ok(steps.wait("sign", wait.telling(hang)).await?.is_approved().to_string())
+    }
+    let site = Site::new().await;
+    let _worker = site.worker("shop").on("hanging", hanging).start().await.unwrap();
+    let id = site.submit(site.client.submit("hanging", "")).await;
+    eventually("the wait has started", async || !pending(&site).await.is_empty()).await;
+    let (admin, path) = (site.role("admin").await, format!("/executions/{}", id.plain()));
+    admin
+        .get(&path)
+        .await
+        .says("It has 0 of the 2 votes")
+        .says("The worker has not finished sending the notification.");
+
+    site.advance(Duration::from_secs(5));
+    eventually("the wait has escalated", async || pending(&site).await[0].needs_review).await;
+    admin.get(&path).await.says("Waiting for an operator's review").says("Resume");
+}
