@@ -11,12 +11,13 @@ use crate::rig::time;
 use leasehold_client::HttpEngine;
 use leasehold_contract::{CreateExecution, IssueGrantAndClaim, SeedHmacSecret, Suspension};
 use leasehold_core::command::DEFAULT_SIGNAL_DEDUP_TTL_MS;
+use leasehold_core::error::EngineError;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::SecretHex;
-use leasehold_programs::{Batches, Call, Chooser, Dice, Model, Profile, State};
+use leasehold_programs::{Batches, Call, Chooser, Dice, Model, Profile, Reply, State};
 use leasehold_tests::differential::answer::describe;
 use leasehold_tests::differential::transcript::{Transcript, compare};
 use std::collections::{BTreeMap, VecDeque};
@@ -153,7 +154,12 @@ impl Side {
     }
 
     async fn run(&mut self, call: Call, engine: &HttpEngine) {
-        let result = call.clone().run(engine).await;
+        let result = match call.clone().run(engine).await {
+            Ok(Reply::CreateExecutions(all)) => {
+                Ok(Reply::CreateExecutions(all.into_iter().map(|one| one.map_err(without_wording)).collect()))
+            }
+            other => other.map_err(without_wording),
+        };
         let text = format!("{} -> {}", call.name(), describe(&result, self.tag));
         self.transcript.note(Some(self.transcript.lines.len()), &without_times(&text));
         *self.transcript.calls.entry(call.name()).or_default() += 1;
@@ -161,6 +167,18 @@ impl Side {
             *self.transcript.granted.entry(call.name()).or_default() += 1;
         }
         self.model.learn(&call, &result, self.tag);
+    }
+}
+
+/// Cuts the message of a validation error down to the field that it names, because releases may reword the rest.
+///
+/// A message with a [`leasehold_core::error::RefusalCause`] stays whole, because released SDKs parse it.
+fn without_wording(error: EngineError) -> EngineError {
+    match error.root() {
+        EngineError::Validation { kind, detail } if error.refusal_cause().is_none() => {
+            EngineError::validation(*kind, detail.split_once(": ").map_or("", |(field, _)| field))
+        }
+        _ => error,
     }
 }
 
