@@ -30,7 +30,7 @@ pub struct TailArgs {
     /// from lost attempts is left out.
     #[arg(long, requires = "id", conflicts_with = "last_attempt")]
     text: bool,
-    /// Where to begin: `now`, `start` or a cursor to continue after. Defaults to `now`, or `start` with --no-follow.
+    /// Begin at `now`, at `start` or after the given cursor. The default is `now`, or `start` with --no-follow.
     #[arg(long, alias = "cursor")]
     from: Option<String>,
     /// Print the existing events and exit, instead of waiting for new ones.

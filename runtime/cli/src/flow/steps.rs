@@ -113,7 +113,7 @@ pub struct Policy {
     /// With `quorum`, the number of upstream members that must succeed.
     #[arg(long)]
     pub k: Option<u64>,
-    /// What to do with unfinished upstream members once the join is satisfied: `cancel_remaining` or `let_run`.
+    /// The action for unfinished upstream members once the join is satisfied: `cancel_remaining` or `let_run`.
     #[arg(long)]
     pub on_satisfied: Option<String>,
     /// The server.

@@ -28,7 +28,7 @@ pub(super) struct Definition {
     /// Run at a fixed interval, such as 5m. Intervals count from --starts-at, or from the Unix epoch by default.
     #[arg(long, value_name = "DURATION", value_parser = ms)]
     every: Option<u64>,
-    /// What to do when a run is due but the previous run has not finished.
+    /// The action to take when a run is due but the previous run has not finished.
     #[arg(long, default_value = "skip", ignore_case = true, value_parser = word(Overlap::ALL, Overlap::as_str))]
     overlap: Overlap,
     /// If no worker has started the previous run when the next one is due, cancel the previous run.
