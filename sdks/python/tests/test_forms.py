@@ -96,7 +96,7 @@ class Order(BaseModel):
         (lambda: Client().submit("t", delay=datetime(2030, 1, 1)), "has no time zone"),
         (lambda: Client().submit("t", singleton="a", replacing="a"), "pass only one"),
         (lambda: Client().call("read_stat"), "did you mean 'read_stats'"),
-        (lambda: Client().execution("").status(), "needs execution_id"),
+        (lambda: Client().execution("").status(), "needs a valid value for the argument execution_id"),
         (lambda: Client("localhost:7420"), "http://host:port"),
         (lambda: Client("http://ann:secret@localhost"), "^the server URL must not contain a user"),
         (lambda: Client("http://localhost", token="a\nb"), "not allowed in an HTTP header"),

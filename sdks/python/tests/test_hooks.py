@@ -44,8 +44,8 @@ def test_a_hook_hears_of_a_failure_after_its_undo_of_an_expiry_and_of_a_message(
 
 def test_a_hook_that_could_not_run_is_refused_with_its_task():
     for hook, cause in [
-        (Task("a", after_failure="b"), "cannot have after_failure"),
-        (Task("a", ordered_by="k"), "cannot have ordered_by"),
+        (Task("a", after_failure="b"), "cannot have the option after_failure"),
+        (Task("a", ordered_by="k"), "cannot have the option ordered_by"),
         (Task("a", int), "must take a Failure"),
     ]:
         with pytest.raises(ValueError, match=cause):
