@@ -27,6 +27,8 @@ def python(folder: Path) -> None:
         # pdoc would hide the members of a private base class, such as `Steps.spawn`.
         kind.own_members = [member for member in kind.members.values() if is_ours(kind, member)]
         kind.inherited_members = {}
+        # pdoc links every member that a docstring names, so it must not know those that the page leaves out.
+        kind.members = {member.name: member for member in kind.own_members}
     # Without an icon, a browser requests /favicon.ico, which does not exist.
     pdoc.render.configure(show_source=False, favicon="data:,")
     pdoc.pdoc(*names, output_directory=folder)
