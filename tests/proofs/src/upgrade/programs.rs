@@ -9,7 +9,7 @@ use crate::report::line;
 use crate::rig::nodes::{Nodes, Seat};
 use crate::rig::time;
 use leasehold_client::HttpEngine;
-use leasehold_contract::{CreateExecution, IssueGrantAndClaim, SeedHmacSecret, StopWork, Suspension};
+use leasehold_contract::{CreateExecution, IssueGrantAndClaim, SeedHmacSecret, Suspension};
 use leasehold_core::command::DEFAULT_SIGNAL_DEDUP_TTL_MS;
 use leasehold_core::error::EngineError;
 use leasehold_core::handle::BackendTag;
@@ -140,11 +140,7 @@ impl Side {
             Call::SubmitFlow(flow) => flow.0.nodes.iter_mut().for_each(|node| plain(&mut node.execution)),
             Call::IssueGrantAndClaim(claim) => claim.lease_duration_ms = HOUR_MS,
             Call::CreateWaitpoint(_, _, expires_in_ms) => *expires_in_ms = HOUR_MS,
-            Call::CreateBudget(budget) => {
-                budget.reset_interval_ms = 0;
-                // A breach stops work only after its response, so the next calls would race with that.
-                budget.stop_work = StopWork::None;
-            }
+            Call::CreateBudget(budget) => budget.reset_interval_ms = 0,
             Call::ReserveBudget(reservation) => reservation.ttl_ms = Some(HOUR_MS),
             Call::Suspend(_, args) => args.resume_policy.resume_delay_ms = None,
             Call::DeliverSignal(signal) => {
