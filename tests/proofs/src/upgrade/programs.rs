@@ -31,6 +31,21 @@ const REPORT_EVERY: Duration = Duration::from_secs(30);
 /// The digits of a time in milliseconds.
 const TIME_DIGITS: usize = 13;
 
+/// Parts of validation errors that are worded differently in the older release: the current text, then the older one.
+const REWORDED: &[(&str, &str)] = &[
+    (": must not contain a NUL byte", ": NUL byte"),
+    (": must not be empty", ": empty"),
+    (" are allowed", ""),
+    (", but the limit is ", ", at most "),
+    ("the payload has ", "payload of "),
+    ("the result has ", "result of "),
+    ("the signal's payload has ", ""),
+    ("percent: must be from 0 to 100,", "percent: at most 100,"),
+    ("max_concurrent: must be at most", "max_concurrent: at most"),
+    ("name: must have 1 to 256 bytes and no NUL byte", "name: 1 to 256 bytes without NUL"),
+    (", because it is draining or disabled", ""),
+];
+
 /// The operations that are sent as they are drawn.
 const AS_DRAWN: &[&str] = &[
     "add_execution_to_flow",
@@ -156,9 +171,9 @@ impl Side {
     async fn run(&mut self, call: Call, engine: &HttpEngine) {
         let result = match call.clone().run(engine).await {
             Ok(Reply::CreateExecutions(all)) => {
-                Ok(Reply::CreateExecutions(all.into_iter().map(|one| one.map_err(without_wording)).collect()))
+                Ok(Reply::CreateExecutions(all.into_iter().map(|one| one.map_err(with_older_wording)).collect()))
             }
-            other => other.map_err(without_wording),
+            other => other.map_err(with_older_wording),
         };
         let text = format!("{} -> {}", call.name(), describe(&result, self.tag));
         self.transcript.note(Some(self.transcript.lines.len()), &without_times(&text));
@@ -170,16 +185,17 @@ impl Side {
     }
 }
 
-/// Cuts the message of a validation error down to the field that it names, because releases may reword the rest.
-///
-/// A message with a [`leasehold_core::error::RefusalCause`] stays whole, because released SDKs parse it.
-fn without_wording(error: EngineError) -> EngineError {
-    match error.root() {
-        EngineError::Validation { kind, detail } if error.refusal_cause().is_none() => {
-            EngineError::validation(*kind, detail.split_once(": ").map_or("", |(field, _)| field))
-        }
-        _ => error,
+/// Restores the older release's wording in a validation error, so that the whole message can be compared.
+fn with_older_wording(error: EngineError) -> EngineError {
+    let EngineError::Validation { kind, detail } = error.root() else { return error };
+    let mut older = REWORDED.iter().fold(detail.clone(), |text, (new, old)| text.replace(new, old));
+    // "limit: must be from 1 to 9, but is 0" used to name the value first: "limit: 0, must be from 1 to 9".
+    if let Some((field, rest)) = older.split_once(": ")
+        && let Some((rule, value)) = rest.split_once(", but is ")
+    {
+        older = format!("{field}: {value}, {rule}");
     }
+    if older == *detail { error } else { EngineError::validation(*kind, older) }
 }
 
 fn without_times(text: &str) -> String {
