@@ -6,6 +6,7 @@
 
 mod programs;
 mod switch;
+mod waiters;
 
 use crate::Fallible;
 use crate::options::Upgrade;

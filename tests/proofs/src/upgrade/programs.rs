@@ -3,7 +3,9 @@
 //! The calls are those that [`leasehold_programs`] draws, without the ones whose answer depends on a real clock or on a
 //! race. Policies are removed, leases last an hour, and all dates lie a day ahead. Generated ids are compared by
 //! their order of appearance. Times are not compared, and waitpoint tokens never appear in the text.
+//! After each call, both sides wait for its delayed effects on budgets ([`Waiters`]).
 
+use super::waiters::Waiters;
 use crate::Fallible;
 use crate::report::line;
 use crate::rig::nodes::{Nodes, Seat};
@@ -108,12 +110,21 @@ struct Side {
     drawn: VecDeque<Call>,
     lanes: BTreeMap<ExecutionId, LaneId>,
     transcript: Transcript,
+    waiters: Waiters,
 }
 
 impl Side {
     fn new(tag: BackendTag, seed: u64) -> Self {
         let (model, transcript) = (Model::default(), Transcript::default());
-        Self { tag, seed, model, drawn: VecDeque::new(), lanes: BTreeMap::new(), transcript }
+        Self {
+            tag,
+            seed,
+            model,
+            drawn: VecDeque::new(),
+            lanes: BTreeMap::new(),
+            transcript,
+            waiters: Waiters::default(),
+        }
     }
 
     fn next(&mut self, profile: Profile, now: TimestampMs) -> Call {
@@ -168,7 +179,7 @@ impl Side {
         Some(call).filter(|call| call.held().is_none_or(|held| !held.is_spoilt()))
     }
 
-    async fn run(&mut self, call: Call, engine: &HttpEngine) {
+    async fn run(&mut self, call: Call, engine: &HttpEngine) -> Fallible {
         let result = match call.clone().run(engine).await {
             Ok(Reply::CreateExecutions(all)) => {
                 Ok(Reply::CreateExecutions(all.into_iter().map(|one| one.map_err(with_older_wording)).collect()))
@@ -180,8 +191,12 @@ impl Side {
         *self.transcript.calls.entry(call.name()).or_default() += 1;
         if result.is_ok() {
             *self.transcript.granted.entry(call.name()).or_default() += 1;
+            self.waiters.watch(&call);
         }
         self.model.learn(&call, &result, self.tag);
+
+        let caught_up = self.waiters.catch_up(engine).await;
+        caught_up.map_err(|error| format!("after {} on the {:?} store: {error}", call.name(), self.tag).into())
     }
 }
 
@@ -254,7 +269,7 @@ impl Comparison {
             let (expected, call) =
                 (self.reference.next(self.profile, self.now), self.cluster.next(self.profile, self.now));
             commands.extend(call.command().map(|command| (seat, command.subject().partition(&nodes.config))));
-            tokio::join!(self.reference.run(expected, &lone), self.cluster.run(call, &engines[seat]));
+            tokio::try_join!(self.reference.run(expected, &lone), self.cluster.run(call, &engines[seat]))?;
         }
         match compare(&self.reference.transcript, &self.cluster.transcript) {
             Some(difference) => Err(format!("the cluster answers unlike a lone node at {difference}").into()),
