@@ -157,8 +157,10 @@ impl Tap for Faults {
             Mode::Pass | Mode::Swallow => {}
             Mode::Hold => self.shared.wait_while_held(),
             Mode::Tear => {
-                drop(connection.send(&bytes[..bytes.len() / 2]));
+                // Count and end the responses first, because the server may respond to the half before the cut.
                 self.shared.torn.fetch_add(1, Relaxed);
+                drop(connection.end_responses());
+                drop(connection.send(&bytes[..bytes.len() / 2]));
                 return connection.cut();
             }
         }
