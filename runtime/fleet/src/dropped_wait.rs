@@ -1,7 +1,10 @@
-//! Closes the suspension of a wait that a handler drops during its notification, for example in a timeout.
+//! Handles a wait that a handler drops during its notification, for example in a timeout.
 //!
-//! The suspension would otherwise accept signals that nothing reads. A destructor cannot await a call, so it leaves the
-//! call to [`crate::run`]. That makes none when it drops the whole handler, because the next worker continues the wait.
+//! A wait with one waitpoint is closed, and the handler continues. A wait with several has already freed the quota
+//! slot, so the run ends and the execution is suspended. Released programs behave in the same two ways.
+//!
+//! A destructor cannot await a call, so it leaves the call to [`crate::run`]. That makes none when it drops the whole
+//! handler, because the next worker continues the wait.
 
 use crate::HandlerContext;
 use crate::lease::{Lease, means_lost};
@@ -9,6 +12,7 @@ use crate::pausing::DroppedWait;
 use crate::pool::Pool;
 use crate::retry::{Until, retry};
 use leasehold_contract::SuspendArgs;
+use leasehold_core::suspension::note::{Note, Notification};
 use std::convert::Infallible;
 
 impl HandlerContext {
@@ -20,6 +24,18 @@ impl HandlerContext {
         guard.closing.take();
         output
     }
+
+    /// Ends the run if the handler has dropped a wait with several waitpoints. Call this before starting more work.
+    #[doc(hidden)]
+    pub async fn leave_after_dropped_wait(&self) {
+        leave_if_needed(&self.lease).await;
+    }
+
+    /// Closes a dropped wait now, or ends the run if that wait has several waitpoints.
+    #[doc(hidden)]
+    pub async fn close_dropped_wait(&self) {
+        close(&self.pool, &self.lease).await;
+    }
 }
 
 struct Guard<'a> {
@@ -29,11 +45,41 @@ struct Guard<'a> {
 
 impl Drop for Guard<'_> {
     fn drop(&mut self) {
-        if let Some(closing) = self.closing.take() {
+        // A panic must fail the attempt, and not suspend it.
+        if let Some(closing) = self.closing.take().filter(|call| !(ends_run(call) && std::thread::panicking())) {
             *self.wait.call() = Some(closing);
             self.wait.dropped.notify_one();
         }
     }
+}
+
+/// Returns true for the first call of a wait with several waitpoints.
+pub(crate) fn frees_quota_slot(call: &SuspendArgs) -> bool {
+    stage(call) == Some(Notification::Started) && call.waitpoints.len() > 1
+}
+
+fn stage(call: &SuspendArgs) -> Option<Notification> {
+    Note::read(call.continuation_metadata_pointer.as_deref()).notification
+}
+
+fn ends_run(call: &SuspendArgs) -> bool {
+    stage(call) == Some(Notification::Sent)
+}
+
+/// Ends the run if a dropped wait requires that.
+pub(crate) async fn leave_if_needed(lease: &Lease) {
+    let call = lease.pausing.dropped_wait.call().clone();
+    let Some(call) = call.filter(|call| ends_run(call) && !lease.token.is_cancelled()) else { return };
+
+    // The call stays stored, so that every branch of the handler stops here.
+    if lease.pausing.suspend_after_run(call) {
+        tracing::warn!(
+            execution = %lease.claimed.execution_id,
+            "a handler dropped a wait during its notification; the execution waits anyway, so check that everyone \
+             was notified, and use Wait::timeout to limit a wait"
+        );
+    }
+    match lease.pausing.leave().await {}
 }
 
 /// Closes each wait as it is dropped.
@@ -44,8 +90,10 @@ pub(crate) async fn watch(pool: &Pool, lease: &Lease) -> Infallible {
     }
 }
 
-/// Closes a dropped wait, if there is one.
+/// Closes a dropped wait, if there is one. Never returns if that wait ends the run.
 pub(crate) async fn close(pool: &Pool, lease: &Lease) {
+    leave_if_needed(lease).await;
+
     // The call stays stored until its response, because this future may be dropped too.
     let closing = lease.pausing.dropped_wait.call().clone();
     // A handler that obeys a shutdown also drops its wait, which must then stay open.

@@ -104,6 +104,16 @@ impl Pausing {
         std::future::pending().await
     }
 
+    /// Makes this suspension the run's outcome. Returns false if the run already has one.
+    pub(crate) fn suspend_after_run(&self, args: Box<SuspendArgs>) -> bool {
+        let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_first = matches!(*pause, Pause::None);
+        if is_first {
+            *pause = Pause::Asked(args);
+        }
+        is_first
+    }
+
     /// Ends the run without a report, because a write of steps has parked its execution.
     pub(crate) fn parked(&self) {
         *self.pause.lock().unwrap_or_else(PoisonError::into_inner) = Pause::Done;

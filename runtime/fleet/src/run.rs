@@ -186,9 +186,13 @@ async fn report(slot: Slot, outcome: Option<HandlerOutcome>) -> Option<Slot> {
     }
 
     if let Some(outcome) = outcome {
+        // If the handler dropped its wait during this call, it needs a new claim to get its quota slot back.
+        let has_freed_slot = matches!(&outcome, HandlerOutcome::Suspend(args) if dropped_wait::frees_quota_slot(args));
         match settle::settle(pool, lease, outcome).await {
             Settled::Ended if !lease.is_lingering() => return None,
-            Settled::Satisfied if !pool.abandon.is_cancelled() && lease.run_again() => return Some(slot),
+            Settled::Satisfied if !has_freed_slot && !pool.abandon.is_cancelled() && lease.run_again() => {
+                return Some(slot);
+            }
             Settled::Ended | Settled::Satisfied => {}
         }
     }

@@ -39,6 +39,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         entries: Vec<NewEntry>,
         park: Option<StepPark>,
     ) -> EngineResult<StepsWritten> {
+        dropped_wait::leave_if_needed(&self.lease).await;
         if park.is_some() {
             dropped_wait::close(&self.pool, &self.lease).await;
         }

@@ -110,8 +110,8 @@ pub struct SuspendRequest {
     /// to the senders of signals, and then send `sent` or `failed`. `AlreadySatisfied` means that you keep the lease.
     ///
     /// If you could not send the tokens, make the second call with `"failed"`, which closes the waitpoints. You keep
-    /// the lease, unless you set a delay in `resume_policy.resume_delay_ms`. Whenever the response is `Suspended`, your
-    /// lease has ended.
+    /// the lease, unless the wait has several waitpoints or you set a delay in `resume_policy.resume_delay_ms`.
+    /// Whenever the response is `Suspended`, your lease has ended.
     ///
     /// If `timeout_at` passes between the two calls, `escalate` takes effect on time. Any other timeout takes effect
     /// only after `"sent"`. Until then, a wait with one waitpoint still accepts signals, and a wait with several

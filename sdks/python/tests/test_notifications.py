@@ -104,8 +104,7 @@ def test_a_hung_notification_does_not_hold_up_the_timeout_of_its_wait(leasehold,
     assert start(leasehold, handler).result() is True
 
 
-@with_keys
-def test_a_wait_that_is_cancelled_during_its_notification_closes(leasehold, keys):
+def test_a_wait_with_one_waitpoint_closes_if_it_is_cancelled_during_its_notification(leasehold):
     async def handler(steps):
         async def give_up(_):
             limit.reschedule(0)
@@ -113,10 +112,62 @@ def test_a_wait_that_is_cancelled_during_its_notification_closes(leasehold, keys
 
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(None) as limit:
-                await waiting_for(keys, give_up)(steps)
+                await waiting_for(["ann"], give_up)(steps)
         await steps.sleep("later", 3600)
 
     run = start(leasehold, handler)
     leasehold.advance()
     assert run.status()["public_state"] == "delayed"
     assert leasehold.client.call("read_suspension", execution_id=run.id)["closed"]
+
+
+@pytest.mark.parametrize("afterwards", ["step", "return", "raise"])
+def test_a_wait_with_several_waitpoints_suspends_even_if_it_is_cancelled(leasehold, afterwards):
+    calls = []
+
+    async def handler(steps):
+        async def give_up(_):
+            calls.append("tell")
+            limit.reschedule(0)
+            await asyncio.Event().wait()
+
+        try:
+            async with asyncio.timeout(None) as limit:
+                return await waiting_for(["ann", "ben"], give_up)(steps)
+        except TimeoutError:
+            if afterwards == "raise":
+                raise
+            if afterwards == "step":
+                await steps.run("without-a-quota-slot", lambda _: calls.append("step"))
+
+    run = start(leasehold, handler)
+    leasehold.advance()
+    assert run.status()["public_state"] == "suspended"
+    for key in "ann", "ben":
+        run.approve(key, by=key)
+    assert (run.result(), calls) == (["ann", "ben"], ["tell"])
+
+
+@with_keys
+def test_votes_survive_a_deploy_that_adds_an_earlier_wait(leasehold, keys):
+    sent = queue.Queue()
+    old_worker = Worker(url=leasehold.url)
+    old_worker.on("t")(waiting_for(keys, hanging(sent)))
+    run = leasehold.client.submit("t")
+    with working(old_worker):
+        first = sent.get(timeout=PATIENCE)
+        for key in keys[:-1]:
+            run.approve(key, by=key)
+
+    async def new_code(steps):
+        await steps.wait("added", Wait.approval())
+        return await waiting_for(keys, sent.put)(steps)
+
+    leasehold.stub("t", new_code)
+    leasehold.start(Worker())
+    leasehold.advance()
+    leasehold.client.signal(first[-1], "approved")
+    assert run.status()["public_state"] == "suspended"
+
+    run.approve("added")
+    assert (run.result(), sent.get_nowait()) == (keys, first)

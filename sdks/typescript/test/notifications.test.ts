@@ -83,3 +83,29 @@ test.for(["satisfied", "timed_out"])("a hung notification does not hold up a wai
   expect([await run.result(), hung.length]).toEqual([how, 1]);
   hung[0]!();
 });
+
+test.for(cases)("the votes of $keys survive a deploy that adds an earlier wait", async ({ keys }) => {
+  const e = await engine();
+  const sent: Waitpoint[][] = [];
+  const voting = (isNewCode: boolean) =>
+    worker({ url: e.url }).on("t", async (_, steps, ctx) => {
+      if (isNewCode) await steps.wait("added", Wait.approval());
+      const hang = () => new Promise((_, reject) => ctx.signal.addEventListener("abort", reject));
+      const notify = (waitpoints: Waitpoint[]) => sent.push(waitpoints) > 1 || hang();
+      const { signals } = await steps.wait("vote", Wait.quorum(keys.length, keys, { notify }));
+      return signals.map((signal) => signal.key);
+    });
+  const old = voting(false);
+  await old.start();
+  const run = await e.client.submit("t");
+  await until(() => expect(sent).toHaveLength(1));
+  for (const key of keys.slice(0, -1)) await run.approve(key, { by: key });
+  await old.stop({ grace: { seconds: 0 } });
+
+  await voting(true).start();
+  await until(async () => expect((await run.status()).public_state).toBe("suspended"));
+  await e.client.signal(sent[0]!.at(-1)!, "approved");
+  await run.approve("added");
+  await until(async () => expect((await run.status()).public_state).toBe("completed"));
+  expect([await run.result(), sent[1]]).toEqual([keys, sent[0]]);
+});

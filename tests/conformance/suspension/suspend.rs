@@ -279,6 +279,7 @@ crate::suite::cases! {
     a_wait_that_ends_during_the_notification_keeps_the_lease
     a_failed_notification_closes_the_waitpoints
     a_late_failure_leaves_the_next_wait_open
+    an_interrupted_wait_keeps_its_signals_while_another_wait_runs
     an_older_worker_continues_an_interrupted_wait_of_the_same_step
     an_older_worker_gets_the_single_waitpoint_of_an_interrupted_wait
     a_wait_starts_again_if_the_store_has_lost_its_first_call

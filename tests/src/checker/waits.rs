@@ -60,7 +60,14 @@ pub async fn check(backend: &dyn Backend, contents: &Contents, assumptions: Assu
         if let Some(open) = waits.open() {
             listed.insert((open.created_at, execution.id.uuid(), open.reason.as_str().to_owned()));
         }
-        of_execution(&store, &waits, &told, ring.as_deref(), assumptions, report).await;
+        let postponed = execution.postponed_waits().unwrap_or_else(|error| {
+            report.add(Some(execution.id), Rule::Readable, error.to_string());
+            Vec::new()
+        });
+        report.ensure(postponed.is_empty() || !execution.vector().is_terminal(), execution.id, Rule::Waits, || {
+            "a finished execution has postponed waits".to_owned()
+        });
+        of_execution(&store, &waits, &postponed, &told, ring.as_deref(), assumptions, report).await;
     }
     list(&store, &listed, report).await;
 }
@@ -103,6 +110,7 @@ impl Kept<'_> {
 async fn of_execution(
     store: &Kept<'_>,
     waits: &Waits,
+    postponed: &[Suspension],
     told: &Told,
     ring: Option<&Keyring>,
     assumptions: Assumptions,
@@ -112,7 +120,12 @@ async fn of_execution(
     if let Err(violation) = check_waits(waits) {
         report.add(Some(id), Rule::Waits, format!("{} ({})", violation.rule, violation.detail));
     }
-    let bound = waits.current.iter().flat_map(|suspension| &suspension.waitpoints).map(|bound| bound.waitpoint_id);
+    let bound = waits
+        .current
+        .iter()
+        .chain(postponed)
+        .flat_map(|suspension| &suspension.waitpoints)
+        .map(|bound| bound.waitpoint_id);
     let named = told.delivered.iter().map(|(key, _)| key.waitpoint_id);
     let ids: BTreeSet<WaitpointId> = waits.open_waitpoints.iter().copied().chain(bound).chain(named).collect();
     let keys: Vec<WaitKey> = ids.iter().copied().map(|key| WaitKey::Waitpoint(id.uuid(), key)).collect();
@@ -127,7 +140,7 @@ async fn of_execution(
             report.add(Some(id), Rule::Waitpoint, format!("{waitpoint_id} is named and not stored"));
             continue;
         };
-        of_waitpoint(waits, &waitpoint, ring, assumptions, report);
+        of_waitpoint(waits, postponed, &waitpoint, ring, assumptions, report);
         let here = told.delivered.iter().filter(|(key, _)| key.waitpoint_id == *waitpoint_id).count() as u64;
         report.ensure(here <= waitpoint.signal_count, id, Rule::SignalRecord, || {
             format!("{here} signals to {waitpoint_id} are told, {} are counted", waitpoint.signal_count)
@@ -144,6 +157,7 @@ async fn of_execution(
 /// A waitpoint against its execution and its token.
 fn of_waitpoint(
     waits: &Waits,
+    postponed: &[Suspension],
     waitpoint: &Waitpoint,
     ring: Option<&Keyring>,
     assumptions: Assumptions,
@@ -155,10 +169,13 @@ fn of_waitpoint(
         report.ensure(holds, id, Rule::Waitpoint, || format!("{waitpoint_id}: {what}: {waitpoint:?}"));
     };
     rule(waitpoint.execution_id == id, "it belongs to another execution");
-    rule(waits.open_waitpoints.contains(&waitpoint_id) == waitpoint.is_open(), "it is listed unless it is closed");
+    let is_own = |suspension: &&Suspension| Some(suspension.suspension_id) == waitpoint.suspension_id;
+    let postponed = postponed.iter().find(is_own);
+    let is_listed = waits.open_waitpoints.contains(&waitpoint_id);
+    rule(is_listed == (waitpoint.is_open() && postponed.is_none()), "it is listed unless it is closed or postponed");
     let runs_out = waits.expiries.iter().find(|(expiring, _)| *expiring == waitpoint_id).map(|(_, at)| *at);
     rule(runs_out == waitpoint.due_at(), "a pending waitpoint has its timer");
-    let suspension = waits.current.as_ref().filter(|current| Some(current.suspension_id) == waitpoint.suspension_id);
+    let suspension = waits.current.as_ref().filter(is_own).or(postponed);
     let bound = suspension.and_then(|current| {
         current.waitpoints.iter().find(|bound| bound.waitpoint_id == waitpoint_id).map(|bound| &bound.waitpoint_key)
     });

@@ -1,7 +1,7 @@
 //! `close_waitpoint`: closes a pending waitpoint that has expired or will not be used.
 
 use super::Decide;
-use super::waiting::{abandon_suspension, close_waitpoints};
+use super::waiting::close_waitpoints;
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, StateKind};
 use crate::ids::{ExecutionId, WaitpointId};
@@ -56,13 +56,13 @@ impl Decide for CloseWaitpoint {
             view.waitpoint(self.execution_id, self.waitpoint_id).ok_or(ContentionKind::WaitpointNotFound)?;
         let mut waits = view.waits(self.execution_id);
         let is_notifying = waits.open().is_some_and(|open| open.is_notifying() && open.waitpoints.len() == 1);
+        let is_postponed = !waits.open_waitpoints.contains(&self.waitpoint_id);
         match waitpoint.state {
             WaitpointState::Closed => return Ok(CloseWaitpointOutcome::AlreadyClosed),
-            // A 0.4.0 worker that has taken over a notification reports its failure in this way.
-            WaitpointState::Active if is_notifying && self.because == GiveUp::Abandonment => {
-                abandon_suspension(view, &mut waits, context.now);
-                view.put_waits(waits);
-                return Ok(CloseWaitpointOutcome::Closed);
+            // A 0.4.0 worker that has taken over a notification reports its failure in this way. The call has no fence,
+            // and another worker may be sending the waitpoint by now. So it stays open, and the next try reuses it.
+            WaitpointState::Active if (is_notifying || is_postponed) && self.because == GiveUp::Abandonment => {
+                return Ok(CloseWaitpointOutcome::NotYetDue);
             }
             WaitpointState::Active => return Err(StateKind::WaitpointNotPending.into()),
             WaitpointState::Pending => {}

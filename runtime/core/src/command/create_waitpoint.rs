@@ -81,7 +81,7 @@ impl Decide for CreateWaitpoint {
         }
         let now = context.now;
         let mut waits = view.waits(self.execution_id);
-        if let Some(existing) = interrupted_wait::waitpoint(view, &waits, &held.lease, &self.waitpoint_key)
+        if let Some(existing) = interrupted_wait::waitpoint(view, &waits, &held, &self.waitpoint_key)?
             && let Some(hmac_token) = existing.token.clone()
         {
             return Ok(PendingWaitpoint { waitpoint_id: existing.waitpoint_id, hmac_token });

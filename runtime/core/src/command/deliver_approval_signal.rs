@@ -46,9 +46,11 @@ impl DeliverApprovalSignal {
         format!("approval:{}:{}", self.signal_name, self.idempotency_suffix)
     }
 
-    /// Returns true if the open suspension has counted another signal of this approver, at any waitpoint.
-    fn has_voted(&self, view: &mut View<'_>) -> bool {
-        let Some(open) = view.waits(self.execution_id).current.filter(Suspension::is_open) else { return false };
+    /// Returns true if the waitpoint's wait has counted another signal of this approver, at any waitpoint.
+    fn has_voted(&self, view: &mut View<'_>, postponed: Vec<Suspension>) -> bool {
+        let postponed = postponed.into_iter().find(|wait| wait.has_waitpoint(self.waitpoint_id));
+        let wait = postponed.or_else(|| view.waits(self.execution_id).current);
+        let Some(open) = wait.filter(Suspension::is_open) else { return false };
         open.progress.satisfiers().iter().filter(|counted| counted.signal_id != self.signal_id).any(|counted| {
             let key = counted.waitpoint_key(&open.condition);
             open.waitpoints.iter().filter(|bound| Some(&*bound.waitpoint_key) == key).any(|bound| {
@@ -115,7 +117,9 @@ impl Decide for DeliverApprovalSignal {
                 format!("lane_mismatch: args.lane_id={} exec_core.lane_id={}", self.lane_id, execution.lane_id);
             return Err(EngineError::invalid_input(detail).into());
         }
-        if self.idempotency_suffix == personal_key(&self.source_identity) && self.has_voted(view) {
+        if self.idempotency_suffix == personal_key(&self.source_identity)
+            && self.has_voted(view, execution.postponed_waits()?)
+        {
             return Err(voted_already(&self.source_identity).into());
         }
 

@@ -3,6 +3,7 @@
 //! The token is checked first, so a sender without one learns nothing about the waitpoint, its suspension or earlier
 //! signals. A signal to a pending waitpoint is buffered until the execution suspends.
 
+use super::postponed_waits::PostponedWaits;
 use super::waiting::{BUFFERED_SIGNALS_MAX, close_suspension, resume};
 use super::{Decide, text};
 use crate::decision::{Context, Rejection};
@@ -219,7 +220,7 @@ impl DeliverSignal {
         Ok(effect)
     }
 
-    /// Applies the signal to the open suspension, and resumes the execution if that decides its condition.
+    /// Applies the signal to its wait. Resumes the execution if that ends the current wait.
     fn evaluate(
         &self,
         view: &mut View<'_>,
@@ -228,8 +229,43 @@ impl DeliverSignal {
         waitpoint: &Waitpoint,
         now: TimestampMs,
     ) -> Result<SignalEffect, EngineError> {
+        let mut postponed = PostponedWaits::of(execution)?;
+        let Some(index) = postponed.0.iter().position(|wait| wait.has_waitpoint(self.waitpoint_id)) else {
+            let (effect, resume_delay_ms) = self.count(view, &mut waits, waitpoint, now)?;
+            if let Some(delay_ms) = resume_delay_ms {
+                resume(view, execution, delay_ms, &format!(" after signal {}", self.signal_name), now);
+            }
+            view.put_waits(waits);
+            return Ok(effect);
+        };
+
+        if postponed.0[index].is_past_deadline(now) {
+            return Err(StateKind::WaitpointClosed.into());
+        }
+
+        // A postponed wait counts signals by the same rules, in a copy of the record in which it is current.
+        let wait = postponed.0[index].clone();
+        let mut copy = Waits { open_waitpoints: wait.waitpoint_ids(), current: Some(wait), ..waits.clone() };
+        let (effect, _) = self.count(view, &mut copy, waitpoint, now)?;
+        view.put_waits(Waits { signal_count: copy.signal_count, ..waits });
+
+        let mut next = execution.clone();
+        postponed.0.splice(index..=index, copy.current);
+        postponed.save(&mut next)?;
+        view.put_execution(Arc::new(next));
+        Ok(effect)
+    }
+
+    /// Counts the signal in the open suspension. If that ends the wait, also returns the resume delay.
+    fn count(
+        &self,
+        view: &mut View<'_>,
+        waits: &mut Waits,
+        waitpoint: &Waitpoint,
+        now: TimestampMs,
+    ) -> Result<(SignalEffect, Option<u64>), EngineError> {
         // Computed before `waits` is borrowed mutably, but reported after the errors about the waitpoint.
-        let within_limit = self.require_room(&waits);
+        let within_limit = self.require_room(waits);
         let mut waitpoint = waitpoint.clone();
         if waitpoint.state == WaitpointState::Closed {
             return Err(StateKind::WaitpointClosed.into());
@@ -291,10 +327,8 @@ impl DeliverSignal {
                 timeout_signal_id: None,
                 resume_trigger: None,
             };
-            close_suspension(view, &mut waits, closed);
-            resume(view, execution, delay_ms, &format!(" after signal {}", self.signal_name), now);
+            close_suspension(view, waits, closed);
         }
-        view.put_waits(waits);
 
         view.tell(
             self.execution_id,
@@ -306,7 +340,7 @@ impl DeliverSignal {
                 effect,
             },
         );
-        Ok(effect)
+        Ok((effect, resumes.then_some(delay_ms)))
     }
 
     fn require_room(&self, waits: &Waits) -> Result<(), EngineError> {

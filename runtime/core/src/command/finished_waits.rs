@@ -1,5 +1,6 @@
 //! Closes the waits of executions that have finished.
 
+use super::postponed_waits::{self, PostponedWaits};
 use super::waiting::{abandon_suspension, close_suspension, close_waitpoints};
 use crate::record::{CloseReason, Closed, Execution, Record};
 use crate::state::TerminalOutcome;
@@ -22,6 +23,12 @@ pub(super) fn close_waits_of_finished(view: &mut View<'_>, now: TimestampMs) {
         .collect();
 
     for execution in ended {
+        if execution.has_extension::<PostponedWaits>() {
+            let mut next = (*execution).clone();
+            postponed_waits::discard(view, &mut next, now);
+            view.put_execution(Arc::new(next));
+        }
+
         // Avoid loading the record for an execution that has never waited.
         if execution.waits.is_none() {
             continue;

@@ -3,12 +3,15 @@
 //! A current worker continues it by its suspension id. A 0.4.0 worker knows nothing of that and starts the wait again,
 //! so the engine recognises the wait and gives it the existing waitpoints.
 
+use super::fencing::Held;
 use super::leasing;
+use crate::error::EngineError;
 use crate::record::{Attempt, AttemptTimeout, Execution, Lease, ResumeTrigger, Suspension, Waitpoint, Waits};
 use crate::state::{DelayReason, Park};
 use crate::suspension::WaitpointBinding;
 use crate::time::TimestampMs;
 use crate::view::View;
+use serde::de::IgnoredAny;
 use std::sync::Arc;
 
 impl Waits {
@@ -20,7 +23,27 @@ impl Waits {
     }
 }
 
+/// The pointer of Rust's `Waits`. Its other fields change when new code adds an earlier wait.
+#[derive(serde::Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WaitsPointer {
+    step: String,
+    #[serde(default, rename = "kept")]
+    _kept: IgnoredAny,
+    #[serde(default, rename = "unread")]
+    _unread: IgnoredAny,
+    #[serde(default, rename = "interrupted")]
+    _interrupted: IgnoredAny,
+}
+
 impl Suspension {
+    /// Returns true if a pointer names the step that opened this suspension.
+    pub(super) fn is_of_step(&self, pointer: Option<&str>) -> bool {
+        let (Some(own), Some(other)) = (self.note().pointer, pointer) else { return false };
+        let step = |pointer| serde_json::from_str::<WaitsPointer>(pointer).ok().map(|pointer| pointer.step);
+        own == other || step(own).is_some_and(|name| Some(name) == step(other))
+    }
+
     /// Returns the time at which the wait ended. An abandoned suspension has no outcome, and its wait starts again.
     pub(super) fn outcome_at(&self) -> Option<TimestampMs> {
         let closed = self.closed.as_ref()?;
@@ -28,28 +51,32 @@ impl Suspension {
     }
 }
 
-/// Returns the only waitpoint of an interrupted wait, if it is open and has this key.
-pub(super) fn waitpoint(view: &mut View<'_>, waits: &Waits, lease: &Lease, key: &str) -> Option<Arc<Waitpoint>> {
-    let open = waits.inherited_by(lease).filter(|suspension| suspension.is_open())?;
-    match &open.waitpoints[..] {
-        [only] if &*only.waitpoint_key == key => view.waitpoint(waits.execution_id, only.waitpoint_id),
+/// Returns the only waitpoint of an interrupted or postponed wait, if it is open and has this key.
+pub(super) fn waitpoint(
+    view: &mut View<'_>,
+    waits: &Waits,
+    held: &Held,
+    key: &str,
+) -> Result<Option<Arc<Waitpoint>>, EngineError> {
+    let postponed = held.execution.postponed_waits()?;
+    let mut candidates = waits.inherited_by(&held.lease).into_iter().chain(&postponed);
+    Ok(candidates.find_map(|suspension| match &suspension.waitpoints[..] {
+        [only] if suspension.is_open() && &*only.waitpoint_key == key => {
+            view.waitpoint(waits.execution_id, only.waitpoint_id)
+        }
         _ => None,
-    }
+    }))
 }
 
-/// Returns the interrupted suspension, if a one-call `suspend` repeats its wait or uses its waitpoint.
-pub(super) fn repeated<'a>(
-    waits: &'a Waits,
-    lease: &Lease,
-    bindings: &[WaitpointBinding],
-    pointer: Option<&str>,
-) -> Option<&'a Suspension> {
-    let suspension = waits.current.as_ref().filter(|current| current.is_notifying())?;
-    let is_same_step = waits.inherited_by(lease).is_some() && pointer.is_some() && suspension.note().pointer == pointer;
+/// Returns true if a one-call `suspend` repeats the interrupted wait or uses its waitpoint.
+pub(super) fn is_repeated(waits: &Waits, lease: &Lease, bindings: &[WaitpointBinding], pointer: Option<&str>) -> bool {
+    let Some(suspension) = waits.current.as_ref().filter(|current| current.is_notifying()) else { return false };
+    let is_same_step = waits.inherited_by(lease).is_some() && suspension.is_of_step(pointer);
 
-    let is_same_wait = if let [WaitpointBinding::UsePending { waitpoint_id }] = bindings {
+    if let [WaitpointBinding::UsePending { waitpoint_id }] = bindings {
         // If the wait ended just before `create_waitpoint`, the worker got a new waitpoint.
-        suspension.primary()?.waitpoint_id == *waitpoint_id || (is_same_step && !suspension.is_open())
+        suspension.primary().is_some_and(|primary| primary.waitpoint_id == *waitpoint_id)
+            || (is_same_step && !suspension.is_open())
     } else {
         let keys = bindings.iter().map(|binding| match binding {
             WaitpointBinding::Fresh { waitpoint_key, .. } => Some(waitpoint_key.as_str()),
@@ -58,8 +85,7 @@ pub(super) fn repeated<'a>(
         is_same_step
             && bindings.len() > 1
             && keys.eq(suspension.waitpoints.iter().map(|bound| Some(&*bound.waitpoint_key)))
-    };
-    is_same_wait.then_some(suspension)
+    }
 }
 
 /// Applies a resume delay that the interrupted worker would have applied. Returns true if the claim must wait for it.

@@ -57,6 +57,7 @@ mod name_limit;
 mod notices;
 mod occurrences;
 mod operation;
+mod postponed_waits;
 mod posts;
 mod progress;
 mod promote_delayed;

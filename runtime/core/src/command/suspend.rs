@@ -5,9 +5,10 @@
 //! and the worker keeps its lease.
 
 mod notification;
+mod postpone;
 
 use super::fencing::{self, FenceTriple, Held, OnExpiry, Override, Source};
-use super::waiting::{OPEN_WAITPOINTS_MAX, abandon_suspension, close_suspension};
+use super::waiting::{abandon_suspension, check_open_waitpoints, close_suspension};
 use super::{Decide, interrupted_wait, leasing, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, ContentionKind, EngineError, StateKind, ValidationKind};
@@ -106,6 +107,14 @@ impl Suspend {
 
     fn notification(&self) -> Option<Notification> {
         Note::read(self.continuation_metadata_pointer.as_deref()).notification
+    }
+
+    fn pointer(&self) -> Option<&str> {
+        Note::read(self.continuation_metadata_pointer.as_deref()).pointer
+    }
+
+    fn timeout(&self) -> Option<SuspensionTimeout> {
+        self.timeout_at.map(|at| SuspensionTimeout { at, behavior: self.timeout_behavior })
     }
 
     fn dedup_key(&self) -> Option<SuspendDedupKey> {
@@ -232,7 +241,7 @@ impl Suspend {
             reason: self.reason_code.clone(),
             requested_by: self.requested_by,
             created_at: now,
-            timeout: self.timeout_at.map(|at| SuspensionTimeout { at, behavior: self.timeout_behavior }),
+            timeout: self.timeout(),
             condition: Arc::new(self.resume_condition.clone()),
             progress: Progress::new(&self.resume_condition),
             policy: Arc::new(self.resume_policy.clone()),
@@ -252,9 +261,6 @@ impl Suspend {
         waits: &mut Waits,
         now: TimestampMs,
     ) -> Result<SuspendDetails, EngineError> {
-        // An earlier run may have been interrupted while it notified the senders of another wait.
-        abandon_suspension(view, waits, now);
-
         let mut waitpoints = Vec::with_capacity(self.waitpoints.len());
         for binding in &self.waitpoints {
             waitpoints.push(match binding {
@@ -280,13 +286,7 @@ impl Suspend {
             }
         }
 
-        if waits.open_waitpoints.len() > OPEN_WAITPOINTS_MAX {
-            let detail = format!(
-                "waitpoints: the execution would have {} open waitpoints, but the limit is {OPEN_WAITPOINTS_MAX}",
-                waits.open_waitpoints.len()
-            );
-            return Err(EngineError::invalid_input(detail));
-        }
+        check_open_waitpoints(waits)?;
         for waitpoint in waitpoints {
             view.put_waitpoint(waitpoint);
         }
@@ -302,30 +302,43 @@ impl Suspend {
         Ok(details)
     }
 
+    /// Applies a call without `notification`. For an interrupted wait, it acts as the missing second call.
+    fn stage_single_call(
+        &self,
+        view: &mut View<'_>,
+        held: &mut Held,
+        waits: &mut Waits,
+        now: TimestampMs,
+    ) -> Result<SuspendOutcome, EngineError> {
+        let is_interrupted = interrupted_wait::is_repeated(waits, &held.lease, &self.waitpoints, self.pointer())
+            || self.switch_wait(view, held, waits, now)?;
+        if is_interrupted && let Some(interrupted) = &waits.current {
+            let second_call = Self { suspension_id: interrupted.suspension_id, ..self.clone() };
+            // `create_waitpoint` knows only the key. If another step has got the waitpoint, its wait must start again.
+            if interrupted.note().pointer != self.pointer() && !interrupted.is_of_step(self.pointer()) {
+                abandon_suspension(view, waits, now);
+            }
+            return second_call.stage_notification(Notification::Sent, view, held, waits, now);
+        }
+
+        let details = self.open(view, &held.execution, waits, now)?;
+        match waits.open() {
+            Some(suspension) => release_lease(view, held, suspension, details, now),
+            None => Ok(SuspendOutcome::AlreadySatisfied { details }),
+        }
+    }
+
     /// Stores the suspension, and releases the lease unless the worker still needs it.
     fn stage(
         &self,
         view: &mut View<'_>,
-        held: &Held,
+        held: &mut Held,
         mut waits: Waits,
         now: TimestampMs,
     ) -> Result<SuspendOutcome, EngineError> {
-        let pointer = Note::read(self.continuation_metadata_pointer.as_deref()).pointer;
-        let outcome = if let Some(notification) = self.notification() {
-            self.stage_notification(notification, view, held, &mut waits, now)?
-        } else if let Some(interrupted) = interrupted_wait::repeated(&waits, &held.lease, &self.waitpoints, pointer) {
-            let second_call = Self { suspension_id: interrupted.suspension_id, ..self.clone() };
-            // `create_waitpoint` knows only the key. If another step has got the waitpoint, its wait must start again.
-            if interrupted.note().pointer != pointer {
-                abandon_suspension(view, &mut waits, now);
-            }
-            second_call.stage_notification(Notification::Sent, view, held, &mut waits, now)?
-        } else {
-            let details = self.open(view, &held.execution, &mut waits, now)?;
-            match waits.open() {
-                Some(suspension) => release_lease(view, held, suspension, details, now)?,
-                None => SuspendOutcome::AlreadySatisfied { details },
-            }
+        let outcome = match self.notification() {
+            Some(notification) => self.stage_notification(notification, view, held, &mut waits, now)?,
+            None => self.stage_single_call(view, held, &mut waits, now)?,
         };
         view.put_waits(waits);
 
@@ -374,7 +387,7 @@ impl Decide for Suspend {
             return Ok(Box::new(known.outcome.clone()));
         }
 
-        let held = fencing::validate(
+        let mut held = fencing::validate(
             view,
             context,
             self.execution_id,
@@ -391,7 +404,7 @@ impl Decide for Suspend {
         if waits.open().is_some_and(|open| !open.is_notifying()) {
             return Err(StateKind::AlreadySuspended.into());
         }
-        Ok(Box::new(self.stage(view, &held, waits, now)?))
+        Ok(Box::new(self.stage(view, &mut held, waits, now)?))
     }
 }
 

@@ -1,5 +1,6 @@
 //! Closes suspensions and waitpoints, and resumes executions. Every way out of a suspension goes through here.
 
+use crate::error::EngineError;
 use crate::ids::WaitpointId;
 use crate::record::{CloseReason, Closed, Execution, ResumeTrigger, Waits};
 use crate::state::{DelayReason, LifecyclePhase, Park, PublicState};
@@ -13,13 +14,25 @@ pub const OPEN_WAITPOINTS_MAX: usize = 1024;
 /// The maximum number of signals that a pending waitpoint buffers.
 pub const BUFFERED_SIGNALS_MAX: usize = 1024;
 
+/// Rejects a change that leaves too many waitpoints open.
+pub(super) fn check_open_waitpoints(waits: &Waits) -> Result<(), EngineError> {
+    if waits.open_waitpoints.len() > OPEN_WAITPOINTS_MAX {
+        let detail = format!(
+            "waitpoints: the execution would have {} open waitpoints, but the limit is {OPEN_WAITPOINTS_MAX}",
+            waits.open_waitpoints.len()
+        );
+        return Err(EngineError::invalid_input(detail));
+    }
+    Ok(())
+}
+
 /// Closes the open suspension with all its waitpoints.
 pub(super) fn close_suspension(view: &mut View<'_>, waits: &mut Waits, closed: Closed) {
     let reason = closed.reason;
     let now = closed.at;
     let Some(suspension) = waits.current.as_mut().filter(|suspension| suspension.is_open()) else { return };
     suspension.closed = Some(closed);
-    let bound: Vec<WaitpointId> = suspension.waitpoints.iter().map(|bound| bound.waitpoint_id).collect();
+    let bound = suspension.waitpoint_ids();
     close_waitpoints(view, waits, &bound, reason, now);
 }
 

@@ -217,7 +217,15 @@ fn waits_step(old: &Waits, new: &Waits) -> Result<(), Violation> {
     if before.suspension_id != after.suspension_id {
         return rule(!before.is_open() || before.is_notifying(), "only a closed suspension is replaced");
     }
-    rule(before.is_open() || before == after, "a closed suspension never changes")?;
+    // The worker's second call confirms the notification, even if the wait has already ended.
+    let mut expected = before.clone();
+    if before.is_notifying() && !after.is_notifying() {
+        let mut note = before.note();
+        note.notification = None;
+        expected.continuation_metadata_pointer = note.field().map(Into::into);
+        expected.attempt_index = after.attempt_index;
+    }
+    rule(before.is_open() || expected == *after, "a closed suspension never changes")?;
     rule(
         before.waitpoints == after.waitpoints
             && before.condition == after.condition

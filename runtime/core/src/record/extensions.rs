@@ -100,6 +100,7 @@ tags! {
     StartDeadline = 231 since SIX,
     TimeoutOnCall = 232 since SEVEN,
     UsedAllowance = 233 since SEVEN,
+    PostponedWaits = 234 since SEVEN,
     StartOptions = 240 since SEVEN,
     Seed = 250 since SEVEN,
     Occurrences = 251 since SEVEN,

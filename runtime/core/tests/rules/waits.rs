@@ -10,6 +10,7 @@ mod mark;
 mod notification;
 mod order;
 mod pending;
+mod postponed;
 mod settle;
 mod signal;
 mod suspend;

@@ -395,6 +395,7 @@ impl Site {
         body: BoxFuture<'_, Result<NewEntry, HandlerError>>,
     ) -> Result<Queued, StepFailed> {
         let context = &self.run.context;
+        context.leave_after_dropped_wait().await;
         if !context.may_begin_step() {
             return self.end(Stop::Leave).await;
         }

@@ -13,6 +13,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
+/// The largest pointer that includes unread results. It leaves room for encryption.
+const WITH_UNREAD_BYTES_MAX: usize = 10 * 1024;
+
 /// The contents of a suspension's continuation pointer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Pointer {
@@ -21,15 +24,29 @@ struct Pointer {
     /// The values that earlier steps saved.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     kept: BTreeMap<String, Value>,
+    /// The results of waits that new code has not reached yet, because it waits at `step` first.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    unread: BTreeMap<String, Resumed>,
+    /// The suspensions of such waits that were interrupted during their notification.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    interrupted: BTreeMap<String, SuspensionId>,
+}
+
+impl Pointer {
+    fn encode(&self) -> Result<String, Halt> {
+        serde_json::to_string(self).map_err(|error| {
+            Halt::Misused(format!("cannot encode the values before step {:?} as JSON: {error}", self.step))
+        })
+    }
 }
 
 /// An execution's position among its handler's steps.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StepCursor {
-    /// The name and the result of the step that was just resumed.
-    last: Option<(String, Resumed)>,
-    /// The name and the open suspension of a step that was interrupted while it notified the senders.
-    interrupted: Option<(String, SuspensionId)>,
+    /// The results that the handler has not received yet. That is usually only the step that was just resumed.
+    unread: BTreeMap<String, Resumed>,
+    /// The suspensions of steps that were interrupted while they notified the senders.
+    interrupted: BTreeMap<String, SuspensionId>,
     /// The values that earlier steps saved.
     kept: BTreeMap<String, Value>,
 }
@@ -42,13 +59,22 @@ impl StepCursor {
     pub(super) fn after(view: SuspensionView) -> Self {
         let pointer = view.continuation_metadata_pointer.as_deref();
         let Some(Ok(pointer)) = pointer.map(serde_json::from_str::<Pointer>) else { return Self::default() };
-        let interrupted = view.closed.is_none().then(|| (pointer.step.clone(), view.suspension_id));
-        Self { last: Resumed::of(view).map(|resumed| (pointer.step, resumed)), interrupted, kept: pointer.kept }
+        let Pointer { step, kept, mut unread, mut interrupted } = pointer;
+        if view.closed.is_none() {
+            interrupted.insert(step, view.suspension_id);
+        } else if let Some(resumed) = Resumed::of(view) {
+            unread.insert(step, resumed);
+        }
+        Self { unread, interrupted, kept }
+    }
+
+    pub(super) fn has_interrupted(&self) -> bool {
+        !self.interrupted.is_empty()
     }
 
     /// Returns the suspension that an interrupted run has opened for this step.
     pub(super) fn interrupted(&self, step: &str) -> Option<SuspensionId> {
-        self.interrupted.as_ref().filter(|(name, _)| name == step).map(|(_, id)| *id)
+        self.interrupted.get(step).copied()
     }
 
     /// Returns the value that an earlier step saved.
@@ -59,9 +85,9 @@ impl StepCursor {
         })
     }
 
-    /// Takes the result of the wait, if this is the step that was resumed. A second call returns `None`.
+    /// Takes the result of the wait, if it has one. A second call returns `None`.
     pub(super) fn resumed(&mut self, step: &str) -> Option<Resumed> {
-        self.last.take_if(|(last, _)| last == step).map(|(_, resumed)| resumed)
+        self.unread.remove(step)
     }
 
     /// Saves a step's value for later runs of the handler.
@@ -69,16 +95,27 @@ impl StepCursor {
         let value = crate::json::check(&value)
             .and_then(|()| serde_json::to_value(value))
             .map_err(|error| Halt::Misused(format!("cannot encode the value of step {step:?} as JSON: {error}")))?;
+        self.interrupted.remove(step);
         self.kept.insert(step.to_owned(), value);
         Ok(())
     }
 
     /// Builds the continuation pointer for suspending at `step`. Fails if the saved values exceed the size limit.
     pub(super) fn pointer(&self, step: &str) -> Result<String, Halt> {
-        let pointer = Pointer { step: step.to_owned(), kept: self.kept.clone() };
-        let pointer = serde_json::to_string(&pointer).map_err(|error| {
-            Halt::Misused(format!("cannot encode the values before step {step:?} as JSON: {error}"))
-        })?;
+        let Self { unread, mut interrupted, kept } = self.clone();
+        interrupted.remove(step);
+        let mut contents = Pointer { step: step.to_owned(), kept, unread, interrupted };
+
+        let mut pointer = contents.encode()?;
+        if pointer.len() > WITH_UNREAD_BYTES_MAX && !contents.unread.is_empty() {
+            let waits: Vec<_> = std::mem::take(&mut contents.unread).into_keys().collect();
+            tracing::warn!(
+                step,
+                ?waits,
+                "these waits will ask again, because their results are too large to keep during another wait; use Steps"
+            );
+            pointer = contents.encode()?;
+        }
         if pointer.len() > DOCUMENT_BYTES_MAX {
             return Err(Halt::Misused(format!(
                 "the steps before {step:?} have saved {} bytes of results, but the limit is {DOCUMENT_BYTES_MAX}; \

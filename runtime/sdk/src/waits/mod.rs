@@ -41,7 +41,10 @@
 //! that was just resumed returns what resumed it, and the next one suspends.
 //! [`Waits::wait`] keeps all that its signals brought; where that is much,
 //! [`Waits::step`] keeps what a closure makes of it. Renaming a step makes
-//! executions that wait at it wait anew under the new name.
+//! executions that wait at it wait anew under the new name. If new code adds a
+//! wait before the one that has just ended, the pointer also carries that result
+//! until the handler reaches it. That needs the pointer to stay within 10 KiB:
+//! otherwise the worker logs a warning, and the original wait asks again.
 //!
 //! A wait belongs to its attempt. When a worker dies after the resume, whoever
 //! reclaims the execution goes on where it was; when the handler fails and is
@@ -221,7 +224,10 @@ impl Waits {
     async fn begin<T: Tell>(&mut self, step: &str, wait: Wait<T>) -> Result<Resumed, Halt> {
         let cursor = self.cursor.get_or_insert_default();
         let pointer = self.calls.encode(cursor.pointer(step)?)?;
-        let last = suspend(&self.calls, step, pointer, cursor.interrupted(step), wait).await?;
+        // An id selects two calls. Only then does the engine postpone an interrupted wait whose pointer is encrypted.
+        let suspension_id =
+            cursor.interrupted(step).or_else(|| cursor.has_interrupted().then(|| self.calls.uuid().into()));
+        let last = suspend(&self.calls, step, pointer, suspension_id, wait).await?;
         let resumed = last.map(StepCursor::after).and_then(|mut cursor| cursor.resumed(step));
         resumed.ok_or_else(|| Halt::Misused(format!("the wait {step:?} has ended, but its signals cannot be found")))
     }

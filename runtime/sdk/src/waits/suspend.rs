@@ -11,6 +11,7 @@ use leasehold_core::record::{Requester, TimeoutBehavior};
 use leasehold_core::suspension::WaitpointBinding;
 use leasehold_core::suspension::note::Notification;
 use leasehold_core::time::TimestampMs;
+use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 /// The lifetime of a waitpoint created before its suspension. It bounds the time for notifying the senders.
@@ -34,6 +35,9 @@ pub(crate) async fn suspend<T: Tell>(
     interrupted: Option<SuspensionId>,
     wait: Wait<T>,
 ) -> Result<Option<SuspensionView>, Halt> {
+    // The engine would postpone a dropped wait that is still open, as if a crash had interrupted it.
+    calls.0.close_dropped_wait().await;
+
     let now = calls.now().await?;
     let mut args = arguments(calls, step, pointer, now, &wait)?;
     let Wait { tell, subject, .. } = wait;
@@ -83,6 +87,12 @@ fn arguments<T>(
     Ok(if wait.until_rejected { args.until_rejected() } else { args })
 }
 
+/// Turns a panic into a failed notification. As a failed step, it would let the run continue without its quota slot.
+fn failing_on_panic(notify: Notify<'_>, issued: Vec<Issued>) -> Notifying<'_> {
+    let caught = AssertUnwindSafe(async move { notify(issued).await }).catch_unwind();
+    caught.map(|caught| caught.unwrap_or_else(|_| Err(HandlerError::transient("the notification panicked")))).boxed()
+}
+
 /// A wait that has senders to notify.
 struct NotifyingWait<'a> {
     calls: &'a WaitCalls,
@@ -103,8 +113,10 @@ impl NotifyingWait<'_> {
         let issued = Issued::all(self.calls.0.execution_id(), details);
         let has_one_waitpoint = issued.len() == 1;
         args.resume_policy.resume_delay_ms = None;
-        let closing = args.clone().with_notification(Notification::Failed);
-        let mut notification = self.calls.0.closing_on_drop(closing, notify(issued)).boxed();
+        let if_dropped = if has_one_waitpoint { Notification::Failed } else { Notification::Sent };
+        let closing = args.clone().with_notification(if_dropped);
+        let notifying = if has_one_waitpoint { notify(issued) } else { failing_on_panic(notify, issued) };
+        let mut notification = self.calls.0.closing_on_drop(closing, notifying).boxed();
         let notified = tokio::select! {
             biased;
             notified = &mut notification => notified,

@@ -57,10 +57,13 @@ pub async fn a_wait_that_ends_during_the_notification_keeps_the_lease(case: &mut
 }
 
 pub async fn a_failed_notification_closes_the_waitpoints(case: &mut Case) {
-    for (delay_ms, state) in [(None, PublicState::Active), (Some(5000), PublicState::Delayed)] {
+    for (mut args, delay_ms, state) in [
+        (case.suspension(), None, PublicState::Active),
+        (both(case), Some(5000), PublicState::Delayed),
+        (both(case), None, PublicState::Resumable),
+    ] {
         let held = case.leased().await;
         let id = held.execution.execution_id;
-        let mut args = both(case);
         args.resume_policy.resume_delay_ms = delay_ms;
         call(case, &held, &args, Started, PublicState::Active).await;
         call(case, &held, &args, Failed, state).await;
@@ -146,7 +149,8 @@ pub async fn an_older_worker_gets_the_single_waitpoint_of_an_interrupted_wait(ca
         if notification_fails {
             let close = CloseWaitpoint { execution_id, waitpoint_id, because: GiveUp::Abandonment };
             case.engine.close_waitpoint(close).await.unwrap();
-            assert_eq!(case.waits(execution_id).await.open_waitpoints, []);
+            let next_try = case.engine.create_waitpoint(&held.handle, "a".into(), 60_000).await.unwrap();
+            assert_eq!(next_try, pending);
             case.engine.complete(&held.handle, None).await.unwrap();
         } else {
             let waitpoints = vec![WaitpointBinding::UsePending { waitpoint_id }];
@@ -154,4 +158,24 @@ pub async fn an_older_worker_gets_the_single_waitpoint_of_an_interrupted_wait(ca
             assert_eq!(case.deliver(case.signal_to(execution_id, &opened.primary)).await, "resume_condition_satisfied");
         }
     }
+}
+
+pub async fn an_interrupted_wait_keeps_its_signals_while_another_wait_runs(case: &mut Case) {
+    let vote = |case: &Case| SuspendArgs { continuation_metadata_pointer: Some("vote".into()), ..both(case) };
+    let held = case.leased().await;
+    let id = held.execution.execution_id;
+    let opened = call(case, &held, &vote(case), Started, PublicState::Active).await;
+    case.lapse(held).await;
+
+    let held = case.reclaim_lost(id).await;
+    let added = case.suspension();
+    let added_waitpoint = call(case, &held, &added, Started, PublicState::Active).await.primary;
+    assert_eq!(case.deliver(case.signal_to(id, &opened.primary)).await, "appended_to_waitpoint");
+    case.deliver(case.signal_to(id, &added_waitpoint)).await;
+    call(case, &held, &added, Sent, PublicState::Active).await;
+
+    let again = vote(case);
+    assert_eq!(call(case, &held, &again, Started, PublicState::Active).await.primary, opened.primary);
+    call(case, &held, &again, Sent, PublicState::Suspended).await;
+    assert_eq!(case.deliver(case.signal_to(id, &opened.additional_waitpoints[0])).await, "resume_condition_satisfied");
 }

@@ -5,7 +5,7 @@
 use super::writer::{self, JournalWriter};
 use super::{NOTICE_REASON_BYTES, check, linger, spawn};
 use crate::command::fencing::{self, OnExpiry, Override, Source};
-use crate::command::{Decide, fitted, leasing, losses, seeds};
+use crate::command::{Decide, fitted, leasing, losses, postponed_waits, seeds};
 use crate::decision::{Context, Rejection};
 use crate::envelope::readable;
 use crate::error::{EngineError, RefusalCause};
@@ -227,11 +227,11 @@ fn append(
         ..StepEntry::new(kind)
     };
     writer.append(view, entry, now);
-    floor.map_or(Ok(()), |floor| restart(view, writer, floor))
+    floor.map_or(Ok(()), |floor| restart(view, writer, floor, now))
 }
 
 /// Restarts the handler: discards the entries below `floor`, detaches all children, and resets the retry count.
-fn restart(view: &mut View<'_>, writer: &mut JournalWriter, floor: u64) -> Result<(), EngineError> {
+fn restart(view: &mut View<'_>, writer: &mut JournalWriter, floor: u64, now: TimestampMs) -> Result<(), EngineError> {
     let journal = &mut writer.journal;
     if floor > journal.floor {
         let all = journal.sums();
@@ -247,6 +247,7 @@ fn restart(view: &mut View<'_>, writer: &mut JournalWriter, floor: u64) -> Resul
     journal.spawns = None;
     writer.marks.untaken = writer.marks.untaken.min(journal.messages);
     writer.execution.retry_count = 0;
+    postponed_waits::discard(view, &mut writer.execution, now);
     Ok(())
 }
 

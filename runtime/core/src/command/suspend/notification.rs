@@ -5,8 +5,8 @@
 //! the same suspension id. It gets the same waitpoints, so links that were sent and votes that were cast stay valid.
 //!
 //! Released workers notify the senders of several waitpoints after releasing the lease, and their programs may rely on
-//! that. So for such a wait, the first call frees the quota slot and pauses the attempt timeout, and `sent` always ends
-//! the run.
+//! that. So for such a wait, the first call frees the quota slot and pauses the attempt timeout, and the second call
+//! always ends the run.
 
 use super::{Suspend, details, release_lease};
 use crate::command::fencing::Held;
@@ -24,11 +24,11 @@ impl Suspend {
         &self,
         notification: Notification,
         view: &mut View<'_>,
-        held: &Held,
+        held: &mut Held,
         waits: &mut Waits,
         now: TimestampMs,
     ) -> Result<SuspendOutcome, EngineError> {
-        let is_new = waits.current.as_ref().is_none_or(|current| current.suspension_id != self.suspension_id);
+        let mut is_new = waits.current.as_ref().is_none_or(|current| current.suspension_id != self.suspension_id);
         if is_new {
             // The call that closes a cancelled wait may arrive after the next wait has started.
             let keeps_lease = notification == Notification::Failed && self.resume_policy.resume_delay_ms.is_none();
@@ -36,6 +36,9 @@ impl Suspend {
             if keeps_lease && waits.current.as_ref().is_some_and(is_later) {
                 return Err(ContentionKind::WaitpointNotFound.into());
             }
+            is_new = !self.switch_wait(view, held, waits, now)?;
+        }
+        if is_new {
             self.open(view, &held.execution, waits, now)?;
         }
         // If the second call finds no suspension, the store has lost the first, and the senders hold invalid tokens.
@@ -54,20 +57,24 @@ impl Suspend {
             return Ok(SuspendOutcome::AlreadySatisfied { details });
         }
 
-        if suspension.is_open() {
+        // Also confirm a wait that has just ended. The worker reads its outcome next, so it must not be postponed.
+        let has_outcome = suspension.outcome_at().is_some();
+        if suspension.is_open() || (has_outcome && notification == Notification::Sent) {
             confirm(suspension, &held.execution);
+        }
+        if suspension.is_open() {
             return release_lease(view, held, suspension, details, now);
         }
 
         // The wait is already over. The worker continues, unless it must pause first or start the wait again.
         let requested_ms = self.resume_policy.resume_delay_ms.unwrap_or(0);
-        let has_outcome = suspension.outcome_at().is_some();
         let delay_ms = if has_outcome { suspension.policy.resume_delay_ms.unwrap_or(0) } else { requested_ms };
         let keeps_lease = match notification {
             Notification::Failed if requested_ms == 0 => true,
-            _ => has_outcome && delay_ms == 0 && !has_several,
+            _ => has_outcome && delay_ms == 0,
         };
-        if keeps_lease {
+        // With several waitpoints the run has lost its quota slot, and only a new claim gets one.
+        if keeps_lease && !has_several {
             keep_lease(view, &held.execution, false, now)?;
             return Ok(SuspendOutcome::AlreadySatisfied { details });
         }
@@ -127,9 +134,12 @@ impl Suspension {
     ///
     /// A single waitpoint accepts them all the same, as a pending waitpoint does.
     pub(crate) fn has_timed_out_while_notifying(&self, now: TimestampMs) -> bool {
+        self.is_past_deadline(now) && self.waitpoints.len() > 1 && self.is_notifying()
+    }
+
+    /// Returns true if a timeout that ends the wait is due.
+    pub(crate) fn is_past_deadline(&self, now: TimestampMs) -> bool {
         self.timeout.is_some_and(|timeout| timeout.at <= now && timeout.behavior != TimeoutBehavior::Escalate)
-            && self.waitpoints.len() > 1
-            && self.is_notifying()
     }
 
     /// Saves the resume delay of a wait that ends during the notification. The worker's second call applies it.

@@ -128,28 +128,30 @@ async fn the_resume_delay_applies_to_a_wait_that_ends_during_the_notification() 
 }
 
 #[tokio::test]
-async fn a_failed_attempt_closes_its_waitpoints_before_the_retry() {
-    let rig = Rig::start().await;
-    let (desk, mut letters) = Desk::new();
-    let vote = |desk: Data<Desk>, mut waits: Waits| async move {
-        let tell = |issued| async move {
-            desk.mail(issued).await?;
-            assert_ne!(desk.begin(), 0, "the first notification panics");
-            Ok::<_, HandlerError>(())
+async fn a_panic_in_the_notification_closes_the_waitpoints_and_the_wait_starts_again() {
+    for (keys, retry_count) in [(&["b"][..], 1), (&["a", "b"], 0)] {
+        let rig = Rig::start().await;
+        let (desk, mut letters) = Desk::new();
+        let vote = move |desk: Data<Desk>, mut waits: Waits| async move {
+            let tell = |issued| async move {
+                desk.mail(issued).await?;
+                assert_ne!(desk.begin(), 0, "the first notification panics");
+                Ok::<_, HandlerError>(())
+            };
+            Ok::<_, HandlerError>(keys_of(waits.wait("vote", Wait::any_of(keys.iter().copied()).telling(tell)).await?))
         };
-        Ok::<_, HandlerError>(keys_of(waits.wait("vote", Wait::any_of(["a", "b"]).telling(tell)).await?))
-    };
-    rig.worker().data(desk).on("vote", vote).start().await.unwrap();
-    let id = rig.submit("vote", &retries(1)).await;
-    let stale = rig.until(letters.recv()).await.unwrap();
-    rig.settle().await;
-    assert_eq!(rig.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Delayed));
-    let refused = rig.until(rig.client.signal(&stale[0], "done").send()).await.unwrap_err();
-    assert_eq!(refused.code(), "target_not_signalable");
+        rig.worker().data(desk).on("vote", vote).start().await.unwrap();
+        let id = rig.submit("vote", &retries(retry_count)).await;
+        let stale = rig.until(letters.recv()).await.unwrap();
+        rig.settle().await;
+        assert_eq!(rig.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Delayed));
+        let refused = rig.until(rig.client.signal(&stale[0], "done").send()).await.unwrap_err();
+        assert_eq!(refused.code(), "target_not_signalable");
 
-    let issued = rig.until(letters.recv()).await.unwrap();
-    rig.until(rig.client.signal(&issued[1], "done").send()).await.unwrap();
-    assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), ["b"]);
+        let issued = rig.until(letters.recv()).await.unwrap();
+        rig.until(rig.client.signal(issued.last().unwrap(), "done").send()).await.unwrap();
+        assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), ["b"]);
+    }
 }
 
 #[tokio::test]
@@ -206,11 +208,11 @@ async fn a_hung_notification_does_not_hold_up_a_wait_that_has_ended() {
 }
 
 #[tokio::test]
-async fn a_wait_that_is_dropped_during_its_notification_closes_and_the_timeout_applies_again() {
+async fn a_wait_with_one_waitpoint_closes_if_it_is_dropped_during_its_notification() {
     let rig = Rig::start().await;
     let (desk, mut letters) = Desk::new();
     let vote = |desk: Data<Desk>, context: Context, steps: Steps| async move {
-        let wait = Wait::any_of(["ann", "ben"]).telling(|issued| hang_once(&desk, &context, issued));
+        let wait = Wait::any_of(["ann"]).telling(|issued| hang_once(&desk, &context, issued));
         tokio::select! {
             _ = steps.wait("vote", wait) => {}
             () = work_for(&context, 1) => {}
@@ -299,4 +301,89 @@ async fn a_wait_escalates_during_a_hung_notification_and_the_next_worker_still_n
     assert_eq!(rig.until(letters.recv()).await.unwrap(), issued);
     rig.until(rig.client.signal(&issued[0], "done").send()).await.unwrap();
     assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), ["ann"]);
+}
+
+#[tokio::test]
+async fn a_wait_with_several_waitpoints_suspends_even_if_it_is_dropped() {
+    for afterwards in ["step", "sleep", "work", "return"] {
+        let rig = Rig::start().await;
+        let (desk, mut letters) = Desk::new();
+        let vote = move |desk: Data<Desk>, context: Context, steps: Steps| async move {
+            let wait = Wait::any_of(["ann", "ben"]).telling(|issued| hang_once(&desk, &context, issued));
+            tokio::select! {
+                resumed = steps.wait("vote", wait) => return Ok(keys_of(resumed?)),
+                () = work_for(&context, 1) => {}
+            }
+            // The run has no quota slot from here on.
+            match afterwards {
+                "step" => steps.run("fallback", |_| desk.mail(Vec::new())).await?,
+                // tidy: sleep because the clock is the test's own
+                "sleep" => steps.sleep("later", Duration::from_secs(60)).await?,
+                "work" => work_for(&context, 20).await,
+                _ => {}
+            }
+            Ok::<_, HandlerError>(Json(Vec::new()))
+        };
+        rig.worker().data(desk).on("vote", vote).start().await.unwrap();
+        let id = rig.submit("vote", &plain()).await;
+        let issued = rig.until(letters.recv()).await.unwrap();
+
+        rig.pass(Duration::from_secs(2)).await;
+        assert_eq!(rig.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Suspended), "{afterwards}");
+        rig.until(rig.client.signal(&issued[1], "done").send()).await.unwrap();
+        assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), ["ben"]);
+        assert!(letters.try_recv().is_err(), "{afterwards}");
+    }
+}
+
+/// Returns the next version of [`worker`], which has another wait before the vote.
+fn worker_with_added_wait(rig: &Rig, desk: Desk) -> WorkerBuilder {
+    let steps = |Payload(keys): Payload<Vec<String>>, desk: Data<Desk>, steps: Steps| async move {
+        steps.wait("added", Wait::all_of(["ann"]).telling(|issued| desk.mail(issued))).await?;
+        let wait = Wait::all_of(keys).telling(|issued| desk.mail(issued));
+        Ok::<_, HandlerError>(keys_of(steps.wait("vote", wait).await?))
+    };
+    let waits = |Payload(keys): Payload<Vec<String>>, desk: Data<Desk>, mut waits: Waits| async move {
+        waits.wait("added", Wait::all_of(["ann"]).telling(|issued| desk.mail(issued))).await?;
+        let wait = Wait::all_of(keys).telling(|issued| desk.mail(issued));
+        Ok::<_, HandlerError>(keys_of(waits.wait("vote", wait).await?))
+    };
+    rig.worker().data(desk).on("steps", steps).on("waits", waits)
+}
+
+#[tokio::test]
+async fn signals_survive_a_deploy_that_adds_an_earlier_wait() {
+    for (kind, keys) in CASES {
+        for last_signal in ["before the added wait", "during it", "after it"] {
+            let rig = Rig::start().await;
+            let signal = async |to: &Issued| rig.until(rig.client.signal(to, "done").send()).await.unwrap();
+            let (desk, mut letters) = Desk::new();
+            let old_worker = worker(&rig, desk).start().await.unwrap();
+            let id = rig.client.submit_json(kind, &keys).await.unwrap().execution_id;
+            let issued = rig.until(letters.recv()).await.unwrap();
+            let (last, earlier) = issued.split_last().unwrap();
+            for waitpoint in earlier {
+                signal(waitpoint).await;
+            }
+            rig.until(old_worker.drain(Duration::from_secs(1))).await;
+
+            if last_signal == "before the added wait" {
+                signal(last).await;
+                rig.pass(Duration::from_secs(1)).await;
+            }
+            let (desk, mut letters) = Desk::new();
+            worker_with_added_wait(&rig, desk).start().await.unwrap();
+            let added = rig.until(letters.recv()).await.unwrap();
+            rig.settle().await;
+            if last_signal == "during it" {
+                signal(last).await;
+            }
+            signal(&added[0]).await;
+            if last_signal == "after it" {
+                assert_eq!(rig.until(letters.recv()).await.unwrap(), issued);
+                signal(last).await;
+            }
+            assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), keys, "{kind}, {last_signal}");
+        }
+    }
 }

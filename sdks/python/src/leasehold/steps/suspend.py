@@ -9,7 +9,7 @@ from uuid import uuid4
 from .._transport import is_outage
 from .._values import Encoded, Json, decode, encode
 from .._worker.lease import is_for_content
-from .._worker.outcome import later
+from .._worker.outcome import GIVE_BACK, later
 from .._worker.threads import invoke
 from ..errors import LeaseholdError, Permanent, Refused, Transient
 from ..wait import Resumed, Wait, Waitpoint, outcome_of
@@ -126,7 +126,7 @@ class Suspension:
         try:
             opened = (await self._send(request | {"notification": "started"}))["AlreadySatisfied"]
         except asyncio.CancelledError:
-            await self._close_cancelled(request)
+            await self._handle_cancellation(request, None)
             raise
         except Refused as refusal:
             if not is_for_content(refusal):
@@ -140,7 +140,7 @@ class Suspension:
             elif early_release := await self._notify_and_watch(opened, request):
                 return early_release
         except asyncio.CancelledError:
-            await self._close_cancelled(request)
+            await self._handle_cancellation(request, opened)
             raise
         except Exception:
             # A shutdown may have caused the failure. The next worker then continues with the same waitpoints.
@@ -151,8 +151,17 @@ class Suspension:
                 await self._send(request)
                 raise
             self._log_restart()
-            return await self._release(request | {"resume_policy": {"resume_delay_ms": RESTART_DELAY_MS}})
-        return await self._release(request | {"notification": "sent"})
+            return await self._finish(opened, request | {"resume_policy": {"resume_delay_ms": RESTART_DELAY_MS}})
+        return await self._finish(opened, request | {"notification": "sent"})
+
+    async def _finish(self, opened: Json, request: Json) -> Json | None:
+        """Makes the second call. A run that has freed its quota slot ends even if the handler cancels that call."""
+        try:
+            return await self._release(request)
+        except asyncio.CancelledError:
+            if opened["additional_waitpoints"]:
+                self._run.end(GIVE_BACK)
+            raise
 
     async def _notify_and_watch(self, opened: Json, request: Json) -> Json | None:
         """Notifies the senders. If the wait ends first, releases the lease so that another run can continue."""
@@ -193,11 +202,34 @@ class Suspension:
         has_timed_out = timeout_at and last["timeout_behavior"] != "escalate" and timeout_at <= lease.now()
         return bool(last.get("closed") or has_timed_out)
 
-    async def _close_cancelled(self, request: Json) -> None:
-        """Closes a wait that the handler has cancelled. After a shutdown it stays open for the next worker."""
-        lease = self._lease
-        if lease.reason or self._run.is_stopping() or isinstance(self._run.ending, Parked):
+    async def _handle_cancellation(self, request: Json, opened: Json | None) -> None:
+        """Finishes a wait that the handler has cancelled. After a shutdown it stays open for the next worker."""
+        lease, run = self._lease, self._run
+        if lease.reason or run.is_stopping() or isinstance(run.ending, Parked):
             return
+        if not (opened["additional_waitpoints"] if opened else request["waitpoints"][1:]):
+            await self._close(request)
+            return
+
+        # A wait with several waitpoints has freed the quota slot, so no other step may start in this run.
+        # If the execution is not suspended below, the next run continues the notification.
+        is_ending = run.ending is not None
+        run.end(GIVE_BACK)
+        if is_ending or not opened:
+            return
+        lease.log.warning(
+            "wait %r was cancelled during its notification; the execution waits anyway, so check that everyone was "
+            "notified, and use the wait's own timeout to limit it",
+            self._name,
+        )
+        try:
+            if await self._release(request | {"notification": "sent"}):
+                run.ending = Parked()
+        except LeaseholdError as error:
+            lease.log.warning("cannot suspend at wait %r, so its notification will run again: %s", self._name, error)
+
+    async def _close(self, request: Json) -> None:
+        lease = self._lease
         try:
             await self._send(request | {"notification": "failed"})
         except LeaseholdError as error:

@@ -1,0 +1,183 @@
+//! Tests a wait that is interrupted during its notification, after which new code starts another wait first.
+
+use super::fixture::{at, count};
+use crate::fixture::World;
+use crate::situation::complete_args;
+use leasehold_core::approval::personal_key;
+use leasehold_core::command::{CloseWaitpoint, GiveBack, GiveUp, Suspend};
+use leasehold_core::ids::{ExecutionId, WaitpointId};
+use leasehold_core::suspension::note::Note;
+use leasehold_core::suspension::note::Notification::{self, Sent, Started};
+use leasehold_core::suspension::{CountKind, WaitpointBinding};
+
+/// Returns the arguments of a step that waits for a signal at each of these waitpoints.
+fn wait(world: &mut World, id: ExecutionId, step: &str, keys: &[&str]) -> Suspend {
+    Suspend {
+        waitpoints: keys.iter().map(|key| world.fresh(key)).collect(),
+        resume_condition: count(keys.len() as u32, CountKind::DistinctWaitpoints, keys),
+        continuation_metadata_pointer: Some(step.into()),
+        ..world.suspend_args(id)
+    }
+}
+
+/// Calls `suspend`, and returns the waitpoints in the response.
+fn call(world: &mut World, wait: &Suspend, stage: Option<Notification>) -> Vec<WaitpointId> {
+    let mut note = Note::read(wait.continuation_metadata_pointer.as_deref());
+    note.notification = stage;
+    let outcome = world.run(Suspend { continuation_metadata_pointer: note.field(), ..wait.clone() }).unwrap();
+    let details = outcome.details();
+    [&details.primary].into_iter().chain(&details.additional_waitpoints).map(|issued| issued.waitpoint_id).collect()
+}
+
+fn claim(world: &mut World, id: ExecutionId) {
+    world.pass(1);
+    let args = world.take_args(id);
+    world.run(args).unwrap();
+    world.pass(1);
+}
+
+/// Starts a step's notification, and moves the execution to another worker. The wait times out 100 ms later.
+fn interrupt(world: &mut World, id: ExecutionId, step: &str, keys: &[&str]) -> Vec<WaitpointId> {
+    let args = Suspend { timeout_at: Some(world.now.plus(100)), ..wait(world, id, step, keys) };
+    let waitpoints = call(world, &args, Some(Started));
+    let mut give_back = GiveBack::new(id, world.execution(id).lease.as_ref().unwrap().fence());
+    give_back.started = true;
+    world.run(give_back).unwrap();
+    claim(world, id);
+    waitpoints
+}
+
+/// Runs a wait that the new code has added. `meanwhile` runs while the execution is suspended there.
+fn pass_added_wait(world: &mut World, id: ExecutionId, meanwhile: impl FnOnce(&mut World)) {
+    let added = wait(world, id, "added", &["ann"]);
+    let waitpoint = call(world, &added, None)[0];
+    meanwhile(world);
+    assert_eq!(world.vector(id).1, "suspended");
+    world.deliver(id, waitpoint, |_| {});
+    claim(world, id);
+}
+
+#[test]
+fn the_wait_keeps_its_waitpoints_and_votes_and_gets_a_new_timeout() {
+    for stages in [&[Some(Started), Some(Sent)][..], &[None]] {
+        let (mut world, id, _) = World::leased();
+        let keys = ["ann", "ben", "cleo"];
+        let waitpoints = interrupt(&mut world, id, "vote", &keys);
+        world.deliver(id, waitpoints[0], |_| {});
+        pass_added_wait(&mut world, id, |world| {
+            assert_eq!(world.deliver(id, waitpoints[1], |_| {}).1, "appended_to_waitpoint");
+            world.pass(200);
+            let late = world.approval_args(id, waitpoints[2], "approved");
+            assert_eq!(world.run(late).unwrap_err().code(), "waitpoint_closed");
+        });
+
+        let again = Suspend { timeout_at: at(1000), ..wait(&mut world, id, "vote", &keys) };
+        for stage in stages {
+            assert_eq!(call(&mut world, &again, *stage), waitpoints);
+        }
+        assert_eq!(world.find_waits(id).unwrap().due_at(), at(1000));
+        assert_eq!(world.deliver(id, waitpoints[2], |_| {}).1, "resume_condition_satisfied");
+        assert_eq!((world.vector(id).1, world.suspension(id).observed().len()), ("resumable", 3));
+    }
+}
+
+#[test]
+fn the_wait_keeps_an_outcome_that_arrives_just_before_or_during_the_added_wait() {
+    for is_early in [true, false] {
+        let (mut world, id, _) = World::leased();
+        let waitpoint = interrupt(&mut world, id, "vote", &["ann"])[0];
+        let mut vote = is_early.then(|| world.deliver(id, waitpoint, |_| {}).0);
+        pass_added_wait(&mut world, id, |world| {
+            vote.get_or_insert_with(|| world.deliver(id, waitpoint, |_| {}).0);
+        });
+
+        let again = wait(&mut world, id, "vote", &["ann"]);
+        call(&mut world, &again, Some(Started));
+        call(&mut world, &again, Some(Sent));
+        assert_eq!(world.vector(id).1, "active");
+        assert_eq!(Some(world.suspension(id).observed()[0].signal_id), vote);
+
+        // The worker has received that outcome, so a later wait with the same pointer is a new one.
+        pass_added_wait(&mut world, id, |_| {});
+        let later = wait(&mut world, id, "vote", &["ann"]);
+        assert_ne!(call(&mut world, &later, None), [waitpoint]);
+    }
+}
+
+#[test]
+fn an_older_worker_gets_the_single_waitpoint() {
+    let (mut world, id, _) = World::leased();
+    let waitpoint_id = interrupt(&mut world, id, "vote", &["vote"])[0];
+    pass_added_wait(&mut world, id, |_| {});
+
+    assert_eq!(world.create_waitpoint(id, "vote").waitpoint_id, waitpoint_id);
+    let waitpoints = vec![WaitpointBinding::UsePending { waitpoint_id }];
+    let again = Suspend { waitpoints, ..wait(&mut world, id, "vote", &["vote"]) };
+    call(&mut world, &again, None);
+    world.deliver(id, waitpoint_id, |_| {});
+    assert_eq!(world.vector(id).1, "resumable");
+}
+
+#[test]
+fn a_person_cannot_vote_twice_during_the_added_wait() {
+    let (mut world, id, _) = World::leased();
+    let waitpoints = interrupt(&mut world, id, "vote", &["first", "second"]);
+    pass_added_wait(&mut world, id, |world| {
+        let accepted = waitpoints.iter().map(|waitpoint| {
+            let mut vote = world.approval_args(id, *waitpoint, "approved");
+            vote.source_identity = "ann".into();
+            vote.idempotency_suffix = personal_key("ann");
+            world.run(vote).is_ok()
+        });
+        assert_eq!(accepted.collect::<Vec<_>>(), [true, false]);
+    });
+}
+
+#[test]
+fn only_the_latest_eight_waits_stay_open_and_only_until_the_execution_finishes() {
+    let (mut world, id, _) = World::leased();
+    let waitpoints: Vec<_> = (0..9).map(|step| interrupt(&mut world, id, &step.to_string(), &["ann"])[0]).collect();
+    pass_added_wait(&mut world, id, |_| {});
+    let open = |world: &World| -> Vec<_> {
+        waitpoints.iter().copied().filter(|waitpoint| world.waitpoint(*waitpoint).is_open()).collect()
+    };
+    assert_eq!(open(&world), waitpoints[1..]);
+
+    world.run(complete_args(id, world.fence(id))).unwrap();
+    assert_eq!(open(&world), []);
+}
+
+#[test]
+fn an_older_worker_that_has_lost_its_lease_cannot_close_the_waitpoint_of_its_successor() {
+    let (mut world, execution_id, _) = World::leased();
+    let waitpoint_id = interrupt(&mut world, execution_id, "vote", &["vote"])[0];
+    world.run(CloseWaitpoint { execution_id, waitpoint_id, because: GiveUp::Abandonment }).unwrap();
+    assert_eq!(world.deliver(execution_id, waitpoint_id, |_| {}).1, "resume_condition_satisfied");
+}
+
+#[test]
+fn an_older_rust_worker_continues_the_wait_unless_its_pointer_is_encrypted() {
+    let encrypted = |data: &str| format!(r#"{{"$leasehold":{{"codec":"aes","data":"{data}"}}}}"#);
+    for (before, after, is_recognised) in [
+        (r#"{"step":"vote"}"#.to_owned(), r#"{"step":"vote","kept":{"added":1}}"#.to_owned(), true),
+        (encrypted("AA"), encrypted("BB"), false),
+    ] {
+        let (mut world, id, _) = World::leased();
+        let waitpoints = interrupt(&mut world, id, &before, &["ann", "ben"]);
+        pass_added_wait(&mut world, id, |_| {});
+
+        let again = wait(&mut world, id, &after, &["ann", "ben"]);
+        assert_eq!(call(&mut world, &again, None) == waitpoints, is_recognised);
+        assert_eq!(world.waitpoint(waitpoints[0]).is_open(), is_recognised);
+        assert_eq!(world.suspension(id).note().pointer, Some(&*after));
+    }
+}
+
+#[test]
+fn a_restart_of_the_workflow_closes_the_wait() {
+    let (mut world, id, _) = World::leased();
+    let waitpoint = interrupt(&mut world, id, "vote", &["ann"])[0];
+    pass_added_wait(&mut world, id, |_| {});
+    world.write(id, [serde_json::json!({"kind": "forget", "floor": 1})]);
+    assert!(!world.waitpoint(waitpoint).is_open());
+}
