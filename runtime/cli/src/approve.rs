@@ -77,7 +77,7 @@ impl ApproveArgs {
 
 const fn effect(answer: &SignalOutcome) -> &'static str {
     match answer {
-        SignalOutcome::Accepted { effect: SignalEffect::ResumeConditionSatisfied, .. } => "the execution continues",
+        SignalOutcome::Accepted { effect: SignalEffect::ResumeConditionSatisfied, .. } => "this vote ends the wait",
         SignalOutcome::Accepted { effect: SignalEffect::AppendedToWaitpoint, .. } => "the execution needs more votes",
         SignalOutcome::Accepted { effect: SignalEffect::BufferedForPendingWaitpoint, .. } => {
             "the vote is stored until the execution starts waiting"

@@ -51,7 +51,9 @@ impl Suspension {
     }
 }
 
-/// Returns the only waitpoint of an interrupted or postponed wait, if it is open and has this key.
+/// Returns the only waitpoint of an interrupted or postponed wait, if it has this key.
+///
+/// The wait may have ended already. The worker notifies anyway, and the other service must see the same id again.
 pub(super) fn waitpoint(
     view: &mut View<'_>,
     waits: &Waits,
@@ -61,9 +63,7 @@ pub(super) fn waitpoint(
     let postponed = held.execution.postponed_waits()?;
     let mut candidates = waits.inherited_by(&held.lease).into_iter().chain(&postponed);
     Ok(candidates.find_map(|suspension| match &suspension.waitpoints[..] {
-        [only] if suspension.is_open() && &*only.waitpoint_key == key => {
-            view.waitpoint(waits.execution_id, only.waitpoint_id)
-        }
+        [only] if &*only.waitpoint_key == key => view.waitpoint(waits.execution_id, only.waitpoint_id),
         _ => None,
     }))
 }
@@ -74,7 +74,7 @@ pub(super) fn is_repeated(waits: &Waits, lease: &Lease, bindings: &[WaitpointBin
     let is_same_step = waits.inherited_by(lease).is_some() && suspension.is_of_step(pointer);
 
     if let [WaitpointBinding::UsePending { waitpoint_id }] = bindings {
-        // If the wait ended just before `create_waitpoint`, the worker got a new waitpoint.
+        // If new code has changed the key, the worker got a new waitpoint.
         suspension.primary().is_some_and(|primary| primary.waitpoint_id == *waitpoint_id)
             || (is_same_step && !suspension.is_open())
     } else {

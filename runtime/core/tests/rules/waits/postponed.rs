@@ -119,6 +119,24 @@ fn an_older_worker_gets_the_single_waitpoint() {
 }
 
 #[test]
+fn an_older_worker_gets_the_same_waitpoint_even_if_the_wait_has_ended() {
+    for is_postponed in [true, false] {
+        let (mut world, id, _) = World::leased();
+        let waitpoint_id = interrupt(&mut world, id, "vote", &["vote"])[0];
+        let (vote, _) = world.deliver(id, waitpoint_id, |_| {});
+        if is_postponed {
+            pass_added_wait(&mut world, id, |_| {});
+        }
+
+        assert_eq!(world.create_waitpoint(id, "vote").waitpoint_id, waitpoint_id);
+        let waitpoints = vec![WaitpointBinding::UsePending { waitpoint_id }];
+        let again = Suspend { waitpoints, ..wait(&mut world, id, "vote", &["vote"]) };
+        call(&mut world, &again, None);
+        assert_eq!((world.vector(id).1, world.suspension(id).observed()[0].signal_id), ("active", vote));
+    }
+}
+
+#[test]
 fn a_person_cannot_vote_twice_during_the_added_wait() {
     let (mut world, id, _) = World::leased();
     let waitpoints = interrupt(&mut world, id, "vote", &["first", "second"]);

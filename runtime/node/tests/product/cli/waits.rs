@@ -101,7 +101,7 @@ async fn a_vote_says_what_it_has_done() {
     let server = Server::start().await;
     let (id, waitpoint, _) = suspended(&server).await;
     let vote = ["approve", &id, &waitpoint, "--by", "ann"];
-    server.run(&vote).await.says(0, "approved by ann; the execution continues");
+    server.run(&vote).await.says(0, "approved by ann; this vote ends the wait");
     server.run(&vote).await.says(0, "only the earlier vote counts");
 }
 

@@ -218,9 +218,10 @@ class Suspension:
         if is_ending or not opened:
             return
         lease.log.warning(
-            "wait %r was cancelled during its notification; the execution waits anyway, so check that everyone was "
-            "notified, and use the wait's own timeout to limit it",
+            "wait %r in %s was cancelled during its notification; the execution waits anyway, so check that everyone "
+            "was notified, and use the wait's own timeout to limit it",
             self._name,
+            lease.id,
         )
         try:
             if await self._release(request | {"notification": "sent"}):
