@@ -10,7 +10,7 @@ from decimal import Decimal
 from uuid import UUID, uuid4
 
 import pytest
-from conftest import PATIENCE, start
+from conftest import PATIENCE, eventually, start
 from pydantic import BaseModel, Field
 
 from leasehold import Delay, ExecutionFailed, Interrupted, Permanent, StepFailed, Task, Wait
@@ -202,17 +202,23 @@ def test_a_wait_tells_of_its_waitpoints_and_begins_anew_if_that_fails(leasehold,
 
 
 def test_many_children_wake_their_parent_once(leasehold):
-    square, runs = Task("square", int, int), []
+    square, runs, parked = Task("square", int, int), [], threading.Event()
 
     async def handler(steps):
         runs.append(1)
         return sum(await steps.all([steps.spawn(("child", n), square, n) for n in range(200)]))
 
     async def child(number):
+        # The parent would not park at all if every child finished first.
+        if number == 199:
+            assert await asyncio.to_thread(parked.wait, PATIENCE)
         return number * number
 
     leasehold.stub(square, child)
-    assert (start(leasehold, handler).result(), len(runs)) == (sum(n * n for n in range(200)), 2)
+    run = start(leasehold, handler)
+    eventually(lambda: run.status()["public_state"] in ("delayed", "waiting_children"))
+    parked.set()
+    assert (run.result(), len(runs)) == (sum(n * n for n in range(200)), 2)
 
 
 def test_a_sleep_for_the_time_left_wakes_and_every_overdue_wait_ends(leasehold):
