@@ -17,6 +17,8 @@ use std::collections::BTreeMap;
 const WITH_UNREAD_BYTES_MAX: usize = 10 * 1024;
 
 /// The contents of a suspension's continuation pointer.
+///
+/// Add any new field to the core's `WaitsPointer` too, or the engine will no longer recognise the step.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Pointer {
     /// The step that suspended.

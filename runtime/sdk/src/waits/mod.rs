@@ -41,7 +41,7 @@
 //! that was just resumed returns what resumed it, and the next one suspends.
 //! [`Waits::wait`] keeps all that its signals brought; where that is much,
 //! [`Waits::step`] keeps what a closure makes of it. Renaming a step makes
-//! executions that wait at it wait anew under the new name. If new code adds a
+//! executions that wait at it ask again under the new name. If new code adds a
 //! wait before the one that has just ended, the pointer also carries that result
 //! until the handler reaches it. That needs the pointer to stay within 10 KiB:
 //! otherwise the worker logs a warning, and the original wait asks again.
