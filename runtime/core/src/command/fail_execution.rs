@@ -153,10 +153,7 @@ pub(super) fn schedule_retry(
     });
     leasing::release(view, next, "failed_retry_scheduled", context.now);
     super::waiting::abandon_before_retry(view, next, context.now);
-    // A workflow's retry keeps its earlier waits, and so also its postponed ones.
-    if !next.has_journal() {
-        super::postponed_waits::discard(view, next, context.now);
-    }
+    super::postponed_waits::before_retry(view, next, context.now);
 
     next.retry_count += 1;
     next.delay_until = Some(delay_until);

@@ -6,7 +6,7 @@
 use super::fencing::Held;
 use super::leasing;
 use crate::error::EngineError;
-use crate::record::{Attempt, AttemptTimeout, Execution, Lease, ResumeTrigger, Suspension, Waitpoint, Waits};
+use crate::record::{Attempt, AttemptTimeout, Execution, ResumeTrigger, Suspension, Waitpoint, Waits};
 use crate::state::{DelayReason, Park};
 use crate::suspension::WaitpointBinding;
 use crate::time::TimestampMs;
@@ -14,12 +14,22 @@ use crate::view::View;
 use serde::de::IgnoredAny;
 use std::sync::Arc;
 
+impl Held {
+    /// Returns the time of the claim, for comparing with later events.
+    ///
+    /// A clock jump moves the lease's times, but not those of the execution or its suspension. An event may have been
+    /// timed by either clock, so this is the earlier of the claim's two times.
+    pub(super) fn claimed_at(&self) -> TimestampMs {
+        self.lease.acquired_at.min(self.execution.last_transition_at)
+    }
+}
+
 impl Waits {
     /// Returns the suspension that was open, with its notification unfinished, when this lease began.
-    fn inherited_by(&self, lease: &Lease) -> Option<&Suspension> {
+    fn inherited_by(&self, held: &Held) -> Option<&Suspension> {
         let current = self.current.as_ref().filter(|current| current.is_notifying())?;
-        let was_open = current.is_open() || current.outcome_at().is_some_and(|at| at > lease.acquired_at);
-        (was_open && current.created_at <= lease.acquired_at).then_some(current)
+        let was_open = current.is_open() || current.outcome_at().is_some_and(|at| at > held.claimed_at());
+        (was_open && current.created_at <= held.execution.last_transition_at).then_some(current)
     }
 }
 
@@ -61,7 +71,7 @@ pub(super) fn waitpoint(
     key: &str,
 ) -> Result<Option<Arc<Waitpoint>>, EngineError> {
     let postponed = held.execution.postponed_waits()?;
-    let mut candidates = waits.inherited_by(&held.lease).into_iter().chain(&postponed);
+    let mut candidates = waits.inherited_by(held).into_iter().chain(&postponed);
     Ok(candidates.find_map(|suspension| match &suspension.waitpoints[..] {
         [only] if &*only.waitpoint_key == key => view.waitpoint(waits.execution_id, only.waitpoint_id),
         _ => None,
@@ -69,9 +79,9 @@ pub(super) fn waitpoint(
 }
 
 /// Returns true if a one-call `suspend` repeats the interrupted wait or uses its waitpoint.
-pub(super) fn is_repeated(waits: &Waits, lease: &Lease, bindings: &[WaitpointBinding], pointer: Option<&str>) -> bool {
+pub(super) fn is_repeated(waits: &Waits, held: &Held, bindings: &[WaitpointBinding], pointer: Option<&str>) -> bool {
     let Some(suspension) = waits.current.as_ref().filter(|current| current.is_notifying()) else { return false };
-    let is_same_step = waits.inherited_by(lease).is_some() && suspension.is_of_step(pointer);
+    let is_same_step = waits.inherited_by(held).is_some() && suspension.is_of_step(pointer);
 
     if let [WaitpointBinding::UsePending { waitpoint_id }] = bindings {
         // If new code has changed the key, the worker got a new waitpoint.

@@ -310,7 +310,7 @@ impl Suspend {
         waits: &mut Waits,
         now: TimestampMs,
     ) -> Result<SuspendOutcome, EngineError> {
-        let is_interrupted = interrupted_wait::is_repeated(waits, &held.lease, &self.waitpoints, self.pointer())
+        let is_interrupted = interrupted_wait::is_repeated(waits, held, &self.waitpoints, self.pointer())
             || self.switch_wait(view, held, waits, now)?;
         if is_interrupted && let Some(interrupted) = &waits.current {
             let second_call = Self { suspension_id: interrupted.suspension_id, ..self.clone() };

@@ -32,7 +32,7 @@ impl Suspend {
         if is_new {
             // The call that closes a cancelled wait may arrive after the next wait has started.
             let keeps_lease = notification == Notification::Failed && self.resume_policy.resume_delay_ms.is_none();
-            let is_later = |current: &Suspension| current.created_at >= held.lease.acquired_at;
+            let is_later = |current: &Suspension| current.created_at >= held.claimed_at();
             if keeps_lease && waits.current.as_ref().is_some_and(is_later) {
                 return Err(ContentionKind::WaitpointNotFound.into());
             }

@@ -5,7 +5,7 @@ use crate::command::fencing::Held;
 use crate::command::postponed_waits::{PostponedWaits, discard};
 use crate::command::waiting::{abandon_suspension, check_open_waitpoints};
 use crate::error::EngineError;
-use crate::record::{Execution, Lease, Suspension, Waitpoint, Waits};
+use crate::record::{Execution, Suspension, Waitpoint, Waits};
 use crate::suspension::WaitpointBinding;
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -26,7 +26,7 @@ impl Suspend {
         let mut postponed = PostponedWaits::of(&held.execution)?;
         let own = postponed.0.iter().position(|wait| self.continues(wait)).map(|index| postponed.0.remove(index));
 
-        let must_postpone = waits.current.as_ref().is_some_and(|current| self.postpones(current, &held.lease));
+        let must_postpone = waits.current.as_ref().is_some_and(|current| self.postpones(current, held));
         if must_postpone {
             postponed.add_current(view, waits, now);
         } else {
@@ -47,10 +47,10 @@ impl Suspend {
     }
 
     /// Returns true if the current wait is unfinished, and the handler may still come back to it.
-    fn postpones(&self, current: &Suspension, lease: &Lease) -> bool {
+    fn postpones(&self, current: &Suspension, held: &Held) -> bool {
         let is_other_step = current.note().pointer.is_some() && !current.is_of_step(self.pointer());
         // The worker has seen, and saved, any outcome from before its claim.
-        let is_unread = current.is_open() || current.outcome_at().is_some_and(|at| at >= lease.acquired_at);
+        let is_unread = current.is_open() || current.outcome_at().is_some_and(|at| at >= held.claimed_at());
         current.is_notifying() && is_unread && is_other_step
     }
 

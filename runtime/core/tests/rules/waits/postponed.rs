@@ -2,9 +2,9 @@
 
 use super::fixture::{at, count};
 use crate::fixture::World;
-use crate::situation::complete_args;
+use crate::situation::{complete_args, fail_args};
 use leasehold_core::approval::personal_key;
-use leasehold_core::command::{CloseWaitpoint, GiveBack, GiveUp, Suspend};
+use leasehold_core::command::{CloseWaitpoint, GiveBack, GiveUp, PromoteDelayed, Rebase, Suspend};
 use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::suspension::note::Note;
 use leasehold_core::suspension::note::Notification::{self, Sent, Started};
@@ -198,4 +198,50 @@ fn a_restart_of_the_workflow_closes_the_wait() {
     pass_added_wait(&mut world, id, |_| {});
     world.write(id, [serde_json::json!({"kind": "forget", "floor": 1})]);
     assert!(!world.waitpoint(waitpoint).is_open());
+}
+
+#[test]
+fn a_retry_before_the_first_stored_step_keeps_the_wait_of_a_workflow() {
+    let step_key = "8c1f6a52-3b7e-5d40-9a26-0e5f4c7b1d93";
+    for (pointer, is_workflow) in [(step_key, true), (r#"{"step":"vote"}"#, false)] {
+        let mut world = World::keyed();
+        let policy = r#"{"retry_policy":{"max_retries":1,"backoff":{"type":"fixed","delay_ms":1}}}"#;
+        let id = world.create_with_policy(policy);
+        claim(&mut world, id);
+        let waitpoints = interrupt(&mut world, id, pointer, &["ann", "ben"]);
+        world.deliver(id, waitpoints[0], |_| {});
+        pass_added_wait(&mut world, id, |_| {});
+
+        world.run(fail_args(id, world.fence(id))).unwrap();
+        world.pass(1);
+        world.run(PromoteDelayed { execution_id: id }).unwrap();
+        claim(&mut world, id);
+
+        let again = wait(&mut world, id, pointer, &["ann", "ben"]);
+        let second = call(&mut world, &again, Some(Started))[1];
+        call(&mut world, &again, Some(Sent));
+        assert_eq!(world.waitpoint(waitpoints[1]).is_open(), is_workflow);
+        world.deliver(id, second, |_| {});
+        assert_eq!(world.vector(id).1, if is_workflow { "resumable" } else { "suspended" });
+    }
+}
+
+#[test]
+fn the_deciding_vote_survives_a_clock_jump_after_the_claim() {
+    for is_postponed in [true, false] {
+        let (mut world, id, _) = World::leased();
+        let waitpoint_id = interrupt(&mut world, id, "vote", &["vote"])[0];
+        let (vote, _) = world.deliver(id, waitpoint_id, |_| {});
+        world.pass(3_600_000);
+        world.run(Rebase { execution_id: id, by_ms: 3_600_000 }).unwrap();
+        if is_postponed {
+            pass_added_wait(&mut world, id, |_| {});
+        }
+
+        assert_eq!(world.create_waitpoint(id, "vote").waitpoint_id, waitpoint_id);
+        let waitpoints = vec![WaitpointBinding::UsePending { waitpoint_id }];
+        let again = Suspend { waitpoints, ..wait(&mut world, id, "vote", &["vote"]) };
+        call(&mut world, &again, None);
+        assert_eq!((world.vector(id).1, world.suspension(id).observed()[0].signal_id), ("active", vote));
+    }
 }
