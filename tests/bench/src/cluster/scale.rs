@@ -119,7 +119,10 @@ async fn drain(data: &Data, count: usize, executions: usize, slots: u32) -> Benc
     let (handler, all_started) = counting_handler(executions);
     let (began, cpu, mut workers) = (time::now(), machine::cpu_seconds()?, Vec::new());
     for node in &nodes {
-        workers.push(node.worker("bench").slots(slots).on(KIND, handler.clone()).start().await?);
+        let worker = node.worker("bench").slots(slots);
+        // Prefetching would hide the slow commits, and make the shared cores the bottleneck again.
+        let worker = if matches!(data, Data::Memory(_)) { worker.prefetch(0) } else { worker };
+        workers.push(worker.on(KIND, handler.clone()).start().await?);
     }
     tokio::time::timeout(MOST, all_started.notified()).await?;
     futures::future::join_all(workers.iter().map(|worker| worker.drain(MOST))).await;
