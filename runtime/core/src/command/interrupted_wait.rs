@@ -29,6 +29,7 @@ impl Waits {
     fn inherited_by(&self, held: &Held) -> Option<&Suspension> {
         let current = self.current.as_ref().filter(|current| current.is_notifying())?;
         let was_open = current.is_open() || current.outcome_at().is_some_and(|at| at > held.claimed_at());
+        // The suspension precedes any clock jump during this lease, so compare it with the unadjusted claim time.
         (was_open && current.created_at <= held.execution.last_transition_at).then_some(current)
     }
 }
