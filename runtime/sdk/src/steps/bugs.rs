@@ -17,6 +17,7 @@ impl State {
 
     /// Queues the entries that let the steps go on which were dropped only because of these failed steps.
     pub fn resume_siblings(&mut self, failed: &[String]) {
+        let failed = self.without_handled(failed.iter().cloned().collect());
         let siblings = self.dropped.iter().filter(|step| step.cause.as_ref().is_some_and(|name| failed.contains(name)));
         let given_up = siblings.filter_map(|step| self.journal.given_up.get(&step.name));
         self.queue.extend(given_up.map(|given_up| lift_entry(given_up.seq)));
@@ -25,6 +26,7 @@ impl State {
     /// Returns the entries that forget the bugs of a run. Other failures stay, and so does the timeout of a `receive`.
     pub fn forget_bugs(&self, failed: Vec<String>) -> Vec<NewEntry> {
         let undelivered = self.dropped.iter().map(|step| step.name.to_string());
-        forget_entries(failed.into_iter().chain(undelivered).filter(|name| self.journal.bugs.contains(name)).collect())
+        let bugs = failed.into_iter().chain(undelivered).filter(|name| self.journal.bugs.contains(name));
+        forget_entries(self.without_handled(bugs.collect()))
     }
 }

@@ -93,8 +93,7 @@ impl State {
         if !self.queue.is_empty() || self.needs().any(|need| self.dead_end(need).is_none()) {
             return;
         }
-        let is_uncalled = |name: &str| !self.named.contains(name) && name != DEFAULTS && !name.starts_with(SAVED_WAIT);
-        let fallback = self.journal.last_step_among(is_uncalled);
+        let fallback = self.last_uncalled_step();
         let pending = self.needs().filter_map(|need| match need {
             Need::GivenUp(name, _) => self.journal.given_up.get(name),
             _ => None,
@@ -103,9 +102,23 @@ impl State {
         self.queue.extend(self.lifted.iter().copied().map(lift_entry));
     }
 
+    /// Returns the `seq` of the last stored step that this run has not called, or 0.
+    fn last_uncalled_step(&self) -> u64 {
+        let is_uncalled = |name: &str| !self.named.contains(name) && name != DEFAULTS && !name.starts_with(SAVED_WAIT);
+        self.journal.last_step_among(is_uncalled)
+    }
+
+    /// Removes the failures after which an earlier run has stored a fallback step. Repeating one could run both paths.
+    pub fn without_handled(&self, mut failed: BTreeSet<String>) -> BTreeSet<String> {
+        let fallback = self.last_uncalled_step();
+        let seq_of = |name: &str| self.journal.ended_by(name).or_else(|| Some(self.journal.record(name)?.seq));
+        failed.retain(|name| seq_of(name).is_none_or(|seq| seq >= fallback));
+        failed
+    }
+
     /// Queues the entries that make a replay run these failed steps again, and the steps that they have cut off.
     pub fn forget(&mut self, names: Vec<String>) {
-        let (journal, mut names) = (&self.journal, BTreeSet::from_iter(names));
+        let (journal, mut names) = (&self.journal, self.without_handled(BTreeSet::from_iter(names)));
         let mut lifted = BTreeSet::new();
         for Dropped { name, cause } in &self.dropped {
             let seq = journal.given_up.get(name).map(|given_up| given_up.seq);
@@ -117,6 +130,7 @@ impl State {
                 }
             }
         }
+        let mut names = self.without_handled(names);
         names.retain(|name| {
             let Some(given_up) = journal.given_up.get(name.as_str()) else { return true };
             lifted.insert(given_up.seq);

@@ -4,6 +4,7 @@
 // lets any worker park for it after a crash. The parking write forgets it, so the next run tries the step again.
 import { Permanent, StepFailed, Transient } from "../core/errors.js";
 import { isError } from "../worker/outcome.js";
+import { isInternal } from "./journal.js";
 import type { NewEntry, State } from "./state.js";
 
 const FORGET_NAMES_MAX = 256;
@@ -44,6 +45,16 @@ export function withUndelivered({ order, unraised }: State, names: string[]): Se
   return new Set([...names, ...unraised, ...order.pending.flatMap(({ forgets }) => forgets ?? [])]);
 }
 
+/** Removes the failures after which an earlier run has stored a fallback step. Repeating one could run both paths. */
+export function withoutHandled({ journal, named }: State, failed: Set<string>): Set<string> {
+  let fallback = 0;
+  for (const [name, { seq }] of journal.steps) {
+    if (!named.has(name) && !isInternal(name)) fallback = Math.max(fallback, seq);
+  }
+  const seqOf = (name: string): number => journal.endedBy(name) ?? journal.steps.get(name)?.seq ?? Infinity;
+  return new Set([...failed].filter((name) => seqOf(name) >= fallback));
+}
+
 /** Returns the entries that make these steps run again. */
 export function forgetEntries(steps: Iterable<string>): NewEntry[] {
   const names = [...steps].sort();
@@ -54,5 +65,6 @@ export function forgetEntries(steps: Iterable<string>): NewEntry[] {
 
 /** Returns the entries that forget the bugs of a run. Other failures stay, and so does the timeout of a `receive`. */
 export function forgetBugs(state: State, failed: string[]): NewEntry[] {
-  return forgetEntries([...withUndelivered(state, failed)].filter((name) => state.journal.hasBug(name)));
+  const unhandled = withoutHandled(state, withUndelivered(state, failed));
+  return forgetEntries([...unhandled].filter((name) => state.journal.hasBug(name)));
 }

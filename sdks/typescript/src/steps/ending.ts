@@ -2,7 +2,7 @@
 import type { Encoded } from "../core/codec.js";
 import { StepFailed } from "../core/errors.js";
 import { type Failure, outcomeOf, PAYLOAD_DECODE } from "../worker/outcome.js";
-import { forgetEntries, isDeliberate, isUncaughtStepBug, leaves, withUndelivered } from "./bugs.js";
+import { forgetEntries, isDeliberate, isUncaughtStepBug, leaves, withoutHandled, withUndelivered } from "./bugs.js";
 import type { State } from "./state.js";
 
 /** Makes the end of the handler, or an unhandled rejection, the end of the run. */
@@ -60,7 +60,7 @@ function isLast({ lease: { task } }: State, { category }: Failure): boolean {
 /** Queues what makes a later run repeat the failed steps that the handler has raised, or has not got to see. */
 export function forgetFailures(state: State): void {
   const { steps, givenUp } = state.journal;
-  const failed = withUndelivered(state, state.raised!);
+  const failed = withoutHandled(state, withUndelivered(state, state.raised!));
   state.raised = undefined;
   for (const [name, { seq, error }] of givenUp) {
     const hasFallback = error

@@ -40,6 +40,10 @@ export const INNER = "leasehold.inner/";
 /** Names the entry that keeps the unstable defaults of an actor's state for the later runs of a message. */
 export const DEFAULTS = "leasehold.defaults";
 
+/** Returns true for the name of an entry that the SDK writes for itself, and that no handler calls as a step. */
+export const isInternal = (name: string): boolean =>
+  name === DEFAULTS || name.startsWith(SAVED_WAIT) || name.startsWith(INNER);
+
 /** Begins the stored reason of a step's final error if that may park the execution. Handlers do not see it. */
 export const BUG_PREFIX = "[programming error] ";
 

@@ -6,7 +6,7 @@
 // A failure waits for running bodies. An earlier attempt may have been lost in that wait, so shielded bodies start
 // before a failure that it has left. Their results lie behind that failure, which thus keeps its place in a race.
 import { clearTimeout, nextTick, setTimeout } from "../core/timers.js";
-import { comparePlaces, DEFAULTS, INNER, type Place, SAVED_WAIT } from "./journal.js";
+import { comparePlaces, isInternal, type Place } from "./journal.js";
 import type { State } from "./state.js";
 
 /** The longest time for which a run waits for something that it cannot bring about, before it goes on or parks. */
@@ -77,7 +77,7 @@ export class Order {
   passedOver(seq = this.#reached): string | undefined {
     const { journal, named } = this.state;
     for (; this.#name !== undefined; this.#name = this.#names.next().value) {
-      const isNoStep = this.#name === DEFAULTS || this.#name.startsWith(SAVED_WAIT) || this.#name.startsWith(INNER);
+      const isNoStep = isInternal(this.#name);
       const step = isNoStep || named.has(this.#name) ? undefined : journal.steps.get(this.#name);
       if (step?.kind === "result") return step.seq < seq ? this.#name : undefined;
     }

@@ -126,13 +126,17 @@ class Outcomes:
 
         Call it when nothing else can move. A step that this run has called meanwhile is no fallback for them.
         """
-        run, records = self._run, self._journal.records
-        uncalled = (name for name in records.keys() - run.named if not name.startswith((EARLIER_WAIT, DEFAULTS, INNER)))
-        fallback = max((records[name].seq for name in uncalled), default=0)
+        fallback = self._last_uncalled_step()
         lifted = sorted(seq for seq in self.pending.values() if seq > fallback)
         for seq in lifted:
-            run.write(Entry({"kind": "forget", "of": seq}))
+            self._run.write(Entry({"kind": "forget", "of": seq}))
         return bool(lifted)
+
+    def _last_uncalled_step(self) -> int:
+        """Returns the `seq` of the last stored step that this run has not called, or 0."""
+        run, records = self._run, self._journal.records
+        uncalled = (name for name in records.keys() - run.named if not name.startswith((EARLIER_WAIT, DEFAULTS, INNER)))
+        return max((records[name].seq for name in uncalled), default=0)
 
     def give_up(self, name: str) -> None:
         """Notes that the handler goes on without a step. It is stored only if another step follows."""
@@ -185,7 +189,12 @@ class Outcomes:
     def fail(self, raised: list[str]) -> None:
         """Notes the steps that have failed the handler."""
         if not self._run.ending:
-            self._fatal = {*self.failed, *raised}
+            self._fatal = self._without_handled({*self.failed, *raised})
+
+    def _without_handled(self, failed: set[str]) -> set[str]:
+        """Removes the failures after which an earlier run has stored a fallback. Repeating one could run both paths."""
+        fallback, records = self._last_uncalled_step(), self._journal.records
+        return {name for name in failed if not (one := records.get(name)) or (one.ended_by or one.seq) >= fallback}
 
     def forgettings(self) -> list[Entry]:
         """Returns once, when all else is stored, the entries that make a retry or a replay run those steps again."""
@@ -194,6 +203,7 @@ class Outcomes:
             return []
         records, given_up = self._journal.records, self._journal.given_up
         unseen = {name for name in self._undelivered if name in records and records[name].failure}
+        unseen = self._without_handled(unseen)
         void = fatal | unseen | given_up.keys()
         acted = max((record.seq for name, record in records.items() if name not in void), default=0)
         # A step stays given up if a fallback has acted, so that the next run takes the same path.
@@ -215,15 +225,17 @@ class Outcomes:
 
     def resume_siblings(self, bug: StepBug) -> list[Entry]:
         """Returns the entries that let the steps go on which were cancelled only because of this bug."""
+        failed = self._without_handled(set(bug.failed))
         return [
             Entry({"kind": "forget", "of": one.seq})
             for name, one in self._journal.given_up.items()
-            if bug.failed.intersection(self._causes.get(name, ()))
+            if failed.intersection(self._causes.get(name, ()))
         ]
 
     def forget_bugs(self, bug: StepBug) -> list[Entry]:
         """Returns the entries that forget this run's bugs. Other failures stay, as does the timeout of a `receive`."""
-        return _forget_entries(filter(self._journal.has_bug, bug.failed.union(self._undelivered)))
+        failed = self._without_handled({*bug.failed, *self._undelivered})
+        return _forget_entries(filter(self._journal.has_bug, failed))
 
     def log_leftovers(self) -> None:
         """Names the effects and messages that a completed handler has not seen."""
