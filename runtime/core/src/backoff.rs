@@ -6,7 +6,7 @@ use crate::policy::{Backoff, RetryPolicy};
 
 /// The category of a payload that the worker could not decode. It is retried whichever categories the policy lists,
 /// because the handler never ran, and a newer worker may decode the payload.
-const UNDECODABLE_PAYLOAD: &str = "extractor_payload_decode";
+pub(crate) const UNDECODABLE_PAYLOAD: &str = "extractor_payload_decode";
 
 /// The kind of failure that a worker reports.
 #[derive(

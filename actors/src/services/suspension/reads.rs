@@ -43,13 +43,22 @@ impl EngineHandle {
         let keys = [WaitKey::Waits(execution_id.uuid()).into(), RecordKey::Execution(execution_id.uuid())];
         let mut records = self.read(OP, partition, &keys).await?.into_iter();
         let waits = typed::<Waits>(&keys[0], records.next().flatten())?;
-        let attempt = records.flatten().find_map(|record| Some(record.as_execution()?.current_attempt_index()));
+        let execution = records.next().flatten();
         let Some(suspension) = waits.as_ref().and_then(|waits| waits.current.as_ref()) else { return Ok(None) };
         let keys = suspension.observed();
         let signals = self.signals(OP, execution_id, &keys).await?;
         let last = view(suspension, &keys, signals);
-        Ok((attempt.is_none_or(|index| index == last.attempt_index) || last.still_applies(self, execution_id).await?)
-            .then_some(last))
+
+        let execution = execution.as_ref().and_then(Record::as_execution);
+        let Some(execution) = execution.filter(|it| it.current_attempt_index() != last.attempt_index) else {
+            return Ok(Some(last));
+        };
+        // Without its step key, an outdated wait follows the rule for plain tasks.
+        let mut judged = last.clone();
+        if execution.is_wait_outdated(last.suspension_id, self.env.format.in_force()) {
+            judged.continuation_metadata_pointer = None;
+        }
+        Ok(judged.still_applies(self, execution_id).await?.then_some(last))
     }
 
     /// Returns the id for a name. A key is looked up in the current suspension, or else in the last.

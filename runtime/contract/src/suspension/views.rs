@@ -8,6 +8,8 @@ use leasehold_core::ids::{AttemptIndex, ExecutionId, SignalId, SuspensionId, Wai
 use leasehold_core::record::{
     CloseReason, Requester, ResumeTrigger, SuspendDetails, SuspensionReason, SuspensionTimeout,
 };
+use leasehold_core::state::AttemptType;
+use leasehold_core::suspension::survives_retry;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::{Rotated, WaitpointToken};
 use leasehold_core::wait_lists::{Page, PendingWaitpointInfo, SuspendedCursor, SuspendedInfo};
@@ -85,22 +87,37 @@ pub struct SuspensionView {
 }
 
 impl SuspensionView {
-    /// Returns true unless a retry or a replay of the execution has begun since. Servers of 0.1.0 do not check this.
+    /// Returns true unless a retry or a replay has begun since, and waits again. Servers of 0.1.0 do not check this.
+    ///
+    /// A retry keeps a workflow's wait. It keeps any wait if the failed attempt could not decode its payload.
     ///
     /// # Errors
     ///
     /// Those of [`Reads::list_attempts`].
     pub async fn still_applies(&self, engine: &dyn Reads, execution_id: ExecutionId) -> EngineResult<bool> {
         const ATTEMPTS_AT_ONCE: usize = 100;
-        let mut cursor = Some(self.attempt_index);
-        while cursor.is_some() {
+        let pointer = self.continuation_metadata_pointer.as_deref();
+
+        // Start with the suspension's own attempt, because its failure decides about the first retry.
+        let mut cursor = self.attempt_index.0.checked_sub(1).map(AttemptIndex);
+        let mut failure_category = None;
+        loop {
             let page = engine.list_attempts(execution_id, cursor, ATTEMPTS_AT_ONCE).await?;
-            if !page.attempts.iter().all(|attempt| attempt.attempt_type.inherits_suspension()) {
-                return Ok(false);
+            for attempt in page.attempts {
+                let inherits = match attempt.attempt_type {
+                    AttemptType::Retry => survives_retry(pointer, failure_category.as_deref()),
+                    other => other.inherits_suspension(),
+                };
+                if attempt.attempt_index > self.attempt_index && !inherits {
+                    return Ok(false);
+                }
+                failure_category = attempt.failure_category;
             }
             cursor = page.next_cursor;
+            if cursor.is_none() {
+                return Ok(true);
+            }
         }
-        Ok(true)
     }
 }
 

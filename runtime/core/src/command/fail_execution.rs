@@ -152,8 +152,7 @@ pub(super) fn schedule_retry(
         attempt_id: attempt.attempt_id,
     });
     leasing::release(view, next, "failed_retry_scheduled", context.now);
-    super::waiting::abandon_before_retry(view, next, context.now);
-    super::postponed_waits::before_retry(view, next, context.now);
+    super::retried_waits::before_retry(view, next, class, context.now);
 
     next.retry_count += 1;
     next.delay_until = Some(delay_until);

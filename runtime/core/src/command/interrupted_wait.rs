@@ -6,7 +6,7 @@
 use super::fencing::Held;
 use super::leasing;
 use crate::error::EngineError;
-use crate::record::{Attempt, AttemptTimeout, Execution, ResumeTrigger, Suspension, Waitpoint, Waits};
+use crate::record::{Attempt, AttemptTimeout, Execution, Pending, ResumeTrigger, Suspension, Waitpoint, Waits};
 use crate::state::{DelayReason, Park};
 use crate::suspension::WaitpointBinding;
 use crate::time::TimestampMs;
@@ -122,9 +122,13 @@ fn resume_at(view: &mut View<'_>, execution: &Execution) -> Option<TimestampMs> 
     // These checks come first, so that an ordinary claim loads nothing.
     let was_interrupted =
         execution.vector().is_reclaimable() || execution.attempt.as_ref().is_some_and(Attempt::was_cut_off);
-    let waits = execution.waits.filter(|_| was_interrupted).and_then(|_| view.find_waits(execution.id))?;
+    let is_retry = matches!(execution.pending, Some(Pending::Retry { .. }));
+    let waits = execution.waits.filter(|_| was_interrupted || is_retry).and_then(|_| view.find_waits(execution.id))?;
 
     let suspension = waits.current.as_ref().filter(|current| current.is_notifying())?;
+    if is_retry && !execution.retry_keeps(suspension, view.format()) {
+        return None;
+    }
     let delay_ms = suspension.policy.resume_delay_ms.filter(|ms| *ms > 0)?;
     Some(suspension.outcome_at()?.plus(delay_ms))
 }

@@ -57,6 +57,12 @@ pub struct ClaimedExecution {
 }
 
 impl ClaimedExecution {
+    /// Returns true if the suspension of an earlier run can apply to this one.
+    #[doc(hidden)]
+    pub fn may_have_suspension(&self) -> bool {
+        self.kind != HandleKind::Fresh || self.attempt_type == AttemptType::Retry
+    }
+
     /// The triple that proves the lease.
     pub const fn fence(&self) -> LeaseFence {
         LeaseFence { lease_id: self.lease_id, lease_epoch: self.lease_epoch, attempt_id: self.attempt_id }

@@ -70,6 +70,7 @@ mod replay_execution;
 mod reschedule_execution;
 mod resume_execution;
 mod retention;
+mod retried_waits;
 mod revoke_lease;
 mod rule;
 mod saved_hold;

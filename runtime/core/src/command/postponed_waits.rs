@@ -80,17 +80,6 @@ impl PostponedWaits {
     }
 }
 
-/// Closes the postponed waits of a plain task, whose retry starts every wait again. A workflow keeps its waits.
-pub(super) fn before_retry(view: &mut View<'_>, execution: &mut Execution, now: TimestampMs) {
-    // A workflow has no journal until it has stored a step, but its pointers are step keys, which are UUIDs.
-    let is_step = |wait: &Suspension| wait.note().pointer.is_some_and(|key| uuid::Uuid::try_parse(key).is_ok());
-    let is_workflow =
-        execution.has_journal() || execution.postponed_waits().is_ok_and(|waits| waits.iter().any(is_step));
-    if !is_workflow {
-        discard(view, execution, now);
-    }
-}
-
 /// Closes and removes all postponed waits of an execution.
 pub(super) fn discard(view: &mut View<'_>, execution: &mut Execution, now: TimestampMs) {
     // Damaged bytes must not keep the execution from finishing. A waitpoint without its wait rejects signals anyway.

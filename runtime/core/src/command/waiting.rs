@@ -48,16 +48,6 @@ pub(super) fn abandon_suspension(view: &mut View<'_>, waits: &mut Waits, now: Ti
     close_suspension(view, waits, closed);
 }
 
-/// Closes a suspension that a failed attempt has left open. The retry waits again, and would ignore further votes.
-pub(super) fn abandon_before_retry(view: &mut View<'_>, execution: &Execution, now: TimestampMs) {
-    let waits = execution.waits.and_then(|_| view.find_waits(execution.id));
-    if let Some(waits) = waits.filter(|waits| waits.open().is_some()) {
-        let mut waits = Arc::unwrap_or_clone(waits);
-        abandon_suspension(view, &mut waits, now);
-        view.put_waits(waits);
-    }
-}
-
 /// Closes the given waitpoints, and removes them from the execution's list of open ones.
 pub(super) fn close_waitpoints(
     view: &mut View<'_>,

@@ -101,6 +101,7 @@ tags! {
     TimeoutOnCall = 232 since SEVEN,
     UsedAllowance = 233 since SEVEN,
     PostponedWaits = 234 since SEVEN,
+    OutdatedWaits = 235 since SEVEN,
     StartOptions = 240 since SEVEN,
     Seed = 250 since SEVEN,
     Occurrences = 251 since SEVEN,

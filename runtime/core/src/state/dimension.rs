@@ -244,7 +244,7 @@ wire_enum!(
 );
 
 impl AttemptType {
-    /// Returns true if such an attempt inherits the suspension of the one before. A retry or a replay asks again.
+    /// Returns true if such an attempt always inherits the suspension of the one before. Only some retries do.
     pub const fn inherits_suspension(self) -> bool {
         matches!(self, Self::Reclaim)
     }

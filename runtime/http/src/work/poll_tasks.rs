@@ -15,7 +15,6 @@ use axum::extract::State;
 use axum::{Extension, Json};
 use futures::StreamExt;
 use leasehold_contract::{Assignment, POLL_WAIT_MAX, PollTasks};
-use leasehold_core::handle::HandleKind;
 use leasehold_wire::{AssignmentView, AssignmentsAnswer, PollTasksRequest, TaskView, millis};
 use std::time::Duration;
 
@@ -76,7 +75,7 @@ pub(crate) async fn claim(
     let mut tasks: Vec<_> = tasks.into_iter().map(|task| (task, false)).collect();
     let mut reads = Vec::new();
     for (task, is_unread) in &mut tasks {
-        if task.suspension.is_none() && task.claimed.kind != HandleKind::Fresh {
+        if task.suspension.is_none() && task.claimed.may_have_suspension() {
             let read = api.engine.read_suspension(task.claimed.execution_id);
             // After a failed read the worker reads for itself.
             reads.push(async move { *is_unread = !matches!(read.await, Ok(None)) });

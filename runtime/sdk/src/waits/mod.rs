@@ -46,10 +46,9 @@
 //! until the handler reaches it. That needs the pointer to stay within 10 KiB:
 //! otherwise the worker logs a warning, and the original wait asks again.
 //!
-//! A wait belongs to its attempt. When a worker dies after the resume, whoever
-//! reclaims the execution goes on where it was; when the handler fails and is
-//! retried, the retry asks again. An answer that must outlive failures is an
-//! execution of its own, upstream in a flow.
+//! If a worker crashes or cannot decode the payload, the next worker continues
+//! after the wait. If the handler fails, the retry asks again. To keep a result
+//! across failures, use [`Steps::wait`](crate::Steps::wait).
 //!
 //! # Mistakes
 //!
@@ -92,7 +91,6 @@ use crate::worker::{Call, FromCall, Rejection, category};
 use cursor::StepCursor;
 use leasehold_contract::Task;
 use leasehold_core::backoff::FailureClass;
-use leasehold_core::handle::HandleKind;
 use leasehold_core::time::TimestampMs;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -202,9 +200,9 @@ impl Waits {
         Ok(value)
     }
 
-    /// Reads the position left by an earlier run that waited, in this attempt or in one whose worker died.
+    /// Reads the position left by an earlier run that waited, unless the handler has failed since.
     async fn read_cursor(&self) -> Result<StepCursor, Halt> {
-        if self.task.claimed.kind == HandleKind::Fresh {
+        if !self.task.claimed.may_have_suspension() {
             return Ok(StepCursor::default());
         }
         let last = match self.task.suspension.as_deref() {

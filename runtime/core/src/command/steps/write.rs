@@ -5,7 +5,7 @@
 use super::writer::{self, JournalWriter};
 use super::{NOTICE_REASON_BYTES, check, linger, spawn};
 use crate::command::fencing::{self, OnExpiry, Override, Source};
-use crate::command::{Decide, fitted, leasing, losses, postponed_waits, seeds};
+use crate::command::{Decide, fitted, leasing, losses, postponed_waits, retried_waits, seeds};
 use crate::decision::{Context, Rejection};
 use crate::envelope::readable;
 use crate::error::{EngineError, RefusalCause};
@@ -206,6 +206,9 @@ fn append(
         view.notify_of(writer.execution.id, now, notice);
     }
 
+    if kind == EntryKind::Forget && floor.is_none() {
+        retried_waits::mark_outdated(view, &mut writer.execution)?;
+    }
     seeds::note_entry(view, &mut writer.execution, new)?;
     let floor = floor.map(|floor| floor.max(writer.journal.floor));
     // An entry with a floor is a restart, which forgets all steps from entry 1 on.

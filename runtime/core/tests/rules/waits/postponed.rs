@@ -4,6 +4,7 @@ use super::fixture::{at, count};
 use crate::fixture::World;
 use crate::situation::{complete_args, fail_args};
 use leasehold_core::approval::personal_key;
+use leasehold_core::backoff::FailureClass;
 use leasehold_core::command::{CloseWaitpoint, GiveBack, GiveUp, PromoteDelayed, Rebase, Suspend};
 use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::suspension::note::Note;
@@ -203,7 +204,8 @@ fn a_restart_of_the_workflow_closes_the_wait() {
 #[test]
 fn a_retry_before_the_first_stored_step_keeps_the_wait_of_a_workflow() {
     let step_key = "8c1f6a52-3b7e-5d40-9a26-0e5f4c7b1d93";
-    for (pointer, is_workflow) in [(step_key, true), (r#"{"step":"vote"}"#, false)] {
+    let random_id = "8c1f6a52-3b7e-4d40-9a26-0e5f4c7b1d93";
+    for (pointer, is_workflow) in [(step_key, true), (random_id, false), (r#"{"step":"vote"}"#, false)] {
         let mut world = World::keyed();
         let policy = r#"{"retry_policy":{"max_retries":1,"backoff":{"type":"fixed","delay_ms":1}}}"#;
         let id = world.create_with_policy(policy);
@@ -243,5 +245,44 @@ fn the_deciding_vote_survives_a_clock_jump_after_the_claim() {
         let again = Suspend { waitpoints, ..wait(&mut world, id, "vote", &["vote"]) };
         call(&mut world, &again, None);
         assert_eq!((world.vector(id).1, world.suspension(id).observed()[0].signal_id), ("active", vote));
+    }
+}
+
+#[test]
+fn a_vote_during_the_backoff_of_a_workflow_counts_and_starts_the_resume_delay() {
+    let mut world = World::keyed();
+    let id = world.create_with_policy(r#"{"retry_policy":{"max_retries":1,"backoff":{"type":"fixed","delay_ms":1}}}"#);
+    claim(&mut world, id);
+    let mut args = wait(&mut world, id, "8c1f6a52-3b7e-5d40-9a26-0e5f4c7b1d93", &["ann"]);
+    args.resume_policy.resume_delay_ms = Some(50);
+    let waitpoint = call(&mut world, &args, Some(Started))[0];
+    world.run(fail_args(id, world.fence(id))).unwrap();
+    let (vote, _) = world.deliver(id, waitpoint, |_| {});
+
+    for (pause_ms, state) in [(1, "delayed"), (50, "active")] {
+        world.pass(pause_ms);
+        world.run(PromoteDelayed { execution_id: id }).unwrap();
+        claim(&mut world, id);
+        assert_eq!(world.vector(id).1, state);
+    }
+    assert_eq!(world.suspension(id).observed()[0].signal_id, vote);
+}
+
+#[test]
+fn a_retry_closes_the_waits_of_a_workflow_only_after_a_forgotten_step_or_a_hung_notification() {
+    for (cause, expected) in [("failure", [true, true]), ("timeout", [true, false]), ("forget", [false, false])] {
+        let mut world = World::keyed();
+        let id = world.create_with_policy(r#"{"retry_policy":{"max_retries":1}}"#);
+        claim(&mut world, id);
+        let postponed = interrupt(&mut world, id, "8c1f6a52-3b7e-5d40-9a26-0e5f4c7b1d93", &["ann"])[0];
+        let current = interrupt(&mut world, id, "11111111-3b7e-5d40-9a26-0e5f4c7b1d93", &["ben"])[0];
+        if cause == "forget" {
+            world.write(id, [serde_json::json!({"kind": "forget", "names": ["quote"]})]);
+        }
+
+        let mut failure = fail_args(id, world.fence(id));
+        failure.failure_class = (cause == "timeout").then_some(FailureClass::Timeout);
+        world.run(failure).unwrap();
+        assert_eq!([postponed, current].map(|id| world.waitpoint(id).is_open()), expected, "{cause}");
     }
 }

@@ -387,3 +387,43 @@ async fn signals_survive_a_deploy_that_adds_an_earlier_wait() {
         }
     }
 }
+
+#[tokio::test]
+async fn signals_survive_an_older_worker_that_cannot_decode_the_payload() {
+    for (kind, keys) in CASES {
+        for last_signal in ["before the failure", "during the backoff", "after the retry"] {
+            let rig = Rig::start().await;
+            let signal = async |to: &Issued| rig.until(rig.client.signal(to, "done").send()).await.unwrap();
+            let (desk, mut letters) = Desk::new();
+            let new_worker = worker(&rig, desk).start().await.unwrap();
+            let id = rig.client.submit_json(kind, &keys).retries(1).await.unwrap().execution_id;
+            let issued = rig.until(letters.recv()).await.unwrap();
+            let (last, earlier) = issued.split_last().unwrap();
+            for waitpoint in earlier {
+                signal(waitpoint).await;
+            }
+            rig.until(new_worker.drain(Duration::from_secs(1))).await;
+
+            if last_signal == "before the failure" {
+                signal(last).await;
+            }
+            let old_worker = rig.worker().on(kind, |_: Payload<u8>| async {}).start().await.unwrap();
+            rig.settle().await;
+            rig.until(old_worker.drain(Duration::ZERO)).await;
+            assert_eq!(rig.failures(id).await, [Some("extractor_payload_decode".to_owned())]);
+            if last_signal == "during the backoff" {
+                signal(last).await;
+            }
+
+            let (desk, mut letters) = Desk::new();
+            desk.begin();
+            worker(&rig, desk).start().await.unwrap();
+            if last_signal == "after the retry" {
+                assert_eq!(rig.until(letters.recv()).await.unwrap(), issued);
+                signal(last).await;
+            }
+            assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), keys, "{kind}, {last_signal}");
+            assert!(letters.try_recv().is_err());
+        }
+    }
+}
