@@ -44,7 +44,13 @@ pub(crate) fn of_task(
         .ok()?;
 
     let format = env.format.in_force();
-    let version = if format >= Format::SIX { 3 } else { 2 };
+    let version = if format >= Format::SEVEN {
+        4
+    } else if format >= Format::SIX {
+        3
+    } else {
+        2
+    };
     steps.version = (offered.contains(STEPS_2_CAPABILITY) && format >= Format::FIVE).then_some(version);
     Some(steps)
 }

@@ -65,7 +65,8 @@ pub trait Suspension: Send + Sync {
 
     /// The suspension that goes on, or the last that ended, with what resumed
     /// it; none when the execution never waited, or is not there. It is also
-    /// none if it [no longer applies](SuspensionView::still_applies) after a retry or a replay.
+    /// none if it [no longer applies](SuspensionView::still_applies) after a retry or a replay,
+    /// except that a retry keeps the wait of a workflow.
     async fn read_suspension(&self, execution_id: ExecutionId) -> EngineResult<Option<SuspensionView>>;
 
     /// Sends a signal. Refused as [`DeliverSignal`] says; nothing is revealed

@@ -106,6 +106,10 @@ pub struct SuspendRequest {
     /// True ends a quorum once so many have voted `rejected` that it cannot be reached.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub until_rejected: bool,
+    /// True if the wait is a step of a workflow. A retry then keeps the wait and its signals, unless it repeats an
+    /// earlier step. It needs a `version` of 4 or more in the task's `steps`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_step: bool,
     /// Splits the suspension into two calls with the same `suspension_id`. Send `started`, pass the returned waitpoints
     /// to the senders of signals, and then send `sent` or `failed`. `AlreadySatisfied` means that you keep the lease.
     ///
@@ -140,6 +144,7 @@ impl From<SuspendArgs> for SuspendRequest {
             continuation_metadata_pointer: note.pointer.map(str::to_owned),
             subject: note.subject.map(str::to_owned),
             until_rejected: note.until_rejected,
+            is_step: note.is_step,
             notification: note.notification,
             idempotency_key: args.idempotency_key,
             execution_id: None,

@@ -239,6 +239,8 @@ class Interpreter:
                 self.version = str(await self.ask(effect=effect))
             case {"effect": effect}:
                 self.fail(line, effect, await self.ask(effect=effect, attempt=ctx.attempt))
+            case {"abort": reason}:
+                raise Permanent(reason)
             case {"gate": _}:
                 await self.gate(line)
             case {"block": name}:

@@ -144,7 +144,7 @@ def test_a_time_limit_takes_its_fallback_on_every_run_and_replay(leasehold, limi
 
     run = start(leasehold, handler)
     leasehold.advance()
-    assert journal(run) == ["gave_up primary", "result fallback", "sleep day"]
+    assert journal(run) == ["gave_up primary", "result leasehold.wait/fallback/1/2", "result fallback", "sleep day"]
     run.send("m", "late")
     assert run.wait() == "failed"
     mended.append(True)

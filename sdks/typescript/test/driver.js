@@ -107,6 +107,9 @@ const LINES = {
   async effect(line) {
     judge(line, line.effect, await this.ask({ effect: line.effect, attempt: this.ctx.attempt }));
   },
+  abort({ abort }) {
+    throw new Permanent(abort);
+  },
   async gate({ gate, on_cancel, ignores_cancel, returns_early }) {
     await this.ask({ gate }, ignores_cancel ? undefined : this.ctx.signal).catch(async (error) => {
       if (on_cancel) await this.ask({ effect: on_cancel });

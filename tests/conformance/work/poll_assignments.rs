@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const fn of_version_2(floor: u64, length: u64, items: Option<Vec<StepEntry>>) -> TaskSteps {
     let mut steps = TaskSteps::new(floor, length, items);
-    steps.version = Some(3);
+    steps.version = Some(4);
     steps
 }
 

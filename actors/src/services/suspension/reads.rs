@@ -53,12 +53,7 @@ impl EngineHandle {
         let Some(execution) = execution.filter(|it| it.current_attempt_index() != last.attempt_index) else {
             return Ok(Some(last));
         };
-        // Without its step key, an outdated wait follows the rule for plain tasks.
-        let mut judged = last.clone();
-        if execution.is_wait_outdated(last.suspension_id, self.env.format.in_force()) {
-            judged.continuation_metadata_pointer = None;
-        }
-        Ok(judged.still_applies(self, execution_id).await?.then_some(last))
+        Ok(last.is_inherited(self, execution_id, execution.is_valid_step(suspension)).await?.then_some(last))
     }
 
     /// Returns the id for a name. A key is looked up in the current suspension, or else in the last.

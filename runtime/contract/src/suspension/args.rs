@@ -120,6 +120,16 @@ impl SuspendArgs {
         self
     }
 
+    /// Marks the wait as a step of a workflow, so that a retry keeps it. It needs format 7.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_step(mut self) -> Self {
+        let mut note = Note::read(self.continuation_metadata_pointer.as_deref());
+        note.is_step = true;
+        self.continuation_metadata_pointer = note.field();
+        self
+    }
+
     /// Returns the subject.
     pub fn subject(&self) -> Option<&str> {
         Note::read(self.continuation_metadata_pointer.as_deref()).subject

@@ -89,14 +89,28 @@ pub struct SuspensionView {
 impl SuspensionView {
     /// Returns true unless a retry or a replay has begun since, and waits again. Servers of 0.1.0 do not check this.
     ///
-    /// A retry keeps a workflow's wait. It keeps any wait if the failed attempt could not decode its payload.
+    /// This is the rule for a task without steps: a retry keeps the wait only if the payload could not be decoded.
     ///
     /// # Errors
     ///
     /// Those of [`Reads::list_attempts`].
     pub async fn still_applies(&self, engine: &dyn Reads, execution_id: ExecutionId) -> EngineResult<bool> {
+        self.is_inherited(engine, execution_id, false).await
+    }
+
+    /// Acts as [`Self::still_applies`], but every retry keeps a wait that is a valid step of a workflow.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Reads::list_attempts`].
+    #[doc(hidden)]
+    pub async fn is_inherited(
+        &self,
+        engine: &dyn Reads,
+        execution_id: ExecutionId,
+        is_valid_step: bool,
+    ) -> EngineResult<bool> {
         const ATTEMPTS_AT_ONCE: usize = 100;
-        let pointer = self.continuation_metadata_pointer.as_deref();
 
         // Start with the suspension's own attempt, because its failure decides about the first retry.
         let mut cursor = self.attempt_index.0.checked_sub(1).map(AttemptIndex);
@@ -105,7 +119,7 @@ impl SuspensionView {
             let page = engine.list_attempts(execution_id, cursor, ATTEMPTS_AT_ONCE).await?;
             for attempt in page.attempts {
                 let inherits = match attempt.attempt_type {
-                    AttemptType::Retry => survives_retry(pointer, failure_category.as_deref()),
+                    AttemptType::Retry => survives_retry(is_valid_step, failure_category.as_deref()),
                     other => other.inherits_suspension(),
                 };
                 if attempt.attempt_index > self.attempt_index && !inherits {

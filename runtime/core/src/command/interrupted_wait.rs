@@ -126,7 +126,7 @@ fn resume_at(view: &mut View<'_>, execution: &Execution) -> Option<TimestampMs> 
     let waits = execution.waits.filter(|_| was_interrupted || is_retry).and_then(|_| view.find_waits(execution.id))?;
 
     let suspension = waits.current.as_ref().filter(|current| current.is_notifying())?;
-    if is_retry && !execution.retry_keeps(suspension, view.format()) {
+    if is_retry && !execution.retry_keeps(suspension) {
         return None;
     }
     let delay_ms = suspension.policy.resume_delay_ms.filter(|ms| *ms > 0)?;

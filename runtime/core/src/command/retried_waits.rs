@@ -24,17 +24,17 @@ impl Extension for OutdatedWaits {
 }
 
 impl Execution {
-    /// Returns true if the workflow may have forgotten a step since this wait began. Only format 7 records that.
+    /// Returns true if the wait is a step of a workflow that has forgotten no step since the wait began.
     #[doc(hidden)]
-    pub fn is_wait_outdated(&self, id: SuspensionId, format: Format) -> bool {
-        let is_unmarked = self.extension::<OutdatedWaits>().is_ok_and(|ids| !ids.unwrap_or_default().0.contains(&id));
-        format < Format::SEVEN || !is_unmarked
+    pub fn is_valid_step(&self, wait: &Suspension) -> bool {
+        let outdated = self.extension::<OutdatedWaits>();
+        wait.note().is_step && outdated.is_ok_and(|ids| !ids.unwrap_or_default().0.contains(&wait.suspension_id))
     }
 
     /// Returns true if the retry of the attempt that has just failed continues this wait.
-    pub(super) fn retry_keeps(&self, wait: &Suspension, format: Format) -> bool {
-        let step_key = wait.note().pointer.filter(|_| !self.is_wait_outdated(wait.suspension_id, format));
-        survives_retry(step_key, self.attempt.as_ref().and_then(|attempt| attempt.failure_category.as_deref()))
+    pub(super) fn retry_keeps(&self, wait: &Suspension) -> bool {
+        let failure_category = self.attempt.as_ref().and_then(|attempt| attempt.failure_category.as_deref());
+        survives_retry(self.is_valid_step(wait), failure_category)
     }
 }
 
@@ -55,12 +55,11 @@ pub(super) fn before_retry(
     now: TimestampMs,
 ) {
     let Some(waits) = execution.waits.and_then(|_| view.find_waits(execution.id)) else { return };
-    let format = view.format();
 
     if let Some(open) = waits.open() {
         // Only the notification of a single waitpoint can time out. The next one needs a new deadline.
         let has_hung = class == Some(FailureClass::Timeout) && open.waitpoints.len() == 1;
-        if has_hung || !execution.retry_keeps(open, format) {
+        if has_hung || !execution.retry_keeps(open) {
             let mut waits = Arc::unwrap_or_clone(waits);
             abandon_suspension(view, &mut waits, now);
             view.put_waits(waits);
@@ -68,7 +67,7 @@ pub(super) fn before_retry(
     }
 
     let keeps_postponed =
-        execution.postponed_waits().is_ok_and(|all| all.iter().all(|wait| execution.retry_keeps(wait, format)));
+        execution.postponed_waits().is_ok_and(|all| all.iter().all(|wait| execution.retry_keeps(wait)));
     if !keeps_postponed {
         postponed_waits::discard(view, execution, now);
     }

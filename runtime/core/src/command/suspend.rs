@@ -102,6 +102,9 @@ impl Suspend {
                 "notification: this field needs store format 7; upgrade all nodes, then run `leasehold migrate`",
             ));
         }
+        if note.is_step {
+            format.require(Format::SEVEN, "is_step")?;
+        }
         if note.until_rejected { format.require(Format::SIX, "until_rejected") } else { Ok(()) }
     }
 

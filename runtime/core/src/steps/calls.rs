@@ -179,7 +179,7 @@ pub struct TaskSteps {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub items: Option<Vec<StepEntry>>,
     /// 2 if the worker offers `leasehold.steps.2`, and the store takes `gave_up`, `close`, adoptions and `linger_ms`.
-    /// 3 if it also takes `names` on a `result`.
+    /// 3 if it also takes `names` on a `result`, and 4 if `suspend` also takes `is_step`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
     /// The source of the steps' idempotency keys, which survives a restore. It changes only at a restart.

@@ -12,6 +12,9 @@ const SEPARATOR: &str = "\0subject:";
 /// Precedes the pointer, from format 6 on.
 const UNTIL_REJECTED: &str = "\0until_rejected:";
 
+/// Precedes [`UNTIL_REJECTED`], from format 7 on.
+const IS_STEP: &str = "\0is_step:";
+
 /// A worker's progress in notifying the senders of signals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -54,6 +57,14 @@ pub struct Note<'a> {
     pub until_rejected: bool,
     /// Set if the worker suspends in two calls, and notifies the senders in between.
     pub notification: Option<Notification>,
+    /// True if the wait is a step of a workflow, so that a retry keeps it.
+    pub is_step: bool,
+}
+
+/// Returns whether the field begins with this flag, and the rest of the field.
+fn strip_flag<'a>(field: Option<&'a str>, flag: &str) -> (bool, Option<&'a str>) {
+    let rest = field.and_then(|text| text.strip_prefix(flag));
+    rest.map_or((false, field), |rest| (true, Some(rest).filter(|it| !it.is_empty())))
 }
 
 impl<'a> Note<'a> {
@@ -63,13 +74,13 @@ impl<'a> Note<'a> {
             Some((stage, rest)) => (Some(stage), Some(rest).filter(|it| !it.is_empty())),
             None => (None, field),
         };
-        let marked = field.and_then(|text| text.strip_prefix(UNTIL_REJECTED));
-        let rest = marked.map_or(field, |rest| Some(rest).filter(|it| !it.is_empty()));
+        let (is_step, field) = strip_flag(field, IS_STEP);
+        let (until_rejected, rest) = strip_flag(field, UNTIL_REJECTED);
         let (pointer, subject) = match rest.and_then(|text| text.split_once(SEPARATOR)) {
             Some((pointer, subject)) => (Some(pointer).filter(|it| !it.is_empty()), Some(subject)),
             None => (rest, None),
         };
-        Self { pointer, subject, until_rejected: marked.is_some(), notification }
+        Self { pointer, subject, until_rejected, notification, is_step }
     }
 
     /// Returns the value of that field without options.
@@ -83,7 +94,11 @@ impl<'a> Note<'a> {
     /// Returns the value of that field.
     pub fn field(self) -> Option<String> {
         let rest = Self::join(self.pointer, self.subject);
-        let prefixes = [self.until_rejected.then_some(UNTIL_REJECTED), self.notification.map(Notification::prefix)];
+        let prefixes = [
+            self.until_rejected.then_some(UNTIL_REJECTED),
+            self.is_step.then_some(IS_STEP),
+            self.notification.map(Notification::prefix),
+        ];
         prefixes.into_iter().flatten().fold(rest, |rest, prefix| Some(format!("{prefix}{}", rest.unwrap_or_default())))
     }
 }

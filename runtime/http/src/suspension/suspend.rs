@@ -65,6 +65,7 @@ async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal
     note.pointer = request.continuation_metadata_pointer.as_deref();
     note.subject = request.subject.as_deref();
     note.until_rejected = request.until_rejected;
+    note.is_step = request.is_step;
     note.notification = request.notification;
 
     let now = api.engine.server_time_ms().await?;

@@ -4,6 +4,7 @@ use super::options::OnBug;
 use super::reaction::note_delay;
 use super::site::Shared;
 use super::state::{State, Stop};
+use super::suspend::may_have_waited;
 use crate::worker::{category, with_raised};
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_fleet::{HandlerOutcome, panic_message};
@@ -15,13 +16,17 @@ pub(crate) type Start = Box<dyn FnOnce(Arc<Shared>) -> BoxFuture<'static, Handle
 
 /// Awaits the handler, and makes its end the end of the run.
 pub(super) async fn handle(run: Arc<Shared>, start: Start) {
+    // A first wait is not in the journal until it is read. Ask now: the handler's end must stop the run at once.
+    let is_begun = run.state().journal.is_begun;
+    let has_waited = run.on_bug == OnBug::Park && !is_begun && may_have_waited(&run).boxed().await;
+
     let (ended, raised) = with_raised(AssertUnwindSafe(async { start(run.clone()).await }).catch_unwind()).await;
     run.context.note_return();
     let mut state = run.state();
     if state.stop.is_some() {
         return;
     }
-    let has_steps = state.journal.is_begun || !state.queue.is_empty();
+    let has_steps = has_waited || state.journal.is_begun || !state.queue.is_empty();
     let may_park = run.on_bug == OnBug::Park && has_steps;
     let parks = |category: &str| may_park && !is_retried(&run, category);
     let is_step_bug = raised.uncaught_step().is_some_and(|step| state.is_uncaught_bug(step));

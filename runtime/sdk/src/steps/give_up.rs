@@ -3,11 +3,9 @@
 use super::failed::StepFailed;
 use super::holds::PATIENCE;
 use super::journal::{GivenUp, Stored};
-use super::method::DEFAULTS;
 use super::order::OutcomePosition;
 use super::site::{Blocked, Site};
 use super::state::{Dropped, Hold, Need, State};
-use super::suspend::SAVED_WAIT;
 use leasehold_core::steps::{EntryKind, FORGET_NAMES_MAX, NewEntry};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -82,11 +80,14 @@ impl State {
             } else if self.journal.given_up.get(name).is_none_or(|given_up| self.lifted.contains(&given_up.seq)) {
                 self.queue.push_back(NewEntry::named(EntryKind::GaveUp, &**name));
                 self.must_write = true;
+                self.dropped_at = Some(self.journal.length + 1);
+            } else {
+                self.dropped_at = self.dropped_at.max(self.journal.given_up.get(name).map(|given_up| given_up.seq));
             }
         }
     }
 
-    /// Lets the pending steps of an idle run go on, if nothing else can move and no step is stored in their place.
+    /// Lets the pending steps of an idle run go on, if nothing else can move and no step has started in their place.
     ///
     /// A step that this run has called while they were pending is no fallback for them.
     pub fn lift_unreplaced(&mut self) {
@@ -100,20 +101,6 @@ impl State {
         });
         self.lifted = pending.map(|given_up| given_up.seq).filter(|seq| *seq > fallback).collect();
         self.queue.extend(self.lifted.iter().copied().map(lift_entry));
-    }
-
-    /// Returns the `seq` of the last stored step that this run has not called, or 0.
-    fn last_uncalled_step(&self) -> u64 {
-        let is_uncalled = |name: &str| !self.named.contains(name) && name != DEFAULTS && !name.starts_with(SAVED_WAIT);
-        self.journal.last_step_among(is_uncalled)
-    }
-
-    /// Removes the failures after which an earlier run has stored a fallback step. Repeating one could run both paths.
-    pub fn without_handled(&self, mut failed: BTreeSet<String>) -> BTreeSet<String> {
-        let fallback = self.last_uncalled_step();
-        let seq_of = |name: &str| self.journal.ended_by(name).or_else(|| Some(self.journal.record(name)?.seq));
-        failed.retain(|name| seq_of(name).is_none_or(|seq| seq >= fallback));
-        failed
     }
 
     /// Queues the entries that make a replay run these failed steps again, and the steps that they have cut off.

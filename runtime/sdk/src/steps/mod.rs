@@ -66,6 +66,7 @@ mod current;
 mod driver;
 mod ending;
 mod failed;
+mod fallbacks;
 mod give_up;
 mod handle;
 mod holds;

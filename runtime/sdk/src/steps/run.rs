@@ -335,6 +335,7 @@ impl Site {
             };
             // After a cancel the engine waits only for the bodies of an execution that has a journal.
             state.must_write |= is_shielded && state.has_version_2 && !state.has_journal;
+            state.mark_fallbacks(name);
             let earlier_tries = state.journal.bugs.tries_before_park(name).unwrap_or(0);
             Ok(Next::Try(self.step(&state.journal, earlier_tries + retry_count)))
         });

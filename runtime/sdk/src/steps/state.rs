@@ -89,6 +89,14 @@ pub(super) struct Dropped {
     pub cause: Option<String>,
 }
 
+/// A fallback that the handler has called, and whose marker may still be missing.
+pub(super) struct Fallback {
+    pub name: Name,
+    pub marker: String,
+    /// The `seq` of the failure that it follows, or the lowest one that the `gave_up` can have.
+    pub after: u64,
+}
+
 /// The place of a blocked branch: the name that it watches, and a number.
 pub(super) type Ticket = (Option<Name>, u64);
 
@@ -129,6 +137,8 @@ pub(super) struct State {
     pub dropped: Vec<Dropped>,
     /// The number of dropped steps whose `gave_up` was queued.
     pub given_up: usize,
+    /// The lowest `seq` that the last `gave_up` can have, until the handler calls another step.
+    pub dropped_at: Option<u64>,
     /// The `seq` of each `gave_up` that this run has last lifted. That may not be stored yet.
     pub lifted: Vec<u64>,
     /// The keys of the suspensions whose outcome this run stores or has found.
@@ -140,6 +150,10 @@ pub(super) struct State {
     pub bodies: Bodies,
     /// The failed steps that the handler has seen since it last called a step.
     pub failed: Vec<String>,
+    /// The fallbacks that the handler has called since a body last started.
+    pub fallbacks: Vec<Fallback>,
+    /// The names of the fallback markers that this run has queued.
+    pub markers: HashSet<String>,
     /// True if the step that needs a suspension may begin it.
     pub may_suspend: bool,
     /// Once this is set, no step returns or begins.
@@ -191,7 +205,8 @@ impl State {
     /// Records that the engine has accepted a write.
     pub fn written(&mut self) {
         self.has_journal = true;
-        self.must_write = self.must_write && self.queue.iter().any(|entry| entry.kind == EntryKind::GaveUp);
+        let gives_up = |entry: &NewEntry| entry.kind == EntryKind::GaveUp;
+        self.must_write = self.must_write && (self.queue.iter().any(gives_up) || self.has_queued_marker());
     }
 
     /// Lets the next step of a quiet handler go on. Returns false if nothing can move.

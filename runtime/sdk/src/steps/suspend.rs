@@ -6,7 +6,7 @@ use super::journal::Stored;
 use super::name::{Step, StepName};
 use super::options::StepDefaults;
 use super::run::{Next, RENAME, result_entry, storable};
-use super::site::{Blocked, Site};
+use super::site::{Blocked, Shared, Site};
 use super::state::{Need, Stop};
 use crate::waits::{Halt, Resumed, Tell, Wait, WaitCalls};
 use futures::future::{BoxFuture, FutureExt};
@@ -36,7 +36,7 @@ impl Steps {
         site.check_holds_key();
         let name = site.name.clone();
         let begin: Begin<'a> = Box::new(move |calls, pointer, interrupted| {
-            async move { crate::waits::suspend(&calls, &name, pointer, interrupted, wait).await }.boxed()
+            async move { crate::waits::suspend(&calls, &name, pointer, interrupted, true, wait).await }.boxed()
         });
         async move { site.awaiting().await?.end(suspend(&site, begin).await) }.boxed()
     }
@@ -89,6 +89,21 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
             result_entry(&step, &outcome?, &site.run.context.codec)
         };
         queued = Some(site.attempt(&step, StepDefaults::new(), false, tried.boxed()).await?);
+    }
+}
+
+/// Returns true if an earlier run has begun a wait that still applies, or if the engine cannot say.
+pub(super) async fn may_have_waited(run: &Shared) -> bool {
+    if run.task.suspension.is_some() || !run.task.claimed.may_have_suspension() {
+        return run.task.suspension.is_some();
+    }
+    match WaitCalls(run.context.clone()).read_suspension().await {
+        Ok(last) => last.is_some(),
+        Err(error) => {
+            let execution = run.context.execution_id();
+            tracing::warn!(%execution, %error, "could not read the last wait; a bug will park the workflow");
+            true
+        }
     }
 }
 

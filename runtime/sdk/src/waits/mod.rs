@@ -225,7 +225,7 @@ impl Waits {
         // An id selects two calls. Only then does the engine postpone an interrupted wait whose pointer is encrypted.
         let suspension_id =
             cursor.interrupted(step).or_else(|| cursor.has_interrupted().then(|| self.calls.uuid().into()));
-        let last = suspend(&self.calls, step, pointer, suspension_id, wait).await?;
+        let last = suspend(&self.calls, step, pointer, suspension_id, false, wait).await?;
         let resumed = last.map(StepCursor::after).and_then(|mut cursor| cursor.resumed(step));
         resumed.ok_or_else(|| Halt::Misused(format!("the wait {step:?} has ended, but its signals cannot be found")))
     }

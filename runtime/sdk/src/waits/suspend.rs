@@ -33,6 +33,7 @@ pub(crate) async fn suspend<T: Tell>(
     step: &str,
     pointer: String,
     interrupted: Option<SuspensionId>,
+    is_step: bool,
     wait: Wait<T>,
 ) -> Result<Option<SuspensionView>, Halt> {
     // The engine would postpone a dropped wait that is still open, as if a crash had interrupted it.
@@ -40,6 +41,9 @@ pub(crate) async fn suspend<T: Tell>(
 
     let now = calls.now().await?;
     let mut args = arguments(calls, step, pointer, now, &wait)?;
+    if is_step && calls.0.steps().is_some_and(|steps| steps.version >= Some(4)) {
+        args = args.for_step();
+    }
     let Wait { tell, subject, .. } = wait;
 
     let outcome = if T::TELLS || interrupted.is_some() {

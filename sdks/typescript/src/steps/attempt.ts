@@ -89,7 +89,7 @@ export class Attempt {
       try {
         await state.opening;
       } catch (error) {
-        return void state.end(lease.isLost ? LEAVE : postpone(lease, `cannot start the journal: ${messageOf(error)}`));
+        return void state.end(lease.isLost ? LEAVE : postpone(lease, `cannot write the journal: ${messageOf(error)}`));
       }
     }
     if (lease.reason || lease.host.isStopping) return undefined;

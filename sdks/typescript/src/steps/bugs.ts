@@ -4,7 +4,7 @@
 // lets any worker park for it after a crash. The parking write forgets it, so the next run tries the step again.
 import { Permanent, StepFailed, Transient } from "../core/errors.js";
 import { isError } from "../worker/outcome.js";
-import { isInternal } from "./journal.js";
+import { withoutHandled } from "./fallbacks.js";
 import type { NewEntry, State } from "./state.js";
 
 const FORGET_NAMES_MAX = 256;
@@ -43,16 +43,6 @@ export function isUncaughtStepBug({ journal, failed }: State, thrown: unknown): 
 /** Returns these failed steps, and those whose failure has not reached the handler. */
 export function withUndelivered({ order, unraised }: State, names: string[]): Set<string> {
   return new Set([...names, ...unraised, ...order.pending.flatMap(({ forgets }) => forgets ?? [])]);
-}
-
-/** Removes the failures after which an earlier run has stored a fallback step. Repeating one could run both paths. */
-export function withoutHandled({ journal, named }: State, failed: Set<string>): Set<string> {
-  let fallback = 0;
-  for (const [name, { seq }] of journal.steps) {
-    if (!named.has(name) && !isInternal(name)) fallback = Math.max(fallback, seq);
-  }
-  const seqOf = (name: string): number => journal.endedBy(name) ?? journal.steps.get(name)?.seq ?? Infinity;
-  return new Set([...failed].filter((name) => seqOf(name) >= fallback));
 }
 
 /** Returns the entries that make these steps run again. */

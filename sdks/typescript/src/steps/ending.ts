@@ -2,7 +2,8 @@
 import type { Encoded } from "../core/codec.js";
 import { StepFailed } from "../core/errors.js";
 import { type Failure, outcomeOf, PAYLOAD_DECODE } from "../worker/outcome.js";
-import { forgetEntries, isDeliberate, isUncaughtStepBug, leaves, withoutHandled, withUndelivered } from "./bugs.js";
+import { forgetEntries, isDeliberate, isUncaughtStepBug, leaves, withUndelivered } from "./bugs.js";
+import { withoutHandled } from "./fallbacks.js";
 import type { State } from "./state.js";
 
 /** Makes the end of the handler, or an unhandled rejection, the end of the run. */
@@ -25,7 +26,9 @@ export async function observe(state: State, handler: () => Promise<Encoded>): Pr
       });
     }
 
-    const mayPark = state.settings.onBug === "park" && state.journal.isBegun;
+    // A first wait is not in the journal until it is read. The server sends null only if there is no such wait.
+    const hasWaited = state.lease.hasSteps4 && state.lease.task.suspension !== null;
+    const mayPark = state.settings.onBug === "park" && (state.journal.isBegun || hasWaited);
     if (mayPark && isUncaughtStepBug(state, error)) {
       return state.end({ type: "misuse", reason: `a step needs a code fix: ${outcome.reason}`, failed: state.failed });
     }

@@ -4,6 +4,7 @@ import { checkDefaults } from "../core/defaults.js";
 import { checkStep, type Child, type StepDefaults, withoutUndefined } from "../core/task.js";
 import { TOO_OLD } from "../worker/outcome.js";
 import { Attempt, type Queued, unstorable, type Work } from "./attempt.js";
+import { markFallbacks } from "./fallbacks.js";
 import { stepKey } from "./keys.js";
 import { VALUE_BYTES_MAX } from "./plan.js";
 import { type Checked, currentBody, RENAME, type Site, unfit } from "./site.js";
@@ -131,6 +132,7 @@ function nextTry(site: Site, queued: Queued | undefined, isShielded: boolean): C
   const { execution_id, created_at } = state.lease.task;
   const generation = state.journal.generation(name);
   const key = () => stepKey(execution_id, created_at, generation.seq, name);
+  markFallbacks(state);
   const body = state.beginBody(isShielded);
   const step = {
     name,

@@ -4,6 +4,7 @@ import { messageOf, noteRejection, StepFailed } from "../core/errors.js";
 import { type Logger, prefixed } from "../core/log.js";
 import { asyncScope } from "../core/scope.js";
 import { type Deferred, deferred } from "../core/time.js";
+import { noteCall } from "./fallbacks.js";
 import type { Failure, Place, Step } from "./journal.js";
 import type { Delivery } from "./order.js";
 import type { Body, Need, State, Stop, Waiter } from "./state.js";
@@ -113,7 +114,7 @@ export class Site implements Delivery {
 
   /** Reserves a name for this call. */
   claim(name = this.name): this {
-    this.state.failed = [];
+    noteCall(this.state, name);
     this.state.keepDefaults();
     if (this.state.bodies.size > 0) this.state.activation?.mark();
     if (!isName(name)) {

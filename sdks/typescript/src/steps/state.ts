@@ -112,7 +112,7 @@ export class State {
   readonly finalErrors = new Map<string, NewEntry>();
   /** The steps whose body has failed for good in this run, and whose error the handler has not got. */
   readonly unraised = new Set<string>();
-  /** The write that creates the journal. Later bodies wait for it too, so that all start in the order of their calls. */
+  /** The last write that must precede a body. All later bodies await it, and so start in the order of their calls. */
   opening?: Promise<unknown>;
   /** The number of promises that hold the park off. */
   holds = 0;
@@ -124,6 +124,8 @@ export class State {
   suspects = 0;
   /** The failed steps that the handler has seen since it last called a step. */
   failed: string[] = [];
+  /** The fallbacks that the handler has called since a body last started, each with the `seq` of its failure. */
+  readonly fallbacks: { seq: number; name: string }[] = [];
   /** The failed steps with which the handler has failed, until they are forgotten. */
   raised?: string[];
   /** True during a call that may end the lease. No step moves then. */
@@ -142,8 +144,8 @@ export class State {
   readonly #warned = new Set<string>();
   #hasSucceeded = false;
   #change = deferred();
-  /** Settles when the write of the state's defaults does. */
-  #defaults?: Deferred<void>;
+  /** The results that bodies wait for, by name, until they are stored. */
+  readonly #unstored = new Map<string, Deferred<void>>();
 
   constructor(
     readonly lease: Lease,
@@ -215,7 +217,7 @@ export class State {
   /** Ends the run whatever its earlier cause, because it can write no more. */
   break(outcome: Outcome): void {
     this.stop = outcome;
-    this.#defaults?.reject(new Error("the defaults of the actor's state could not be stored"));
+    for (const [name, write] of this.#unstored) write.reject(new Error(`the entry ${name} could not be stored`));
     // A body may wait for a write.
     this.wake("");
   }
@@ -223,11 +225,16 @@ export class State {
   /** Stores the unstable defaults of an actor's state ahead of the first step, whose effect may depend on them. */
   keepDefaults(): void {
     const fields = this.activation?.draft.unstable;
-    if (!fields || this.#defaults || this.stop || this.journal.steps.has(DEFAULTS)) return;
-    if (Object.keys(fields).length === 0) return;
-    this.#defaults = deferred();
-    this.opening = optional(this.#defaults.promise);
-    this.push({ kind: "result", name: DEFAULTS, value: JSON.stringify(fields) });
+    if (fields && !this.stop && Object.keys(fields).length > 0) this.storeBeforeBodies(DEFAULTS, fields);
+  }
+
+  /** Stores a result of the SDK's own once. No further body starts until it is durable. */
+  storeBeforeBodies(name: string, value: unknown): void {
+    if (this.#unstored.has(name) || this.journal.steps.has(name)) return;
+    const write = deferred();
+    this.#unstored.set(name, write);
+    this.opening = optional(write.promise);
+    this.push({ kind: "result", name, value: JSON.stringify(value) });
   }
 
   /** Notes that the server has parked or suspended the execution. */
@@ -286,7 +293,11 @@ export class State {
       }
     }
     for (const name of this.journal.extend(entries)) this.wake(name);
-    if (this.journal.steps.has(DEFAULTS)) this.#defaults?.resolve();
+    for (const [name, write] of this.#unstored) {
+      if (!this.journal.steps.has(name)) break;
+      this.#unstored.delete(name);
+      write.resolve();
+    }
     this.wake("");
   }
 

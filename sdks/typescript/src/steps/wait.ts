@@ -251,6 +251,7 @@ async function suspend(
     suspension_id: interrupted ?? crypto.randomUUID(),
     idempotency_key: crypto.randomUUID(),
     continuation_metadata_pointer: pointer,
+    is_step: lease.hasSteps4 || undefined,
     subject: fitted(subjectText, 4096) || undefined,
     waitpoints: keys.map((waitpoint_key) => ({ fresh: { waitpoint_key, waitpoint_id: crypto.randomUUID() } })),
     resume_condition: conditionOf(wait, name),

@@ -83,7 +83,7 @@ function tasksOf(rows: Row[], payloads: Buffer): Assignment[] {
       fair: last.fair,
       trace_context: last.trace_context,
       terms: last.terms,
-      suspension: last.suspension,
+      suspension: last.suspension ?? (members.suspension_unread ? undefined : null),
       actor: last.actor,
       tags: { ...last.tags },
       steps: last.steps && { ...last.steps },

@@ -180,6 +180,11 @@ export class Lease {
     return (this.task.steps?.version ?? 1) >= 2;
   }
 
+  /** True if the server can keep a workflow's wait across a retry. */
+  get hasSteps4(): boolean {
+    return (this.task.steps?.version ?? 1) >= 4;
+  }
+
   get isRunning(): boolean {
     return this.#hooks !== undefined;
   }

@@ -147,6 +147,7 @@ impl Driver {
             Plain::Effect { effect, refuses, fails, throws } => {
                 judge(effect, self.record(effect, None).await, [*refuses, *fails, *throws]).map_err(failed)?;
             }
+            Plain::Abort { abort } => return Err(Stop::Handler(HandlerError::permanent(abort.clone()))),
             Plain::Gate { gate, on_cancel: None, .. } => _ = self.ask(json!({"gate": gate})).await,
             Plain::Gate { gate, on_cancel: Some(effect), returns_early, .. } => {
                 if self.cancel.run_until_cancelled(self.ask(json!({"gate": gate}))).await.is_none() {

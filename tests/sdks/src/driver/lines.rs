@@ -22,6 +22,7 @@ pub enum Plain {
     Effect { effect: String, #[serde(default)] refuses: u64, #[serde(default)] fails: u64, #[serde(default)] throws: u64 },
     Gate { gate: String, on_cancel: Option<String>, #[serde(default)] returns_early: bool,
            #[serde(default, rename = "ignores_cancel")] _ignores_cancel: bool },
+    Abort { abort: String },
     Load { load: String },
     Block { block: String },
     Stall { stall: String, ms: u64 },

@@ -21,6 +21,13 @@ fn wait(world: &mut World, id: ExecutionId, step: &str, keys: &[&str]) -> Suspen
     }
 }
 
+/// Returns a pointer that is marked as the step of a workflow.
+fn workflow_step(pointer: &str) -> String {
+    let mut note = Note::read(Some(pointer));
+    note.is_step = true;
+    note.field().unwrap()
+}
+
 /// Calls `suspend`, and returns the waitpoints in the response.
 fn call(world: &mut World, wait: &Suspend, stage: Option<Notification>) -> Vec<WaitpointId> {
     let mut note = Note::read(wait.continuation_metadata_pointer.as_deref());
@@ -203,9 +210,8 @@ fn a_restart_of_the_workflow_closes_the_wait() {
 
 #[test]
 fn a_retry_before_the_first_stored_step_keeps_the_wait_of_a_workflow() {
-    let step_key = "8c1f6a52-3b7e-5d40-9a26-0e5f4c7b1d93";
-    let random_id = "8c1f6a52-3b7e-4d40-9a26-0e5f4c7b1d93";
-    for (pointer, is_workflow) in [(step_key, true), (random_id, false), (r#"{"step":"vote"}"#, false)] {
+    let key = "8c1f6a52-3b7e-5d40-9a26-0e5f4c7b1d93";
+    for (pointer, is_workflow) in [(&*workflow_step(key), true), (key, false), (r#"{"step":"vote"}"#, false)] {
         let mut world = World::keyed();
         let policy = r#"{"retry_policy":{"max_retries":1,"backoff":{"type":"fixed","delay_ms":1}}}"#;
         let id = world.create_with_policy(policy);
@@ -253,7 +259,7 @@ fn a_vote_during_the_backoff_of_a_workflow_counts_and_starts_the_resume_delay() 
     let mut world = World::keyed();
     let id = world.create_with_policy(r#"{"retry_policy":{"max_retries":1,"backoff":{"type":"fixed","delay_ms":1}}}"#);
     claim(&mut world, id);
-    let mut args = wait(&mut world, id, "8c1f6a52-3b7e-5d40-9a26-0e5f4c7b1d93", &["ann"]);
+    let mut args = wait(&mut world, id, &workflow_step("vote"), &["ann"]);
     args.resume_policy.resume_delay_ms = Some(50);
     let waitpoint = call(&mut world, &args, Some(Started))[0];
     world.run(fail_args(id, world.fence(id))).unwrap();
@@ -274,8 +280,8 @@ fn a_retry_closes_the_waits_of_a_workflow_only_after_a_forgotten_step_or_a_hung_
         let mut world = World::keyed();
         let id = world.create_with_policy(r#"{"retry_policy":{"max_retries":1}}"#);
         claim(&mut world, id);
-        let postponed = interrupt(&mut world, id, "8c1f6a52-3b7e-5d40-9a26-0e5f4c7b1d93", &["ann"])[0];
-        let current = interrupt(&mut world, id, "11111111-3b7e-5d40-9a26-0e5f4c7b1d93", &["ben"])[0];
+        let postponed = interrupt(&mut world, id, &workflow_step("vote"), &["ann"])[0];
+        let current = interrupt(&mut world, id, &workflow_step("added"), &["ben"])[0];
         if cause == "forget" {
             world.write(id, [serde_json::json!({"kind": "forget", "names": ["quote"]})]);
         }

@@ -146,6 +146,37 @@ async fn a_step_that_a_timer_gave_up_stays_pending_on_later_runs_and_replays() {
 }
 
 #[tokio::test]
+async fn an_interrupted_fallback_keeps_a_step_given_up_even_if_a_sibling_was_stored_before_it() {
+    let (rig, world, worker) = World::start().await;
+    let limited = |world: Data<World>, steps: Steps| async move {
+        let primary = async {
+            tokio::select! {
+                _ = world.act(&steps, "primary", 900) => {}
+                () = world.timer(300) => {}
+            }
+        };
+        tokio::join!(primary, world.act(&steps, "sibling", 500)).1?;
+        let hang = |_| async {
+            world.note("fallback");
+            std::future::pending::<Result<(), HandlerError>>().await
+        };
+        steps.run("fallback", hang).await
+    };
+    let worker = worker.on("job", limited).start().await.unwrap();
+    let id = begin(&rig, "job").await;
+    rig.pass(Duration::from_secs(1)).await;
+    rig.until(worker.drain(Duration::ZERO)).await;
+
+    let unlimited = |world: Data<World>, steps: Steps| async move {
+        tokio::try_join!(world.act(&steps, "primary", 0), world.act(&steps, "sibling", 0)).map(drop)
+    };
+    rig.worker().data(world.clone()).on("job", unlimited).start().await.unwrap();
+    rig.pass(Duration::from_secs(10)).await;
+    assert_eq!(world.effects(), ["sibling", "fallback"]);
+    assert!(misuse(&rig, id).await.contains("an earlier run abandoned"));
+}
+
+#[tokio::test]
 async fn a_replay_takes_up_the_branches_that_a_raised_failure_has_cut_off() {
     let (rig, world, worker) = World::start().await;
     let handler = |world: Data<World>, steps: Steps| async move {

@@ -83,7 +83,9 @@ def _reason_to_park(run: Run, error: BaseException, report: Report, *, is_retrie
     reason = report.arguments["failure_reason"]
     if is_uncaught_step_bug(run, error):
         return StepBug(reason, run.outcomes.failed)
-    has_steps = run.journal.is_begun or run.queue or run.late
+    # A first wait is not in the journal until it is read. The server sends null only if there is no such wait.
+    has_waited = run.lease.has_steps_4 and run.lease.task.get("suspension", {}) is not None
+    has_steps = has_waited or run.journal.is_begun or run.queue or run.late
     if has_steps and not any(map(is_deliberate, leaves(error))):
         return Misuse(f"the handler failed outside a step: {reason}")
     return None

@@ -83,6 +83,7 @@ class Lease:
         steps_version = (task.get("steps") or {}).get("version") or 1
         self.has_steps_2 = steps_version >= 2
         self.has_steps_3 = steps_version >= 3
+        self.has_steps_4 = steps_version >= 4
         self.id: str = task["id"]
         self.key = str(next(_keys))
         """Names it to the keeper."""

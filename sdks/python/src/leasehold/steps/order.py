@@ -18,7 +18,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .awaits import awaited_by
-from .entries import INNER
+from .entries import FALLBACK, INNER
 from .journal import Place
 
 if TYPE_CHECKING:
@@ -167,7 +167,8 @@ class Order:
     @cached_property
     def _uncalled(self) -> list[tuple[int, str]]:
         records = self._run.journal.records.items()
-        return sorted(((record.seq, name) for name, record in records if not name.startswith(INNER)), reverse=True)
+        steps = ((record.seq, name) for name, record in records if not name.startswith((INNER, FALLBACK)))
+        return sorted(steps, reverse=True)
 
     def _follows_a_busy_branch(self, turn: _Turn) -> bool:
         """Returns true if a branch may still be on its way to a step that was stored earlier."""

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from .._worker.threads import users_line
 from ..errors import StepFailed
-from .entries import DEFAULTS, EARLIER_WAIT, INNER, Entry, Need, Rerun, StepBug, other_kind
+from .entries import DEFAULTS, EARLIER_WAIT, FALLBACK, INNER, Entry, Need, Rerun, StepBug, other_kind
 from .journal import Place
 from .order import START
 
@@ -86,11 +86,15 @@ class Outcomes:
             await run.until(name, lambda: None)
 
     async def start(self, name: str, *, is_shielded: bool) -> None:
-        """Waits until a body may begin: each awaited outcome is delivered, and each giving up is durable."""
+        """Waits until a body may begin: awaited outcomes are delivered, and each `gave_up` and marker is stored."""
+
+        def unstored() -> Need | None:
+            return self._run.fallbacks.mark() or self.unstored()
+
         await self.turn(name, lambda: START, is_shielded=is_shielded)
-        while self.unstored():
+        while unstored():
             with self._run.branches.hold():
-                await self._run.until(name, self.unstored)
+                await self._run.until(name, unstored)
             await self.turn(name, lambda: START, is_shielded=is_shielded)
 
     def unstored(self) -> Need | None:
@@ -122,27 +126,22 @@ class Outcomes:
             del self.pending[task]
 
     def lift_unreplaced(self) -> bool:
-        """Lets the pending steps go on in whose place no step is stored. Returns false if there are none.
+        """Lets the pending steps go on in whose place no step has started. Returns false if there are none.
 
         Call it when nothing else can move. A step that this run has called meanwhile is no fallback for them.
         """
-        fallback = self._last_uncalled_step()
+        fallback = self._run.fallbacks.last_uncalled_step()
         lifted = sorted(seq for seq in self.pending.values() if seq > fallback)
         for seq in lifted:
             self._run.write(Entry({"kind": "forget", "of": seq}))
         return bool(lifted)
-
-    def _last_uncalled_step(self) -> int:
-        """Returns the `seq` of the last stored step that this run has not called, or 0."""
-        run, records = self._run, self._journal.records
-        uncalled = (name for name in records.keys() - run.named if not name.startswith((EARLIER_WAIT, DEFAULTS, INNER)))
-        return max((records[name].seq for name in uncalled), default=0)
 
     def give_up(self, name: str) -> None:
         """Notes that the handler goes on without a step. It is stored only if another step follows."""
         if not self._run.is_over and name not in self._causes:
             self._causes[name] = self.last_failure
             self._run.final_errors.pop(name, None)
+            self._run.fallbacks.note_give_up(name)
             if name not in self._journal.given_up:
                 self._unwritten.append(name)
                 self._called_before[name] = len(self._run.named)
@@ -189,12 +188,7 @@ class Outcomes:
     def fail(self, raised: list[str]) -> None:
         """Notes the steps that have failed the handler."""
         if not self._run.ending:
-            self._fatal = self._without_handled({*self.failed, *raised})
-
-    def _without_handled(self, failed: set[str]) -> set[str]:
-        """Removes the failures after which an earlier run has stored a fallback. Repeating one could run both paths."""
-        fallback, records = self._last_uncalled_step(), self._journal.records
-        return {name for name in failed if not (one := records.get(name)) or (one.ended_by or one.seq) >= fallback}
+            self._fatal = self._run.fallbacks.without_handled({*self.failed, *raised})
 
     def forgettings(self) -> list[Entry]:
         """Returns once, when all else is stored, the entries that make a retry or a replay run those steps again."""
@@ -203,9 +197,10 @@ class Outcomes:
             return []
         records, given_up = self._journal.records, self._journal.given_up
         unseen = {name for name in self._undelivered if name in records and records[name].failure}
-        unseen = self._without_handled(unseen)
-        void = fatal | unseen | given_up.keys()
+        unseen = self._run.fallbacks.without_handled(unseen)
+        void = fatal | unseen | given_up.keys() | {name for name in records if name.startswith(FALLBACK)}
         acted = max((record.seq for name, record in records.items() if name not in void), default=0)
+        acted = max(acted, self._run.fallbacks.last_uncalled_marker())
         # A step stays given up if a fallback has acted, so that the next run takes the same path.
         # A sibling that was called earlier is no fallback, even if it is stored later.
         unfollowed = {name for name, count in self._called_before.items() if count == len(self._run.named)}
@@ -225,7 +220,7 @@ class Outcomes:
 
     def resume_siblings(self, bug: StepBug) -> list[Entry]:
         """Returns the entries that let the steps go on which were cancelled only because of this bug."""
-        failed = self._without_handled(set(bug.failed))
+        failed = self._run.fallbacks.without_handled(set(bug.failed))
         return [
             Entry({"kind": "forget", "of": one.seq})
             for name, one in self._journal.given_up.items()
@@ -234,7 +229,7 @@ class Outcomes:
 
     def forget_bugs(self, bug: StepBug) -> list[Entry]:
         """Returns the entries that forget this run's bugs. Other failures stay, as does the timeout of a `receive`."""
-        failed = self._without_handled({*bug.failed, *self._undelivered})
+        failed = self._run.fallbacks.without_handled({*bug.failed, *self._undelivered})
         return _forget_entries(filter(self._journal.has_bug, failed))
 
     def log_leftovers(self) -> None:

@@ -16,6 +16,7 @@ from .._worker.threads import in_thread, users_line
 from ..errors import REJECTED, StepFailed
 from .branches import Branches, current_body
 from .entries import CALM, Ending, Entry, Misuse, Need, error_entry
+from .fallbacks import Fallbacks
 from .journal import NAME_BYTES_MAX, Journal, Record
 from .keys import KeySeed
 from .order import Order
@@ -77,7 +78,7 @@ class Run:
         self.has_checked_adoption = False
         self.activation: Activation | None = None
         self.branches = Branches(self.changed)
-        self.order, self.outcomes = Order(self), Outcomes(self)
+        self.order, self.outcomes, self.fallbacks = Order(self), Outcomes(self), Fallbacks(self)
         self._blocked: dict[str | None, dict[asyncio.Future[None], Need]] = {}
         self._counts: Counter[str] = Counter()
 
@@ -135,7 +136,7 @@ class Run:
         """Reserves a name for one call."""
         self._check_place(name)
         self.branches.moves += 1
-        self.outcomes.failed.clear()
+        self.fallbacks.note_call(name)
         if self.activation:
             self.activation.keep_defaults(self)
             if self.bodies:

@@ -100,6 +100,8 @@ class Suspension:
         now = (await lease.repeat("server_time_ms", {}))["server_time_ms"] if "timeout" in self._wait.options else 0
         request = self._wait._suspension(self._name, now)
         request["continuation_metadata_pointer"] = pointer
+        if lease.has_steps_4:
+            request["is_step"] = True
 
         interrupted = self._interrupted(pointer)
         if interrupted or self._wait.options.get("tell"):

@@ -152,6 +152,7 @@ class Tries:
                 if run.activation:
                     await run.until(self._name, run.activation.unstored_defaults)
                 if prepare:
+                    run.fallbacks.mark()  # A wait may suspend only when no write is left.
                     await prepare(found)
                 if self._is_shielded and run.lease.has_steps_2 and not run.has_journal:
                     run.needs_journal = True  # Only the lease of an execution with a journal lingers.

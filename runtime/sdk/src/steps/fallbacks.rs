@@ -1,0 +1,81 @@
+//! Keeps a step failed or given up once its fallback has started. Repeating the step could then run both paths.
+//!
+//! A fallback is the first step after the handler has received a failure or dropped a step. A body or a wait is only
+//! stored when it ends, so a marker is stored before it starts: a result whose value is the fallback's name.
+
+use super::Name;
+use super::journal::Stored;
+use super::method::DEFAULTS;
+use super::state::{Fallback, State};
+use super::suspend::SAVED_WAIT;
+use leasehold_core::steps::{EntryKind, NewEntry};
+use std::collections::BTreeSet;
+
+/// A marker's name is this prefix and a journal position. Released SDKs ignore results under `leasehold.wait/`.
+const FALLBACK: &str = "leasehold.wait/fallback/";
+
+impl State {
+    /// Notes that the handler calls this step, and so has handled the latest failures and dropped steps.
+    pub fn note_call(&mut self, name: &Name) {
+        let dropped_at = self.dropped_at.take();
+        if let Some(after) = self.failed.iter().filter_map(|failed| self.failed_at(failed)).max() {
+            self.fallbacks.push(Fallback { name: name.clone(), marker: format!("{FALLBACK}{after}"), after });
+        } else if let Some(after) = dropped_at {
+            self.note_replacement(name, after, self.named.len() + 1);
+        }
+        self.failed.clear();
+    }
+
+    /// Another entry may take the position `after`, so the marker's name also has the number of steps called.
+    fn note_replacement(&mut self, name: &Name, after: u64, calls: usize) {
+        self.fallbacks.push(Fallback { name: name.clone(), marker: format!("{FALLBACK}{after}/{calls}"), after });
+    }
+
+    /// Queues a marker for each fallback that the journal does not show yet. Call it before this body starts.
+    pub fn mark_fallbacks(&mut self, body: &Name) {
+        // The handler may have created the fallback's future before it dropped the other step.
+        self.give_up();
+        if let Some(after) = self.dropped_at.filter(|seq| *seq > self.journal.last_step) {
+            self.note_replacement(body, after, self.named.len());
+        }
+
+        for Fallback { name, marker, after } in std::mem::take(&mut self.fallbacks) {
+            let journal = &self.journal;
+            let is_shown = journal.record(&name).is_some_and(|record| record.seq > after)
+                || journal.given_up.contains_key(&name)
+                || journal.record(&marker).is_some();
+            if !is_shown && self.markers.insert(marker.clone()) {
+                let value = bytes::Bytes::from(serde_json::Value::from(&*name).to_string());
+                self.queue.push_back(NewEntry::named(EntryKind::Result, marker).with_value(value));
+                self.must_write = true;
+            }
+        }
+    }
+
+    pub fn has_queued_marker(&self) -> bool {
+        self.queue.iter().any(|entry| entry.name.as_ref().is_some_and(|name| name.starts_with(FALLBACK)))
+    }
+
+    /// Removes the failures after which an earlier run has started a step that this run has not called.
+    pub fn without_handled(&self, mut failed: BTreeSet<String>) -> BTreeSet<String> {
+        let fallback = self.last_uncalled_step();
+        failed.retain(|name| self.failed_at(name).is_none_or(|seq| seq >= fallback));
+        failed
+    }
+
+    /// Returns the `seq` of the last stored or marked step that this run has not called, or 0.
+    pub fn last_uncalled_step(&self) -> u64 {
+        let is_uncalled = |name: &str| !self.named.contains(name) && name != DEFAULTS && !name.starts_with(SAVED_WAIT);
+        self.journal.last_step_among(|name| is_uncalled(name) || self.marks_uncalled_step(name))
+    }
+
+    fn marks_uncalled_step(&self, name: &str) -> bool {
+        let Some(Stored::Result { value: Some(value), .. }) = self.journal.stored(name) else { return false };
+        name.starts_with(FALLBACK)
+            && serde_json::from_slice::<String>(value).is_ok_and(|step| !self.named.contains(step.as_str()))
+    }
+
+    fn failed_at(&self, name: &str) -> Option<u64> {
+        self.journal.ended_by(name).or_else(|| Some(self.journal.record(name)?.seq))
+    }
+}

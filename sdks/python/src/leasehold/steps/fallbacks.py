@@ -1,0 +1,83 @@
+"""Keeps a step failed or given up once its fallback has started. Repeating the step could then run both paths.
+
+A fallback is the first step after the handler has received a failure or cancelled a step. A body or a wait is only
+stored when it ends, so a marker is stored before it starts: a result whose value is the fallback's name.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from .._values import decode, encode
+from .entries import DEFAULTS, EARLIER_WAIT, FALLBACK, INNER, Entry, Need
+
+if TYPE_CHECKING:
+    from .run import Run
+
+
+class _Fallback(NamedTuple):
+    name: str
+    marker: str
+    after: int
+    """The `seq` of the failure that it follows, or the lowest one that the `gave_up` can have."""
+
+
+class Fallbacks:
+    def __init__(self, run: Run) -> None:
+        self._run, self._journal = run, run.journal
+        self._called: list[_Fallback] = []
+        """The fallbacks that the handler has called since a body last started."""
+        self._given_up_at = 0
+        """The lowest `seq` that the last `gave_up` can have, until the handler calls another step."""
+        self._markers: set[str] = set()
+        """The names of the markers that this run has queued."""
+        self._last_marker: str | None = None
+
+    def note_call(self, name: str) -> None:
+        """Notes that the handler calls this step, and so has handled the latest failures and cancelled steps."""
+        failed = self._run.outcomes.failed
+        if failed and (seq := max(map(self._failed_at, failed))):
+            self._called.append(_Fallback(name, f"{FALLBACK}{seq}", seq))
+        elif seq := self._given_up_at:
+            # Another entry may take that position, so the marker's name also has the number of steps called.
+            self._called.append(_Fallback(name, f"{FALLBACK}{seq}/{len(self._run.named) + 1}", seq))
+        self._given_up_at = 0
+        failed.clear()
+
+    def note_give_up(self, name: str) -> None:
+        stored = self._journal.given_up.get(name)
+        if self._run.lease.has_steps_2:
+            self._given_up_at = max(self._given_up_at, stored.seq if stored else self._journal.length + 1)
+
+    def mark(self) -> Need | None:
+        """Queues a marker for each fallback that the journal does not show yet. The next body must wait for them."""
+        records = self._journal.records
+        for name, marker, after in self._called:
+            is_shown = (name in records and records[name].seq > after) or name in self._journal.given_up
+            if not is_shown and marker not in records and marker not in self._markers:
+                self._run.write(Entry({"kind": "result", "name": marker}, encode(name)))
+                self._markers.add(marker)
+                self._last_marker = marker
+        self._called.clear()
+        return Need("write") if self._last_marker and self._last_marker not in records else None
+
+    def last_uncalled_marker(self) -> int:
+        """Returns the `seq` of the last marker whose step this run has not called, or 0."""
+        markers = (record for name, record in self._journal.records.items() if name.startswith(FALLBACK))
+        return max((one.seq for one in markers if one.value and decode(one.value) not in self._run.named), default=0)
+
+    def last_uncalled_step(self) -> int:
+        """Returns the `seq` of the last stored or marked step that this run has not called, or 0."""
+        run, records = self._run, self._journal.records
+        uncalled = (name for name in records.keys() - run.named if not name.startswith((EARLIER_WAIT, DEFAULTS, INNER)))
+        return max([self.last_uncalled_marker(), *(records[name].seq for name in uncalled)])
+
+    def without_handled(self, failed: set[str]) -> set[str]:
+        """Removes the failures after which an earlier run has started a step that this run has not called."""
+        fallback = self.last_uncalled_step()
+        return {name for name in failed if not 0 < self._failed_at(name) < fallback}
+
+    def _failed_at(self, name: str) -> int:
+        """Returns the `seq` of a step's failure, or 0 if the step is not stored."""
+        record = self._journal.records.get(name)
+        return (record.ended_by or record.seq) if record else 0
