@@ -10,7 +10,7 @@ import anyio
 import pytest
 from conftest import PATIENCE, eventually, journal, start, working
 
-from leasehold import Client, Permanent, Worker
+from leasehold import Client, Permanent, StepFailed, Worker
 from leasehold.steps.driver import _Driver
 
 
@@ -144,12 +144,36 @@ def test_a_time_limit_takes_its_fallback_on_every_run_and_replay(leasehold, limi
 
     run = start(leasehold, handler)
     leasehold.advance()
-    assert journal(run) == ["gave_up primary", "result leasehold.wait/fallback/1/2", "result fallback", "sleep day"]
+    assert journal(run) == ["gave_up primary", "result fallback", "sleep day"]
     run.send("m", "late")
     assert run.wait() == "failed"
     mended.append(True)
     run.replay()
     assert (run.wait(), set(paths)) == ("completed", {"fallback"})
+
+
+def test_a_replay_keeps_a_failure_whose_fallback_was_created_before_it(leasehold):
+    effects, fixed = [], []
+
+    def card(_):
+        effects.append("charged" if effects else "declined")
+        if len(effects) == 1:
+            raise Permanent("declined")
+
+    async def handler(steps):
+        invoice = steps.run("invoice", lambda _: effects.append("invoice"))
+        try:
+            await steps.run("card", card)
+        except StepFailed:
+            await invoice
+        if not fixed:
+            raise Permanent("a bug")
+
+    run = start(leasehold, handler)
+    assert run.wait() == "failed"
+    fixed.append(True)
+    run.replay()
+    assert (run.wait(), effects) == ("completed", ["declined", "invoice"])
 
 
 def test_a_fallback_keeps_its_place_in_a_race_and_a_child_can_be_awaited_again(leasehold):

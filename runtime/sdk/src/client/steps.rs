@@ -4,6 +4,7 @@ use super::CREATOR;
 use super::overload::retrying;
 use super::target::Target;
 use crate::codec::Role;
+use crate::steps::is_fallback_marker;
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::{EngineError, EngineResult, Replayed, Streams, find_step};
 use leasehold_core::ids::ExecutionId;
@@ -30,11 +31,14 @@ both_clients!(
         }
 
         /// Returns an execution's whole journal, from its floor on. `list_steps` of the engine returns one page.
+        ///
+        /// The markers that workers store before a fallback are left out, so `seq` can have gaps.
         pub async fn steps(&self, id: ExecutionId) -> EngineResult<Vec<StepEntry>> {
             let (mut args, mut entries) = (ListSteps::new(id), Vec::new());
             loop {
                 let page = self.engine().list_steps(args).await?;
-                entries.extend(page.items);
+                let is_marker = |entry: &StepEntry| entry.name.as_deref().is_some_and(is_fallback_marker);
+                entries.extend(page.items.into_iter().filter(|entry| !is_marker(entry)));
                 args.after = page.next;
                 if page.next.is_none() {
                     self.target.codec().open_entries(&mut entries).await?;

@@ -76,6 +76,7 @@ impl Spawned {
         }
         let delay_ms = child.take_delay();
         let mut state = site.run.state();
+        state.note_start(&site.name);
         state.meets_mailboxes |= child.queueing.mailbox.is_some();
         let request = |child: Child| child.into_request(&site.run.context.codec);
         let requests = || Ok::<_, String>((request(child.traced())?, undo.map(request).transpose()?));

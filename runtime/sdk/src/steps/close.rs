@@ -40,6 +40,7 @@ impl Steps {
 
 async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<Bytes>>, StepFailed> {
     let (name, mut is_queued) = (&site.name, false);
+    site.run.state().note_start(name);
     let closed = site.outcome(|state| match state.journal.stored(name) {
         Some(Stored::Closed) if state.journal.closed.contains_key(topic) => Ok(()),
         Some(other) => Err(Blocked::other(name, other)),

@@ -14,31 +14,34 @@ use std::collections::BTreeSet;
 /// A marker's name is this prefix and a journal position. Released SDKs ignore results under `leasehold.wait/`.
 const FALLBACK: &str = "leasehold.wait/fallback/";
 
+/// Returns true if an entry with this name is a marker.
+pub(crate) fn is_fallback_marker(name: &str) -> bool {
+    name.starts_with(FALLBACK)
+}
+
 impl State {
-    /// Notes that the handler calls this step, and so has handled the latest failures and dropped steps.
-    pub fn note_call(&mut self, name: &Name) {
+    /// Notes that the handler starts this step, and so has handled the latest failures and dropped steps.
+    ///
+    /// Creating a step's future does not start it: a handler may prepare its fallback before the first step fails.
+    pub fn note_start(&mut self, name: &Name) {
+        if !self.unstarted.remove(name) {
+            return;
+        }
+        self.give_up();
+
         let dropped_at = self.dropped_at.take();
         if let Some(after) = self.failed.iter().filter_map(|failed| self.failed_at(failed)).max() {
             self.fallbacks.push(Fallback { name: name.clone(), marker: format!("{FALLBACK}{after}"), after });
         } else if let Some(after) = dropped_at {
-            self.note_replacement(name, after, self.named.len() + 1);
+            // Another entry may take the position `after`, so the marker's name also has the number of steps started.
+            let started = self.named.len().saturating_sub(self.unstarted.len());
+            self.fallbacks.push(Fallback { name: name.clone(), marker: format!("{FALLBACK}{after}/{started}"), after });
         }
         self.failed.clear();
     }
 
-    /// Another entry may take the position `after`, so the marker's name also has the number of steps called.
-    fn note_replacement(&mut self, name: &Name, after: u64, calls: usize) {
-        self.fallbacks.push(Fallback { name: name.clone(), marker: format!("{FALLBACK}{after}/{calls}"), after });
-    }
-
-    /// Queues a marker for each fallback that the journal does not show yet. Call it before this body starts.
-    pub fn mark_fallbacks(&mut self, body: &Name) {
-        // The handler may have created the fallback's future before it dropped the other step.
-        self.give_up();
-        if let Some(after) = self.dropped_at.filter(|seq| *seq > self.journal.last_step) {
-            self.note_replacement(body, after, self.named.len());
-        }
-
+    /// Queues a marker for each fallback that the journal does not show yet. Call it before a body starts.
+    pub fn mark_fallbacks(&mut self) {
         for Fallback { name, marker, after } in std::mem::take(&mut self.fallbacks) {
             let journal = &self.journal;
             let is_shown = journal.record(&name).is_some_and(|record| record.seq > after)
@@ -53,26 +56,29 @@ impl State {
     }
 
     pub fn has_queued_marker(&self) -> bool {
-        self.queue.iter().any(|entry| entry.name.as_ref().is_some_and(|name| name.starts_with(FALLBACK)))
+        self.queue.iter().any(|entry| entry.name.as_deref().is_some_and(is_fallback_marker))
     }
 
-    /// Removes the failures after which an earlier run has started a step that this run has not called.
+    /// Removes the failures after which an earlier run has started a step that this run has not started.
     pub fn without_handled(&self, mut failed: BTreeSet<String>) -> BTreeSet<String> {
-        let fallback = self.last_uncalled_step();
+        let fallback = self.last_unstarted_step();
         failed.retain(|name| self.failed_at(name).is_none_or(|seq| seq >= fallback));
         failed
     }
 
-    /// Returns the `seq` of the last stored or marked step that this run has not called, or 0.
-    pub fn last_uncalled_step(&self) -> u64 {
-        let is_uncalled = |name: &str| !self.named.contains(name) && name != DEFAULTS && !name.starts_with(SAVED_WAIT);
-        self.journal.last_step_among(|name| is_uncalled(name) || self.marks_uncalled_step(name))
+    /// Returns the `seq` of the last stored or marked step that this run has not started, or 0.
+    pub fn last_unstarted_step(&self) -> u64 {
+        let is_unstarted = |name: &str| !self.has_started(name) && name != DEFAULTS && !name.starts_with(SAVED_WAIT);
+        self.journal.last_step_among(|name| is_unstarted(name) || self.marks_unstarted_step(name))
     }
 
-    fn marks_uncalled_step(&self, name: &str) -> bool {
+    fn marks_unstarted_step(&self, name: &str) -> bool {
         let Some(Stored::Result { value: Some(value), .. }) = self.journal.stored(name) else { return false };
-        name.starts_with(FALLBACK)
-            && serde_json::from_slice::<String>(value).is_ok_and(|step| !self.named.contains(step.as_str()))
+        is_fallback_marker(name) && serde_json::from_slice::<String>(value).is_ok_and(|step| !self.has_started(&step))
+    }
+
+    fn has_started(&self, name: &str) -> bool {
+        self.named.contains(name) && !self.unstarted.contains(name)
     }
 
     fn failed_at(&self, name: &str) -> Option<u64> {

@@ -35,6 +35,7 @@ impl Drop for Awaiting<'_> {
 impl Site {
     /// Begins to await this step. One that an earlier run has given up stays pending, or repeats its final error.
     pub async fn awaiting(&self) -> Result<Awaiting<'_>, StepFailed> {
+        self.run.state().note_start(&self.name);
         let awaiting = Awaiting(Some(self));
         if self.run.has_given_up {
             let given_up = self.run.state().journal.given_up.get(&self.name).cloned();
@@ -89,12 +90,12 @@ impl State {
 
     /// Lets the pending steps of an idle run go on, if nothing else can move and no step has started in their place.
     ///
-    /// A step that this run has called while they were pending is no fallback for them.
+    /// A step that this run has started while they were pending is no fallback for them.
     pub fn lift_unreplaced(&mut self) {
         if !self.queue.is_empty() || self.needs().any(|need| self.dead_end(need).is_none()) {
             return;
         }
-        let fallback = self.last_uncalled_step();
+        let fallback = self.last_unstarted_step();
         let pending = self.needs().filter_map(|need| match need {
             Need::GivenUp(name, _) => self.journal.given_up.get(name),
             _ => None,

@@ -97,6 +97,7 @@ pub use child_tasks::SpawnedTask;
 pub use children::Spawned;
 pub use choice::{Branch, When, Won};
 pub use failed::StepFailed;
+pub(crate) use fallbacks::is_fallback_marker;
 pub use handle::Steps;
 pub use name::{Step, StepName};
 pub use options::{OnBug, OnError, StepDefaults};

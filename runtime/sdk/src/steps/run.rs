@@ -264,6 +264,7 @@ impl Site {
     /// Returns the stored result if an earlier run has shown that it needs no [turn](super::order).
     fn straight_result(&self) -> Option<Bytes> {
         let mut state = self.run.state();
+        state.note_start(&self.name);
         let is_known = state.order.results < state.journal.straight_results && !state.order.has_branched;
         if !is_known || self.run.has_given_up || !matches!(self.enter(&mut state), Poll::Ready(Ok(()))) {
             return None;
@@ -335,7 +336,7 @@ impl Site {
             };
             // After a cancel the engine waits only for the bodies of an execution that has a journal.
             state.must_write |= is_shielded && state.has_version_2 && !state.has_journal;
-            state.mark_fallbacks(name);
+            state.mark_fallbacks();
             let earlier_tries = state.journal.bugs.tries_before_park(name).unwrap_or(0);
             Ok(Next::Try(self.step(&state.journal, earlier_tries + retry_count)))
         });

@@ -138,7 +138,7 @@ impl Site {
         let mut state = self.run.state();
         self.check_place(&mut state);
         state.give_up();
-        state.note_call(name);
+        state.unstarted.insert(self.name.clone());
         if let Some(defaults) = state.defaults.take() {
             state.queue.push_back(defaults);
             state.must_write = true;

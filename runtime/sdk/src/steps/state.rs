@@ -9,7 +9,7 @@ use leasehold_core::command::{KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};
 use leasehold_core::steps::{EntryKind, NewEntry, StepEntry};
 use leasehold_fleet::HandlerOutcome;
 use std::any::Any;
-use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::panic::Location;
 use std::sync::Arc;
 use std::task::Waker;
@@ -89,7 +89,7 @@ pub(super) struct Dropped {
     pub cause: Option<String>,
 }
 
-/// A fallback that the handler has called, and whose marker may still be missing.
+/// A fallback that the handler has started, and whose marker may still be missing.
 pub(super) struct Fallback {
     pub name: Name,
     pub marker: String,
@@ -109,6 +109,8 @@ pub(super) struct State {
     pub has_opened_stream: bool,
     /// The names that this run has used.
     pub named: HashSet<Name>,
+    /// The steps whose futures the handler has created, but not polled.
+    pub unstarted: BTreeSet<Name>,
     /// The steps that have queued their choice, and have not returned it yet.
     pub choosing: HashSet<Name>,
     pub queue: VecDeque<NewEntry>,
@@ -137,7 +139,7 @@ pub(super) struct State {
     pub dropped: Vec<Dropped>,
     /// The number of dropped steps whose `gave_up` was queued.
     pub given_up: usize,
-    /// The lowest `seq` that the last `gave_up` can have, until the handler calls another step.
+    /// The lowest `seq` that the last `gave_up` can have, until the handler starts another step.
     pub dropped_at: Option<u64>,
     /// The `seq` of each `gave_up` that this run has last lifted. That may not be stored yet.
     pub lifted: Vec<u64>,
@@ -148,9 +150,9 @@ pub(super) struct State {
     /// The number of queued entries that are sent one by one, to find the one that the engine refuses.
     pub suspects: usize,
     pub bodies: Bodies,
-    /// The failed steps that the handler has seen since it last called a step.
+    /// The failed steps that the handler has seen since it last started a step.
     pub failed: Vec<String>,
-    /// The fallbacks that the handler has called since a body last started.
+    /// The fallbacks that the handler has started since the last body began.
     pub fallbacks: Vec<Fallback>,
     /// The names of the fallback markers that this run has queued.
     pub markers: HashSet<String>,

@@ -251,3 +251,6 @@ def _end_of_value(text: str, start: int) -> int:
 
 MAILBOX_MARK = '{"step":"'
 """Begins the payload of a retry mark in a mailbox, which readers hide."""
+
+FALLBACK = "leasehold.wait/fallback/"
+"""A fallback marker's name is this prefix and a journal position. Released SDKs ignore results under this prefix."""

@@ -17,7 +17,7 @@ from uuid import uuid4
 from ._blocking import blocking
 from ._ending import check_not_erased, wait_for_end
 from ._io import drive
-from ._values import MAILBOX_MARK, Duration, Json, Misfit, decode, encode, ms, present, wait_ms
+from ._values import FALLBACK, MAILBOX_MARK, Duration, Json, Misfit, decode, encode, ms, present, wait_ms
 from .errors import REJECTED, ExecutionFailed, Refused, StillRunning
 from .flow import Member
 from .task import Out
@@ -171,13 +171,13 @@ class AsyncExecution(Generic[Out]):
         return dict(await self._call("explain_execution"))
 
     async def steps(self) -> list[Json]:
-        """Returns the entries of its journal."""
+        """Returns the entries of its journal, without the markers that workers store before a fallback."""
         page = await self._call("list_steps")
         entries: list[Json] = page["items"]
         while page.get("next") is not None:
             page = await self._call("list_steps", {"after": page["next"]})
             entries += page["items"]
-        return entries
+        return [entry for entry in entries if not (entry.get("name") or "").startswith(FALLBACK)]
 
     async def send(self, topic: str, value: Any = None, *, idempotency_key: str | None = None) -> None:
         """Sends a message, which is kept until `Steps.receive` takes it."""

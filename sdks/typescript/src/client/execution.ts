@@ -6,6 +6,7 @@ import type { CodedConnection } from "../codec/connection.js";
 import { decode, encode, type Schema, toBase64 } from "../core/codec.js";
 import { advisedMs, ExecutionFailed, isOutage, isRefused, Refused, REJECTED, StillRunning } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
+import { FALLBACK } from "../core/markers.js";
 import { backoffMs, type Duration, pause, toMs } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import { follow, type FollowItem, type FollowOptions } from "./follow.js";
@@ -148,7 +149,7 @@ export class Execution<Out = unknown> {
     return this.#api.call("explain_execution", this.#args);
   }
 
-  /** Returns the entries of its journal. */
+  /** Returns the entries of its journal, without the markers that workers store before a fallback. */
   async steps(): Promise<Wire["StepEntry"][]> {
     const pages = [];
     for (let after: number | null | undefined = 0; typeof after === "number";) {
@@ -156,7 +157,7 @@ export class Execution<Out = unknown> {
       pages.push(page.items);
       after = page.next;
     }
-    return pages.flat();
+    return pages.flat().filter(({ name }) => !name?.startsWith(FALLBACK));
   }
 
   /** Yields the frames of all attempts as they are written, and then the end. */

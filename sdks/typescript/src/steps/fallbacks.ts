@@ -3,17 +3,20 @@
 // A fallback is the first step that the handler calls after it has received a failure. A body or a wait is only stored
 // when it ends, so a marker is stored before it starts: a result whose value is the fallback's name.
 import { parse } from "../core/codec.js";
-import { isInternal, type Journal, SAVED_WAIT } from "./journal.js";
+import { FALLBACK } from "../core/markers.js";
+import { isInternal, type Journal } from "./journal.js";
 import type { State } from "./state.js";
-
-/** A marker's name is this prefix and a journal position. Released SDKs ignore results under this prefix. */
-const FALLBACK = `${SAVED_WAIT}fallback/`;
 
 /** Notes that the handler calls this step, and so has handled the failures that it has just received. */
 export function noteCall(state: State, name: string): void {
   const seq = state.failed.reduce((last, failed) => Math.max(last, failedAt(state.journal, failed) ?? 0), 0);
   if (seq > 0) state.fallbacks.push({ seq, name });
   state.failed = [];
+}
+
+/** Notes the first `await` of a step. Only then does a `wait` start, so it may be a fallback that was called early. */
+export function noteAwait(state: State, name: string): void {
+  if (state.unstartedWaits.delete(name)) noteCall(state, name);
 }
 
 /** Queues a marker for each fallback that the journal does not show yet. Call it before a body starts. */
@@ -24,13 +27,14 @@ export function markFallbacks(state: State): void {
   }
 }
 
-/** Removes the failures after which an earlier run has started a step that this run has not called. */
-export function withoutHandled({ journal, named }: State, failed: Set<string>): Set<string> {
+/** Removes the failures after which an earlier run has started a step that this run has not started. */
+export function withoutHandled({ journal, named, unstartedWaits }: State, failed: Set<string>): Set<string> {
   let fallback = 0;
   for (const [name, step] of journal.steps) {
     const isMarker = name.startsWith(FALLBACK) && step.kind === "result";
     const started = isMarker ? String(parse(step.value, "the name of a fallback")) : name;
-    if (!named.has(started) && !isInternal(started)) fallback = Math.max(fallback, step.seq);
+    const isReached = named.has(started) && !unstartedWaits.has(started);
+    if (!isReached && !isInternal(started)) fallback = Math.max(fallback, step.seq);
   }
   return new Set([...failed].filter((name) => (failedAt(journal, name) ?? Infinity) >= fallback));
 }

@@ -4,7 +4,7 @@ import { messageOf, noteRejection, StepFailed } from "../core/errors.js";
 import { type Logger, prefixed } from "../core/log.js";
 import { asyncScope } from "../core/scope.js";
 import { type Deferred, deferred } from "../core/time.js";
-import { noteCall } from "./fallbacks.js";
+import { noteAwait, noteCall } from "./fallbacks.js";
 import type { Failure, Place, Step } from "./journal.js";
 import type { Delivery } from "./order.js";
 import type { Body, Need, State, Stop, Waiter } from "./state.js";
@@ -162,6 +162,7 @@ export class Site implements Delivery {
     );
     return new Watched(() => {
       this.checkCaller();
+      noteAwait(this.state, this.name);
       this.#awaited = deferred<unknown>();
       this.state.rejections.release(this);
       if (this.#waiter) this.state.block(this.#waiter, true);

@@ -126,6 +126,8 @@ export class State {
   failed: string[] = [];
   /** The fallbacks that the handler has called since a body last started, each with the `seq` of its failure. */
   readonly fallbacks: { seq: number; name: string }[] = [];
+  /** The waits that the handler has called, but not awaited. */
+  readonly unstartedWaits = new Set<string>();
   /** The failed steps with which the handler has failed, until they are forgotten. */
   raised?: string[];
   /** True during a call that may end the lease. No step moves then. */

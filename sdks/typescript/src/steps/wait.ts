@@ -5,6 +5,7 @@ import { isRefused, refuseUnknown, Transient } from "../core/errors.js";
 import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";
 import type { Lease } from "../worker/lease.js";
 import { Attempt } from "./attempt.js";
+import { markFallbacks } from "./fallbacks.js";
 import { SAVED_WAIT } from "./journal.js";
 import { stepKey } from "./keys.js";
 import { encodeValue, repeat, resultEntry, type Try } from "./run.js";
@@ -115,6 +116,7 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
   const { lease } = state;
   const { timeout } = wait.rules;
   if (!site.hasEnded && !(timeout instanceof Date)) toMs(ifNegative(timeout, 0), "timeout");
+  state.unstartedWaits.add(name);
   const once = async (first: Try) => {
     const pointer = first.step.key();
     const saved = state.journal.steps.get(SAVED_WAIT + pointer);
@@ -132,6 +134,7 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
       body = await site.until<Body>(() => {
         if (!state.maySuspend) return { need: "suspension", step: name };
         state.maySuspend = false;
+        markFallbacks(state);
         return { value: state.beginBody() };
       });
     }

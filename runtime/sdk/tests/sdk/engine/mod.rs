@@ -11,6 +11,7 @@ pub mod durable;
 mod earned;
 #[cfg(feature = "anyhow")]
 mod error_chains;
+mod fallbacks;
 mod flows;
 mod groups;
 mod handlers;

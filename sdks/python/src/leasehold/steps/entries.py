@@ -16,9 +16,6 @@ VALUE_BYTES_MAX = 8 << 20
 EARLIER_WAIT = "leasehold.wait/"
 """With a step's key, the name of a wait's outcome that was stored before its step."""
 
-FALLBACK = EARLIER_WAIT + "fallback/"
-"""A marker's name is this prefix and a journal position. Released SDKs ignore results under this prefix."""
-
 DEFAULTS = "leasehold.defaults"
 """The name of the result that keeps the unstable defaults of an actor's state for later runs of a message."""
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from .._values import decode, encode
-from .entries import DEFAULTS, EARLIER_WAIT, FALLBACK, INNER, Entry, Need
+from .._values import FALLBACK, decode, encode
+from .entries import DEFAULTS, EARLIER_WAIT, INNER, Entry, Need
 
 if TYPE_CHECKING:
     from .run import Run

@@ -17,8 +17,9 @@ from contextvars import Context
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from .._values import FALLBACK
 from .awaits import awaited_by
-from .entries import FALLBACK, INNER
+from .entries import INNER
 from .journal import Place
 
 if TYPE_CHECKING:

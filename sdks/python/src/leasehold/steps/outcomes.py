@@ -9,9 +9,10 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from .._values import FALLBACK
 from .._worker.threads import users_line
 from ..errors import StepFailed
-from .entries import DEFAULTS, EARLIER_WAIT, FALLBACK, INNER, Entry, Need, Rerun, StepBug, other_kind
+from .entries import DEFAULTS, EARLIER_WAIT, INNER, Entry, Need, Rerun, StepBug, other_kind
 from .journal import Place
 from .order import START
 
