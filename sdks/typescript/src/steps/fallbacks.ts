@@ -16,7 +16,10 @@ export function noteCall(state: State, name: string): void {
 
 /** Notes the first `await` of a step. Only then does a `wait` start, so it may be a fallback that was called early. */
 export function noteAwait(state: State, name: string): void {
-  if (state.unstartedWaits.delete(name)) noteCall(state, name);
+  if (!state.unstartedWaits.delete(name) || state.failed.length === 0) return;
+  noteCall(state, name);
+  // The wait has already begun its try, which is when other steps are marked. It suspends once the marker is stored.
+  markFallbacks(state);
 }
 
 /** Queues a marker for each fallback that the journal does not show yet. Call it before a body starts. */

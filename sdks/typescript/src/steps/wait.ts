@@ -5,7 +5,6 @@ import { isRefused, refuseUnknown, Transient } from "../core/errors.js";
 import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";
 import type { Lease } from "../worker/lease.js";
 import { Attempt } from "./attempt.js";
-import { markFallbacks } from "./fallbacks.js";
 import { SAVED_WAIT } from "./journal.js";
 import { stepKey } from "./keys.js";
 import { encodeValue, repeat, resultEntry, type Try } from "./run.js";
@@ -134,7 +133,6 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
       body = await site.until<Body>(() => {
         if (!state.maySuspend) return { need: "suspension", step: name };
         state.maySuspend = false;
-        markFallbacks(state);
         return { value: state.beginBody() };
       });
     }
