@@ -3,34 +3,38 @@ import { Permanent, Wait } from "leasehold";
 import { expect, test } from "vitest";
 import { engine, until, worker } from "./rig.js";
 
-test.for(["before", "after"])("a replay keeps a caught failure if the handler failed %s that wait", async (when) => {
+const BUGS = ["before that wait", "after that wait", "without that wait"];
+
+test.for(BUGS)("a replay keeps a caught failure if new code failed %s", async (bug) => {
   const e = await engine();
   const effects: string[] = [];
-  let hasBug = false;
+  let deployed: string | undefined;
   const card = () => {
     effects.push(effects.length === 0 ? "declined" : "charged");
     if (effects.length === 1) throw new Permanent("declined");
   };
   const w = worker().on("t", async (_, steps) => {
+    if (deployed === "without that wait") return steps.run("card", card);
     const invoice = steps.wait("invoice", Wait.quorum(1, ["ann"], { notify: () => effects.push("invoice") }));
     try {
       await steps.run("card", card);
     } catch {
-      if (hasBug && when === "before") throw new Permanent("a bug");
+      if (deployed === "before that wait") throw new Permanent("a bug");
       await invoice;
-      if (hasBug) throw new Permanent("a bug");
+      if (deployed === "after that wait") throw new Permanent("a bug");
     }
   });
   await e.start(w);
   const run = await e.client.submit("t");
   await until(async () => expect((await run.status()).public_state).toBe("suspended"));
 
-  hasBug = true;
+  deployed = bug;
   await run.approve("ann", { by: "ann" });
-  await expect(run.result()).rejects.toThrow("a bug");
+  await expect(run.result()).rejects.toThrow(/a bug|declined/);
 
-  hasBug = false;
+  // The replay must raise the stored failure, whatever follows it.
+  deployed = "without that wait";
   await run.replay();
-  await run.result();
+  await expect(run.result()).rejects.toThrow("declined");
   expect(effects).toEqual(["declined", "invoice"]);
 });
