@@ -233,3 +233,9 @@ def test_a_failure_lifts_a_giving_up_unless_a_fallback_has_followed(leasehold, f
     assert run.wait() == "failed"
     kinds = [entry["kind"] for entry in run.steps()]
     assert kinds == ["gave_up", "result", "result" if falls_back else "forget"]
+
+    # Unlike `run.steps()`, the operation also returns the fallback's marker.
+    stored = leasehold.client.call("list_steps", execution_id=run.id)["items"]
+    entries = [(entry["kind"], entry.get("name")) for entry in stored]
+    last = [("result", "leasehold.wait/fallback/1/3"), ("result", "fallback")] if falls_back else [("forget", None)]
+    assert entries == [("gave_up", "cancelled"), ("result", "sibling"), *last]

@@ -145,6 +145,8 @@ def test_a_time_limit_takes_its_fallback_on_every_run_and_replay(leasehold, limi
     run = start(leasehold, handler)
     leasehold.advance()
     assert journal(run) == ["gave_up primary", "result fallback", "sleep day"]
+    marker = leasehold.client.call("list_steps", execution_id=run.id)["items"][1]
+    assert (marker["kind"], marker["name"]) == ("result", "leasehold.wait/fallback/1/2")
     run.send("m", "late")
     assert run.wait() == "failed"
     mended.append(True)
