@@ -156,6 +156,7 @@ impl EngineHandle {
     }
 
     /// Returns the environment that the actors share.
+    #[doc(hidden)]
     pub fn env(&self) -> &Arc<Env> {
         &self.env
     }

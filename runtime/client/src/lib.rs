@@ -57,9 +57,11 @@ pub use error::Error;
 #[doc(hidden)]
 pub use filter::Filter;
 pub use hyper::{Method, StatusCode};
+#[doc(hidden)]
+pub use leasehold_core as core;
 pub use message::{DEADLINE_DEFAULT, Download, Request, Response};
 #[doc(hidden)]
 pub use overload::TokioTimer;
 pub use servers::Cause;
 pub use tls::Authority;
-pub use {leasehold_contract as contract, leasehold_core as core, leasehold_wire as wire};
+pub use {leasehold_contract as contract, leasehold_wire as wire};

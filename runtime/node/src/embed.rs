@@ -1,9 +1,24 @@
-//! A node inside a program: open it on a store, give it workers, drain it.
+//! A node inside your program, with its options, its dashboard and the inboxes for transactional submits.
+
+#[cfg(feature = "dashboard")]
+pub mod dashboard;
+
+pub use leasehold_actors::{EngineHandle, EngineOptions, ShutdownReport, WaitpointKey};
+pub use leasehold_core::event;
+#[cfg(feature = "memory")]
+pub use leasehold_memory::MemoryStore;
+#[cfg(feature = "postgres")]
+pub use leasehold_postgres::inbox as postgres_inbox;
+#[cfg(feature = "redis")]
+pub use leasehold_redis::Durability;
+pub use leasehold_sdk::{ActorOptions, Actors, Received, Subscription};
+#[cfg(feature = "sqlite")]
+pub use leasehold_sqlite::{Synchronous, inbox as sqlite_inbox};
 
 use crate::heartbeat::HeartbeatThread;
 use crate::runtime::engine_threads;
+use leasehold_actors::Env;
 use leasehold_actors::cluster::ClusterOptions;
-use leasehold_actors::{EngineHandle, EngineOptions, Env, ShutdownReport};
 use leasehold_backend::background::BackgroundRuntime;
 use leasehold_backend::{Backend, Clock, Entropy, StoreError, SystemClock, SystemEntropy};
 use leasehold_contract::EngineResult;

@@ -117,8 +117,10 @@
 //! | Run a task on a cron schedule | [`Schedule`] |
 //! | Run child tasks, undo steps, or wait for an approval | [`steps`], [`Wait`] |
 //! | Commit a step in your own sqlx transaction | [`Steps::transact`] |
-//! | Wrap all handlers in middleware | [`Next`] |
+//! | Wrap all handlers in middleware | [`worker::Next`] |
 //! | Serve the API, dashboard, health checks and metrics from your axum router | [`HttpApi`] |
+//! | Tune the engine, or mount only the dashboard | [`embed`] |
+//! | Call an API operation that the client has no method for | [`contract`] |
 //! | Use a separate server instead of an embedded node | [`RemoteClient`], [`RemoteWorker`] |
 //! | Test a workflow without waiting for its sleeps | [`testing`] |
 //!
@@ -146,9 +148,9 @@
 //! logs through `tracing`. It installs no subscriber, panic hook or signal handler, and registers no global name, so
 //! you can run several nodes in one process.
 
+#![doc(test(attr(allow(unused), deny(deprecated))))]
+
 pub mod cluster;
-#[cfg(feature = "dashboard")]
-pub mod dashboard;
 pub mod embed;
 #[cfg(feature = "http")]
 mod health;
@@ -166,25 +168,33 @@ pub mod store_move;
 #[cfg(feature = "memory")]
 pub mod testing;
 
+// The front page lists only what most applications need. Document anything else in one of the modules.
+#[doc(inline)]
 pub use embed::{Node, NodeBuilder};
 #[cfg(feature = "http")]
-pub use health::{health_check, http_extras, readiness_check};
-#[cfg(feature = "http")]
-pub use http_api::{HttpApi, http_defaults};
-pub use leasehold_actors::{EngineHandle, EngineOptions, ShutdownReport, WaitpointKey};
+pub use http_api::HttpApi;
 #[doc(inline)]
 pub use leasehold_contract as contract;
-pub use leasehold_contract::EngineError;
-pub use leasehold_core::{event, ids, policy, state, time};
-#[cfg(feature = "memory")]
-pub use leasehold_memory::MemoryStore;
 #[cfg(feature = "postgres")]
-pub use leasehold_postgres::{PostgresOptions, inbox as postgres_inbox};
+pub use leasehold_postgres::PostgresOptions;
 #[cfg(feature = "redis")]
-pub use leasehold_redis::{Durability, RedisOptions};
-pub use leasehold_sdk::*;
+pub use leasehold_redis::RedisOptions;
+#[cfg(feature = "anyhow")]
+pub use leasehold_sdk::ErrorContext;
+pub use leasehold_sdk::{ActorAddress, ActorContext, ActorMessage, HookError, KeyedActor};
+pub use leasehold_sdk::{ActorHandle, Address, AskError, DurableActor, Me, Method, Remind};
+pub use leasehold_sdk::{Cancel, Data, Frames, HandlerError, Spend, TaskInfo, Worker, WorkerBuilder};
+pub use leasehold_sdk::{Child, Issued, OnBug, Step, StepDefaults, StepFailed, Steps, TimeoutBehavior, Wait};
+pub use leasehold_sdk::{Client, EngineError, Failure, Flow, Schedule, Submission, TaskDef, TaskError, TaskHandle};
+#[cfg(feature = "remote")]
+pub use leasehold_sdk::{RemoteClient, RemoteError, RemoteWorker};
+pub use leasehold_sdk::{client, codec, durable, ids, steps, worker};
 #[cfg(feature = "sqlite")]
-pub use leasehold_sqlite::{SqliteOptions, Synchronous, inbox as sqlite_inbox};
+pub use leasehold_sqlite::SqliteOptions;
+
+// Released programs import these from the root.
+#[doc(hidden)]
+pub use {embed::*, leasehold_sdk::*, runtime::runtime};
 #[cfg(feature = "http")]
-pub use metrics::http_metrics;
-pub use runtime::runtime;
+#[doc(hidden)]
+pub use {health::health_check, health::http_extras, health::readiness_check, http_api::http_defaults, metrics::*};

@@ -95,6 +95,7 @@ pub use {client::RemoteClient, remote::RemoteError, remote::RemoteWorker};
 #[cfg(feature = "engine")]
 pub use leasehold_actors::events::{Received, Subscription};
 #[cfg(feature = "engine")]
+#[doc(hidden)]
 pub use leasehold_actors::fleet::HandlerContext;
 #[cfg(feature = "engine")]
 pub use leasehold_actors::fleet_control::{FleetControl, FleetReport, FleetState, FleetView, SilentNode};

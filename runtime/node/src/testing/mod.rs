@@ -1,17 +1,19 @@
 //! Tests handlers on a real node in memory, whose clock skips the time in which nothing happens.
 //!
 //! ```
-//! use leasehold::{HandlerError, Json, Payload, Steps, testing};
+//! use leasehold::{HandlerError, Steps, TaskDef, testing};
 //! use std::time::Duration;
 //!
-//! async fn remind(Payload(name): Payload<String>, steps: Steps) -> Result<Json<String>, HandlerError> {
+//! const REMIND: TaskDef<String, String> = TaskDef::new("remind");
+//!
+//! async fn remind(name: String, steps: Steps) -> Result<String, HandlerError> {
 //!     steps.sleep("trial", Duration::from_hours(30 * 24)).await?;
-//!     Ok(Json(format!("{name}, your trial has ended")))
+//!     Ok(format!("{name}, your trial has ended"))
 //! }
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() {
-//! let text: String = testing::run(remind, "Ann").await.json().unwrap();
+//! let text = testing::run_task(REMIND, remind, &"Ann".into()).await.unwrap();
 //! assert_eq!(text, "Ann, your trial has ended");
 //! # }
 //! ```

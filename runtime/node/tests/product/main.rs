@@ -3,6 +3,7 @@
 mod cli;
 mod demo;
 mod embed;
+mod released_paths;
 mod serve;
 mod shop;
 mod stores;

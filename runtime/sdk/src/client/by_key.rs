@@ -70,6 +70,7 @@ impl<T> Submission<T> {
     ///
     /// Workers poll them all with `fair_lanes`. A flood of one key then holds up only the keys of its lane.
     /// [`Self::fair_key`] needs no further lanes, and holds up no other key.
+    #[doc(hidden)]
     pub fn fair_by(mut self, key: impl Into<String>, lanes: u8) -> Self {
         let Some(count) = NonZeroU8::new(lanes).filter(|_| lanes <= LANES_MAX) else {
             return self

@@ -20,14 +20,17 @@ use std::sync::Arc;
 /// built in parts, and nothing of it runs before all of it is there.
 ///
 /// ```no_run
-/// # use leasehold_sdk::{Client, OnSatisfied};
+/// # use leasehold_sdk::{Client, TaskDef, client::OnSatisfied};
 /// # use std::time::Duration;
+/// const QUOTE: TaskDef<String, u64> = TaskDef::new("quote");
+/// const BUY: TaskDef<u64> = TaskDef::new("buy");
+///
 /// # async fn order(client: &Client) -> Result<(), Box<dyn std::error::Error>> {
 /// let flow = client
 ///     .flow("purchase")
-///     .node("north", client.submit_json("quote", &"north"))
-///     .node("south", client.submit_json("quote", &"south"))
-///     .node("buy", client.submit("buy", Vec::new()))
+///     .node("north", client.submit_task(QUOTE, &"north".into()).untyped())
+///     .node("south", client.submit_task(QUOTE, &"south".into()).untyped())
+///     .node("buy", client.submit_task(BUY, &0).untyped()) // the first quote replaces this input
 ///     .takes(["north", "south"])
 ///     .any_of(OnSatisfied::CancelRemaining)
 ///     .await?;

@@ -129,25 +129,16 @@ impl Client {
         &self.target.0
     }
 
-    /// Sends any operation to the actor of its partition and waits until its
-    /// effect is durable. Takes a permit.
-    ///
-    /// # Errors
-    ///
-    /// Returns the refusals of the operation, and the retryable errors of the
-    /// machinery.
+    /// Sends an engine command, not an actor message, and waits until it is committed or rejected.
+    #[deprecated(note = "use the methods of `client.engine()`, or for actors `client.durable` or `client.actor`")]
     pub async fn ask<O: Operation>(&self, operation: O) -> EngineResult<O::Outcome> {
         self.engine().router().submit(operation).await
     }
 
-    /// Sends any operation to the actor of its partition and waits for
-    /// nothing: it is carried out at most once, and nobody learns whether.
-    /// Takes a permit.
+    /// Sends an engine command, not an actor message. It runs at most once, and you do not learn its outcome.
     ///
-    /// # Errors
-    ///
-    /// `resource_exhausted` and `partition_unavailable`, when it was not even
-    /// sent.
+    /// It fails with `resource_exhausted` or `partition_unavailable` if the command could not be sent.
+    #[deprecated(note = "use the methods of `client.engine()`, or for actors `client.durable` or `client.actor`")]
     pub async fn tell<O: Operation>(&self, operation: O) -> EngineResult<()> {
         self.engine().router().tell(operation.into_command()).await
     }

@@ -1,4 +1,4 @@
-//! The clients of an engine in the same process and of a server, and the builders that both use.
+//! The clients of an embedded node and of a server, with the options and results of their calls.
 
 /// Gives methods to both clients. They reach the engine through the field `target`.
 macro_rules! both_clients {
@@ -49,11 +49,13 @@ mod target;
 mod tasks;
 mod warnings;
 
-pub use crate::DEFAULT_LANE;
+pub use crate::{DEFAULT_LANE, Hook};
 pub use asked::{AskError, Asked};
 pub use durable::{ActorHandle, Snapshot};
 pub use flow::Flow;
 pub use groups::CancelAll;
+pub use leasehold_core::time::{Rfc3339, TimestampMs};
+pub use leasehold_core::{flow::OnSatisfied, policy, state};
 pub use outcome::{Outcome, Submitted, SubmittedFlow};
 #[cfg(feature = "remote")]
 pub use remote::RemoteClient;
@@ -90,6 +92,8 @@ const CREATOR: &str = "client";
 both_clients!(
     impl Clients {
         /// Begins a submission whose payload is passed unchanged. Set its options, and then await it.
+        ///
+        /// Prefer [`Self::submit_task`], unless you know the kind only at run time or the payload is not JSON.
         pub fn submit(&self, kind: impl Into<Arc<str>>, payload: impl Into<Bytes>) -> Submission {
             Submission::new(self.target.clone(), kind.into(), payload.into())
         }

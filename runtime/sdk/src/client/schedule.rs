@@ -23,8 +23,9 @@ use std::time::Duration;
 /// get the same one.
 ///
 /// ```
-/// # use leasehold_sdk::Schedule;
-/// let invoices = Schedule::cron("invoices", "30 2 * * *").time_zone("Europe/Berlin").submit("invoice", &());
+/// # use leasehold_sdk::{Schedule, TaskDef};
+/// const INVOICE: TaskDef<()> = TaskDef::new("invoice");
+/// let invoices = Schedule::cron("invoices", "30 2 * * *").time_zone("Europe/Berlin").submit_task(INVOICE, &());
 /// ```
 #[must_use = "a schedule does nothing until it is put or declared"]
 #[derive(Clone, Debug)]

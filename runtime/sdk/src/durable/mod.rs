@@ -97,5 +97,6 @@ mod serve;
 
 pub use definition::{Address, AnyActor, DurableActor, Method};
 pub use function::{MethodFn, StepsMethodFn};
+pub use leasehold_core::mailbox::OnFailure;
 pub use me::{Me, Remind};
 pub(crate) use {codec::read, function::Registered, guard::check_send, serve::Serving};

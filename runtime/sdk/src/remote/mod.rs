@@ -1,28 +1,7 @@
 //! Workers in other processes than the engine's: the same handlers, over HTTP.
 //!
-//! ```no_run
-//! # async fn example() -> Result<(), leasehold_sdk::RemoteError> {
-//! use leasehold_sdk::{HandlerError, RemoteWorker, Wait, Waits};
-//! use tokio_util::sync::CancellationToken;
-//!
-//! async fn ship(mut waits: Waits) -> Result<&'static str, HandlerError> {
-//!     waits.wait("pickup", Wait::callback()).await?;
-//!     Ok("shipped")
-//! }
-//!
-//! let stop = CancellationToken::new();
-//! let worker = RemoteWorker::new("http://127.0.0.1:7420", None)?.worker_id("shipping").on("ship", ship);
-//! worker.run(stop).await
-//! # }
-//! ```
-//!
-//! Handlers and extractors are those of [`crate::worker`], waits those of
-//! [`crate::waits`]; only what needs the engine in the same process,
-//! [`crate::Context`] and [`crate::ActorHandler`], fails the attempt here.
-//!
 //! The worker is the same fleet as in the engine's process. It polls with one credit for each free slot.
 //! Completions, failures, renewals and the next poll share a request when they are pending together.
-//! A thread of the worker's own sends them, so a handler that blocks the application's runtime costs no lease.
 
 mod addresses;
 mod error;
@@ -47,6 +26,9 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// A worker that reaches its engine by HTTP.
+///
+/// It runs the same handlers as an embedded worker, except that `Context` and `ActorHandler` fail the attempt here.
+/// It sends its requests from its own thread, so a handler that blocks your runtime does not lose its lease.
 ///
 /// ```
 /// # use leasehold_sdk::{RemoteWorker, TaskDef};

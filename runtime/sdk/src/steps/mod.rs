@@ -42,7 +42,7 @@
 //! * A stored entry no longer fits its call, or a stored value no longer decodes.
 //! * A step [undoes](Run::undoes) one that has no result, or has an undo of its own too.
 //! * The handler waits only for a step that it has given up, or for a topic that it has closed.
-//! * [`Steps::wait`] stands beside another wait, or the handler also takes [`Waits`](crate::Waits).
+//! * [`Steps::wait`] stands beside another wait.
 //!
 //! # Model
 //!
@@ -91,6 +91,7 @@ pub mod transact;
 mod turns;
 mod unreadable;
 
+pub use crate::waits;
 pub use asks::Ask;
 pub use child::Child;
 pub use child_tasks::SpawnedTask;

@@ -102,6 +102,8 @@ impl Step {
     /// Returns the key of releases before 0.5.0. Use [`Self::idempotency_key`] in new code.
     ///
     /// This key changes when the engine creates a child, an undo, a message or a scheduled run again after a restore.
+    /// It is not deprecated, because switching changes the keys of steps that are running.
+    #[doc(hidden)]
     pub fn key(&self) -> String {
         uuid_of(&format!("{}\n{}\n{}\n{}", self.execution_id, self.created_at.0, self.generation.seq, self.name))
     }

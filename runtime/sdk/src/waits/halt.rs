@@ -12,6 +12,7 @@ use std::fmt::{self, Display};
 /// then.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "a handler that is told to halt returns"]
+#[doc(hidden)]
 pub enum Halt {
     /// The execution has ended meanwhile, by a cancellation or a deadline, or
     /// is not running for another reason.

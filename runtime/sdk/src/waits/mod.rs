@@ -1,78 +1,7 @@
-//! Handlers that wait: for people, for other services, for a time.
+//! Waits for approvals and signals. Pass a [`Wait`] to [`Steps::wait`](crate::Steps::wait), which returns [`Resumed`].
 //!
-//! A handler with steps waits with [`Steps::wait`](crate::Steps::wait). Any other waits with one call on the
-//! extractor [`Waits`]:
-//!
-//! ```no_run
-//! use leasehold_sdk::{HandlerError, Json, Payload, Wait, Waits};
-//!
-//! async fn deploy(Payload(version): Payload<String>, mut waits: Waits) -> Result<Json<String>, HandlerError> {
-//!     let vote = waits.wait("approval", Wait::quorum(2, ["ann", "ben", "cleo"])).await?;
-//!     let by: Vec<_> = vote.signals.iter().map(|signal| signal.key.as_str()).collect();
-//!     Ok(Json(format!("{version} deployed, approved by {}", by.join(" and "))))
-//! }
-//! ```
-//!
-//! # What happens
-//!
-//! The call ends the run of the handler where it stands: its future is
-//! dropped, its slot is free, and the execution costs no memory while it
-//! waits. When what it waits for has come, the handler is run **anew, from
-//! its first line**, on the same attempt, and the same call returns at once
-//! with what resumed it. Signals that came before the call, to a waitpoint
-//! that was made before, let it return without ending the run.
-//!
-//! No code is replayed and no journal kept. What stands before a wait is done
-//! once more after it, so:
-//!
-//! * What must happen once for each wait, such as sending out its link, goes
-//!   into the wait ([`Wait::telling`]), not before it.
-//! * What else stands before a wait is repeatable, or done under a key that
-//!   the other side recognises.
-//! * What is known before a wait and needed behind it comes from the payload,
-//!   or is kept by a step ([`Waits::step`]).
-//!
-//! # Several waits
-//!
-//! Each wait has a name, the *step*. A suspension carries its step's name and
-//! what earlier steps kept in its `continuation_metadata_pointer`: at most
-//! 16 KiB of JSON, written with the suspension and with nothing else. On each
-//! run the steps that were passed return at once what they kept, the step
-//! that was just resumed returns what resumed it, and the next one suspends.
-//! [`Waits::wait`] keeps all that its signals brought; where that is much,
-//! [`Waits::step`] keeps what a closure makes of it. Renaming a step makes
-//! executions that wait at it ask again under the new name. If new code adds a
-//! wait before the one that has just ended, the pointer also carries that result
-//! until the handler reaches it. That needs the pointer to stay within 10 KiB:
-//! otherwise the worker logs a warning, and the original wait asks again.
-//!
-//! If a worker crashes or cannot decode the payload, the next worker continues
-//! after the wait. If the handler fails, the retry asks again. To keep a result
-//! across failures, use [`Steps::wait`](crate::Steps::wait).
-//!
-//! # Mistakes
-//!
-//! * *Swallowing the suspension* is not possible: the call does not return.
-//! * *Two waits at once* do not compile, since a wait borrows `Waits` mutably.
-//!   Two extractors `Waits` in one handler fail the attempt before it runs.
-//! * *The same step twice in a run*, and *waiting in a spawned task*, which the
-//!   call could not end, are [`Halt::Misused`]: the attempt fails for good
-//!   with the category `wait_misused` and a reason that says so.
-//! * *A timeout around the call* ends the run all the same once the wait has
-//!   begun; a deadline is part of the wait ([`Wait::timeout`]).
-//!
-//! ```compile_fail,E0499
-//! # use leasehold_sdk::Waits;
-//! async fn both(mut waits: Waits) {
-//!     let legal = waits.wait_for_approval("legal");
-//!     let budget = waits.wait_for_approval("budget");
-//!     futures::join!(legal, budget).0.unwrap();
-//! }
-//! ```
-//!
-//! An application's actor that is a handler cannot be dropped in the middle: it
-//! answers [`HandlerOutcome::Suspend`](crate::HandlerOutcome::Suspend) and is
-//! sent the task again when it is resumed.
+//! A ractor actor that handles tasks has no steps. It replies with
+//! [`HandlerOutcome::Suspend`](crate::HandlerOutcome::Suspend), and receives the task again when it is resumed.
 
 mod calls;
 mod cursor;
@@ -96,7 +25,68 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 
-/// The waits of one run of a handler; see the [module](self).
+/// The extractor with which a handler without steps waits. Use [`Steps::wait`](crate::Steps::wait) in new code.
+///
+/// It is not deprecated, because executions that are waiting would ask again after the switch. A handler that takes
+/// both `Steps` and `Waits` is parked. If a handler with `Waits` fails, its postponed waits are closed.
+///
+/// # What happens
+///
+/// The call ends the run of the handler where it stands: its future is
+/// dropped, its slot is free, and the execution costs no memory while it
+/// waits. When what it waits for has come, the handler is run **anew, from
+/// its first line**, on the same attempt, and the same call returns at once
+/// with what resumed it. Signals that came before the call, to a waitpoint
+/// that was made before, let it return without ending the run.
+///
+/// No code is replayed and no journal kept. What stands before a wait is done
+/// once more after it, so:
+///
+/// * What must happen once for each wait, such as sending out its link, goes
+///   into the wait ([`Wait::telling`]), not before it.
+/// * What else stands before a wait is repeatable, or done under a key that
+///   the other side recognises.
+/// * What is known before a wait and needed behind it comes from the payload,
+///   or is kept by a step ([`Waits::step`]).
+///
+/// # Several waits
+///
+/// Each wait has a name, the *step*. A suspension carries its step's name and
+/// what earlier steps kept in its `continuation_metadata_pointer`: at most
+/// 16 KiB of JSON, written with the suspension and with nothing else. On each
+/// run the steps that were passed return at once what they kept, the step
+/// that was just resumed returns what resumed it, and the next one suspends.
+/// [`Waits::wait`] keeps all that its signals brought; where that is much,
+/// [`Waits::step`] keeps what a closure makes of it. Renaming a step makes
+/// executions that wait at it ask again under the new name. If new code adds a
+/// wait before the one that has just ended, the pointer also carries that result
+/// until the handler reaches it. That needs the pointer to stay within 10 KiB:
+/// otherwise the worker logs a warning, and the original wait asks again.
+///
+/// If a worker crashes or cannot decode the payload, the next worker continues
+/// after the wait. If the handler fails, the retry asks again. To keep a result
+/// across failures, use [`Steps::wait`](crate::Steps::wait).
+///
+/// # Mistakes
+///
+/// * *Swallowing the suspension* is not possible: the call does not return.
+/// * *Two waits at once* do not compile, since a wait borrows `Waits` mutably.
+///   Two extractors `Waits` in one handler fail the attempt before it runs.
+/// * *The same step twice in a run*, and *waiting in a spawned task*, which the
+///   call could not end, are [`Halt::Misused`]: the attempt fails for good
+///   with the category `wait_misused` and a reason that says so.
+/// * *A timeout around the call* ends the run all the same once the wait has
+///   begun; a deadline is part of the wait ([`Wait::timeout`]).
+///
+/// ```compile_fail,E0499
+/// # use leasehold_sdk::Waits;
+/// async fn both(mut waits: Waits) {
+///     let legal = waits.wait_for_approval("legal");
+///     let budget = waits.wait_for_approval("budget");
+///     futures::join!(legal, budget).0.unwrap();
+/// }
+/// ```
+#[doc(hidden)]
 pub struct Waits {
     calls: WaitCalls,
     task: Task,

@@ -119,7 +119,7 @@ enum Condition {
 /// }
 /// ```
 #[derive(Clone, Debug)]
-#[must_use = "a wait does nothing until it is given to Waits"]
+#[must_use = "a wait does nothing until it is passed to `steps.wait`"]
 pub struct Wait<T = Silent> {
     condition: Condition,
     name: Option<String>,
@@ -225,8 +225,8 @@ impl Wait {
     /// It is called once, while the worker still holds the lease. If the worker crashes before the execution is
     /// suspended, the next worker calls it again with the same waitpoints, and signals that have arrived still count.
     ///
-    /// If the function fails, the waitpoints are closed. A wait with one waitpoint then returns
-    /// [`super::Halt::Untold`]. A wait with several starts again after five seconds, with new waitpoints.
+    /// If the function fails, the waitpoints are closed. With one waitpoint, that is a failed try of the step.
+    /// A wait with several starts again after five seconds, with new waitpoints.
     pub fn telling<F, Fut, E>(self, tell: F) -> Wait<Telling<F>>
     where
         F: FnOnce(Vec<Issued>) -> Fut + Send,

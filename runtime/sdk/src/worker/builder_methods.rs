@@ -6,6 +6,7 @@
 macro_rules! builder_methods {
     () => {
         /// Takes work from all `count` lanes over which `fair_by` spreads `lane`, in place of other lanes.
+        #[doc(hidden)]
         #[must_use]
         pub fn fair_lanes(self, lane: impl AsRef<str>, count: u8) -> Self {
             self.lanes($crate::fair::lanes(lane.as_ref(), count))
@@ -73,6 +74,8 @@ macro_rules! builder_methods {
         }
 
         /// Registers the handler of a kind; a later one takes the place of an earlier.
+        ///
+        /// Prefer [`Self::task`], unless you know the kind only at run time or the payload is not JSON.
         #[must_use]
         pub fn on<Marker>(
             self,

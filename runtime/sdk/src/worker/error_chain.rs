@@ -130,11 +130,11 @@ impl<'a, E: Into<Box<dyn Error + 'a>>> From<E> for HandlerError {
 ///
 /// ```
 /// use anyhow::Context;
-/// use leasehold_sdk::{ErrorContext, Json, Steps};
+/// use leasehold_sdk::{ErrorContext, Steps};
 ///
-/// async fn order(steps: Steps) -> anyhow::Result<Json<u32>> {
+/// async fn order(id: u64, steps: Steps) -> anyhow::Result<u32> {
 ///     let price = steps.run("price", |_| async { "42".parse::<u32>().context("reading the price") });
-///     Ok(Json(price.await.context("order 7")?))
+///     Ok(price.await.context(format!("order {id}"))?)
 /// }
 /// ```
 ///

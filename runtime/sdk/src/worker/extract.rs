@@ -337,7 +337,8 @@ impl FromCall for Cancel {
 }
 
 /// The fencing token of the lease. An external system can use it to reject writes from a worker that has lost its
-/// lease.
+/// lease. [`TaskInfo`] has the same value in `claimed.fence()`.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FenceOf(pub LeaseFence);
 

@@ -19,7 +19,7 @@ type Layer = Arc<dyn Fn(Call, Next) -> Running + Send + Sync>;
 /// Put cleanup that must follow every run into a `Drop` guard.
 ///
 /// ```
-/// use leasehold_sdk::{Call, HandlerOutcome, Next};
+/// use leasehold_sdk::worker::{Call, HandlerOutcome, Next};
 ///
 /// async fn report_errors(call: Call, next: Next) -> HandlerOutcome {
 ///     let kind = call.task.execution_kind.clone();

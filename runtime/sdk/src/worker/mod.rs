@@ -1,4 +1,4 @@
-//! Workers: handlers by the kind of execution, run by a fleet.
+//! Workers and their handlers: extractors, middleware, tracing and the control of running fleets.
 
 #![cfg_attr(not(any(feature = "engine", feature = "remote")), allow(dead_code, reason = "no worker calls handlers"))]
 
@@ -37,6 +37,11 @@ pub use error_chain::ErrorContext;
 pub use extract::{Call, Cancel, Data, FenceOf, FromCall, Payload, PayloadBytes, Rejection, TaskInfo};
 pub use frames::Frames;
 pub use handler::{IntoHandler, KindHandler};
+#[cfg(feature = "engine")]
+pub use leasehold_actors::fleet_control::{FleetControl, FleetReport, FleetState, FleetView, SilentNode};
+pub use leasehold_core::{backoff::FailureClass, trace::TraceContext};
+pub use leasehold_fleet::{DrainReport, FleetHealth, FleetOptions, FleetStatus, HandlerOutcome, SLOTS_MAX};
+pub use leasehold_fleet::{TraceBridge, set_trace_bridge};
 pub(crate) use middleware::Middleware;
 pub use middleware::Next;
 pub use options::TaskOptions;

@@ -150,9 +150,9 @@ impl<T: IntoOutcome, E: Into<HandlerError>> IntoOutcome for Result<T, E> {
 /// as in `bail!(HandlerError::permanent("card declined"))`.
 ///
 /// ```
-/// use leasehold_sdk::{HandlerError, Payload};
+/// use leasehold_sdk::HandlerError;
 ///
-/// async fn import(Payload(path): Payload<String>) -> Result<(), HandlerError> {
+/// async fn import(path: String) -> Result<(), HandlerError> {
 ///     let text = std::fs::read_to_string(path)?; // retried, if the task has retries
 ///     if text.is_empty() {
 ///         return Err(HandlerError::permanent("the file is empty").with_category("empty"));

@@ -14,7 +14,8 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The entry point for building workers.
+/// Builds a worker from an engine handle. Applications call `node.worker(name)`.
+#[doc(hidden)]
 #[derive(Debug)]
 pub struct WorkerRuntime;
 

@@ -80,6 +80,7 @@ async fn delays_deadlines_and_cancellations_are_seen_by_who_waits() {
 }
 
 #[tokio::test]
+#[expect(deprecated, reason = "released programs call `ask` and `tell`")]
 async fn asking_waits_for_the_commit_and_telling_does_not() {
     let rig = Rig::start().await;
     let id = rig.submit("any", &plain()).await;

@@ -2,7 +2,7 @@
 
 use crate::engine::rig::{Rig, plain};
 use crate::engine::waits::Desk;
-use leasehold_contract::{Leases, Reads, RevokeLease, SuspendArgs, SuspendOutcome};
+use leasehold_contract::{Leases, Reads, RevokeLease, SuspendArgs, SuspendOutcome, Suspension};
 use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::SuspensionReason;
@@ -251,7 +251,7 @@ async fn a_handler_may_return_its_suspension_as_an_actor_does() {
         trigger: leasehold_core::record::ResumeTrigger::Operator,
         resume_delay_ms: 0,
     };
-    rig.until(rig.client.ask(resume)).await.unwrap();
+    rig.until(rig.engine.resume_execution(resume)).await.unwrap();
     assert!(rig.outcome(id).await.is_success());
 
     let id = rig.submit("refused", &plain()).await;

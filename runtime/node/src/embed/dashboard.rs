@@ -3,7 +3,7 @@
 //!
 //! ```no_run
 //! use leasehold::Node;
-//! use leasehold::dashboard::{self, AccessOptions};
+//! use leasehold::embed::dashboard::{self, AccessOptions};
 //!
 //! # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
 //! let node = Node::builder().sqlite("work.db").open().await?;
@@ -42,6 +42,7 @@ pub fn router_with(engine: EngineHandle, access: AccessOptions, options: Options
 /// Returns the value for [`leasehold_http::Extras::pages`], which serves the pages beside the API.
 ///
 /// Without a prefix they lie under `/ui`.
+#[doc(hidden)]
 pub fn pages(mut options: Options) -> Pages {
     let words: Vec<_> = options.prefix.split('/').filter(|word| !word.is_empty()).collect();
     options.prefix = if words.is_empty() { "/ui".to_owned() } else { format!("/{}", words.join("/")) };
