@@ -7,8 +7,8 @@
 mod tests;
 
 use anyhow::Result;
-use leasehold::transact::sqlx::{self, SqlitePool};
-use leasehold::{Data, Node, OnBug, StepDefaults, Steps, TaskDef, TaskHandle, transact};
+use leasehold::steps::transact::sqlx::{self, SqlitePool};
+use leasehold::{Data, Node, OnBug, StepDefaults, Steps, TaskDef, TaskHandle, steps::transact};
 use std::time::Duration;
 
 const SIGNUP: TaskDef<String, String> = TaskDef::new("signup");

@@ -1,8 +1,8 @@
 //! Tests the signup on a node whose clock skips.
 
 use super::{TRIAL, run, sign_up, start};
+use leasehold::steps::transact::sqlx::{self, SqlitePool};
 use leasehold::testing::TestNode;
-use leasehold::transact::sqlx::{self, SqlitePool};
 
 async fn plans(db: &SqlitePool) -> Vec<String> {
     sqlx::query_scalar("SELECT plan FROM accounts ORDER BY name").fetch_all(db).await.unwrap()

@@ -8,29 +8,32 @@
 use axum::Router;
 use axum::response::Html;
 use axum::routing::get;
-use leasehold::dashboard::{self, AccessOptions};
-use leasehold::{HandlerError, Json, Node, Payload};
+use leasehold::embed::dashboard::{self, AccessOptions};
+use leasehold::{HandlerError, Node, TaskDef};
 use std::time::Duration;
 
 const PREFIX: &str = "/admin/jobs";
+const GREET: TaskDef<String, String> = TaskDef::new("greet");
+const INVOICE: TaskDef<u64> = TaskDef::new("invoice").lane("billing");
 
-async fn greet(Payload(name): Payload<String>) -> Result<Json<String>, HandlerError> {
+async fn greet(name: String) -> Result<String, HandlerError> {
     if name.is_empty() {
         return Err(HandlerError::permanent("the name is empty"));
     }
-    Ok(Json(format!("Hello, {name}")))
+    Ok(format!("Hello, {name}"))
 }
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let port: u16 = std::env::args().nth(1).map_or(Ok(3000), |port| port.parse())?;
     let node = Node::builder().memory().open().await?;
-    node.worker("greeter").on("greet", greet).start().await?;
+    node.worker("greeter").task(GREET, greet).start().await?;
     for name in ["Ann", "Bo", ""] {
-        let id = node.client().submit_json("greet", &name).await?.execution_id;
-        node.client().wait(id, Duration::from_secs(30)).await?;
+        let task = node.client().submit_task(GREET, &name.into()).await?;
+        // Unlike `task.result`, this also succeeds if the task has failed.
+        node.client().wait(task.id(), Duration::from_secs(30)).await?;
     }
-    node.client().submit_json("invoice", &42).lane("billing").await?;
+    node.client().submit_task(INVOICE, &42).await?;
 
     let mut access = AccessOptions::default();
     access.token = std::env::var_os("DASHBOARD_TOKEN").map(|token| token.to_string_lossy().into_owned());
