@@ -26,7 +26,7 @@ type Resolve<M> = Arc<dyn Fn() -> Option<ActorRef<M>> + Send + Sync>;
 pub struct ActorTask {
     /// The task to run.
     pub task: Task,
-    /// Under which lease. The actor looks at its token, or hands it on.
+    /// The task's lease and cancellation token. [`Context`](crate::Context) lists its methods.
     pub context: HandlerContext,
     /// The port for the outcome. Dropping it fails the attempt, unless the actor is stopped within a second.
     pub reply: RpcReplyPort<HandlerOutcome>,

@@ -88,7 +88,7 @@ impl Call {
         }
     }
 
-    /// The lease and the way to the engine.
+    /// Returns the lease and the engine. [`Context`](crate::Context) lists the methods.
     ///
     /// # Errors
     ///

@@ -1,7 +1,7 @@
 //! Workers behind a proxy that counts requests and fails one.
 
 use crate::remote::{PATIENCE, Rig};
-use leasehold_contract::{Reads, ResumeExecution};
+use leasehold_contract::{Reads, ResumeExecution, Suspension};
 use leasehold_core::record::ResumeTrigger;
 use leasehold_sdk::{Cancel, Child, Frames, HandlerError, Payload, RemoteError, RemoteWorker, Steps, Wait, Waits};
 use leasehold_services::{Connection, Tap, TcpProxy};
@@ -256,7 +256,8 @@ async fn a_resumed_handler_gets_its_suspension_with_the_task() {
     let execution_id = rig.client.submit("work", "").await.unwrap().execution_id;
     rig.suspended(&mut events, execution_id).await;
     rig.client
-        .ask(ResumeExecution { execution_id, trigger: ResumeTrigger::Operator, resume_delay_ms: 0 })
+        .engine()
+        .resume_execution(ResumeExecution { execution_id, trigger: ResumeTrigger::Operator, resume_delay_ms: 0 })
         .await
         .unwrap();
     assert_eq!(rig.client.wait(execution_id, PATIENCE).await.unwrap().result.unwrap(), "Overridden");
