@@ -4,7 +4,6 @@
 
 pub mod fleet;
 pub mod fleet_control;
-mod gate;
 pub mod keyed;
 pub(crate) mod ownership_term;
 pub(crate) mod shutdown;

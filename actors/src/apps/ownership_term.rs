@@ -2,7 +2,6 @@
 //!
 //! Keyed actors and single fleets live inside such an *ownership term*. The partition's actor issues it and ends it.
 
-use super::gate::Gate;
 use crate::node::lease::NodeLease;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
@@ -63,15 +62,12 @@ impl OwnershipTerm {
 /// The state of an ownership term's move to another node.
 #[derive(Default)]
 pub(crate) struct Departure {
-    pub gate: Arc<Gate>,
     times: Mutex<DepartureTimes>,
 }
 
 #[derive(Default)]
 pub(crate) struct DepartureTimes {
     pub forwarding_until: Duration,
-    /// A move that only balances is not tried before this time.
-    pub balance_after: Duration,
     pub needed_since: Option<Duration>,
 }
 

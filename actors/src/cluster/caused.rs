@@ -4,18 +4,15 @@
 //! its own, so that an effect is never stored without its cause.
 
 use super::protocol::COMMANDS_ROUTE;
-use crate::env::Env;
-use crate::write::failover;
 use bytes::Bytes;
 use leasehold_backend::{Acknowledged, Expected};
 use leasehold_contract::EngineResult;
-use leasehold_core::format::Format;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use leasehold_core::wire::{self, Commands};
 use serde::{Deserialize, Serialize};
 
-/// The route of such commands, from format 7 on. Its response is that of [`COMMANDS_ROUTE`].
+/// The route of such commands. Its response is that of [`COMMANDS_ROUTE`].
 pub(super) const CAUSED_ROUTE: &str = "caused-commands";
 
 /// The fields of the causing [`Acknowledged`] commit, and the encoded commands.
@@ -32,17 +29,8 @@ struct CausedCommands {
 }
 
 /// Returns the route and the body of the request for encoded commands.
-pub(super) async fn request(
-    env: &Env,
-    commands: Bytes,
-    cause: Option<&Acknowledged>,
-) -> EngineResult<(&'static str, Bytes)> {
+pub(super) fn request(commands: Bytes, cause: Option<&Acknowledged>) -> EngineResult<(&'static str, Bytes)> {
     let Some(&cause) = cause else { return Ok((COMMANDS_ROUTE, commands)) };
-    if env.format.in_force() < Format::SEVEN {
-        // The owner may be too old to check the cause, so check here that the store still has it.
-        failover::check_stored(env, cause).await?;
-        return Ok((COMMANDS_ROUTE, commands));
-    }
 
     let Acknowledged { node, committer, batch, expected: Expected { partition, epoch, nonce, seq } } = cause;
     let body = wire::encode(&CausedCommands { node, committer, batch, partition, epoch, nonce, seq, commands })?;

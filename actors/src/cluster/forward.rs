@@ -188,10 +188,8 @@ impl Router {
         let commands: Vec<_> = submits.iter().map(|submit| &submit.command).collect();
         let renews = commands.iter().all(|command| matches!(command, Command::RenewLease(_)));
         let deadline = env.time.now().plus(time_left.as_millis() as u64);
-        let request = match leasehold_protocol::encode_commands(deadline, &commands) {
-            Ok(body) => caused::request(env, body, submits[0].cause.as_deref()).await,
-            Err(error) => Err(error),
-        };
+        let request = leasehold_protocol::encode_commands(deadline, &commands)
+            .and_then(|body| caused::request(body, submits[0].cause.as_deref()));
 
         let answer = match request {
             Ok((route, body)) => tokio::select! {

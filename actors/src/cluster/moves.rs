@@ -173,10 +173,10 @@ async fn give(
     member.env().sight_move(MoveStep::Accepted, [member.incarnation.node, peer.node], accepted.iter().copied());
 
     let release_when_ready = |partition| async move {
-        let Some(_ready) = keyed::prepare_move(&member.engine, partition, peer, planned_move.is_needed).await else {
+        if keyed::postpones_move(&member.engine, partition, planned_move.is_needed) {
             is_postponed.store(true, Ordering::Relaxed);
             return None;
-        };
+        }
         release(member, partition).await
     };
     let mut releases: FuturesUnordered<_> = accepted.into_iter().map(release_when_ready).collect();

@@ -46,7 +46,7 @@ pub struct NodeInfo {
     pub writes: u8,
     /// True once the process is shutting down.
     pub leaving: bool,
-    /// True if the node waits for a key's previous actor to stop before it starts the next. False before 0.5.0.
+    /// Always true. It tells a 0.5.0 node that this node starts a key's next actor only after the previous one stops.
     pub awaits_actors: bool,
 }
 

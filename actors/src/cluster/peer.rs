@@ -38,8 +38,6 @@ pub(super) enum Reachability {
 pub(crate) struct Peer {
     pub node: NodeId,
     pub address: String,
-    /// See [`NodeInfo::awaits_actors`].
-    pub awaits_actors: bool,
     /// True if it is in another zone than this node.
     pub(super) is_other_zone: bool,
     pub(super) link: Link,
@@ -70,7 +68,6 @@ impl Peer {
         Self {
             node,
             address: info.address.clone(),
-            awaits_actors: info.awaits_actors,
             is_other_zone,
             link,
             reach: Mutex::new(Reachability::Untried),
@@ -123,12 +120,11 @@ impl Peer {
         answer.and_then(|answer| wire::decode_answer(&answer).ok()).unwrap_or(Err(unknown))
     }
 
-    /// Sends a short request that must not run twice. Returns `None` if the peer's release cannot read it.
-    pub async fn ask_if_known<R: Request>(&self, op: &'static str, request: &R) -> EngineResult<Option<R::Answer>> {
+    /// Like [`Self::ask_once`], for a short request that waits for no application code.
+    pub async fn call_once<R: Request>(&self, op: &'static str, request: &R) -> EngineResult<R::Answer> {
         let unknown = EngineError::OutcomeUnknown { op };
         match self.link.call(R::CHANNEL, R::ROUTE, wire::encode(request)?).await {
-            Ok(answer) => wire::decode_answer(&answer).unwrap_or(Err(unknown)).map(Some),
-            Err(Failure::Refused(_)) => Ok(None),
+            Ok(answer) => wire::decode_answer(&answer).unwrap_or(Err(unknown)),
             Err(Failure::Broken(_)) => Err(unknown),
             Err(failure) => Err(unanswered(failure)),
         }

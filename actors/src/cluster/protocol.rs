@@ -66,8 +66,7 @@ requests! {
     Control Go("go") { given: Vec<PartitionEpoch> } -> Vec<PartitionEpoch>;
     /// Claims ready work for a worker of the sender, without waiting for more.
     ///
-    /// With `searches`, it tries each partition for one task and skips work that a budget or quota blocks. `floors` is
-    /// sent only from store format 4 on.
+    /// With `searches`, it tries each partition for one task and skips work that a budget or quota blocks.
     Data Claim("claim") {
         worker: WorkerSpec,
         credits: u32,
@@ -93,8 +92,7 @@ requests! {
     Data OpenFeed("feed") { name: String, arguments: Bytes } -> Bytes;
     /// Delivers a message to a keyed actor. The answer to an ask holds the reply.
     ///
-    /// `forwarded_from` is the epoch that first accepted a tell. A node before 0.5.0 rejects the field, and the sender
-    /// then retries without it.
+    /// `forwarded_from` is the epoch that first accepted a tell.
     Data ToActor("actor") {
         kind: String,
         key: String,
@@ -148,14 +146,14 @@ pub(crate) struct PeerStatus {
     pub needs: Needs,
 }
 
-/// The response to a claim. Task details are in optional lists parallel to `tasks`, which older nodes ignore.
+/// The response to a claim. Task details are in optional lists parallel to `tasks`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Claimed {
     tasks: Vec<Task>,
     /// The steps of each task, or nothing if no task has any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     steps: Vec<Option<TaskSteps>>,
-    /// The limits of each task. An older node sends none.
+    /// The limits of each task.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     terms: Vec<TaskTerms>,
     /// The mailbox of each task, or nothing if no task has one.

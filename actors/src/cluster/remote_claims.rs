@@ -13,7 +13,6 @@ use crate::write::delivery::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, PollInbox, clai
 use crate::write::dispatcher::{Fetch, Needs};
 use futures::future::join_all;
 use leasehold_contract::{Assignment, CREDITS_MAX, EngineError, EngineResult};
-use leasehold_core::format::Format;
 use leasehold_core::ids::{PollId, RequestId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -40,8 +39,7 @@ pub(super) async fn run(member: &Arc<Member>) {
                 return;
             }
 
-            let floors =
-                Some(floors).filter(|floors| !floors.is_empty() && owned.env().format.in_force() >= Format::FOUR);
+            let floors = Some(floors).filter(|floors| !floors.is_empty());
             let peer = owned.cluster.directory().peers.get(&node).filter(|peer| peer.is_up()).cloned();
             let is_other_zone = peer.as_ref().is_some_and(|peer| peer.is_other_zone);
             let fetched = match peer {

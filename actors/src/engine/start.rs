@@ -27,7 +27,9 @@ impl EngineHandle {
         let env = Arc::new(env);
         let store = env.backend.prepare(&env.options.partitions).await?;
         // This may wait for older nodes, so it comes before any actor starts.
-        env.open_format().await?;
+        if env.open_format().await? {
+            env.let_peers_follow_format().await?;
+        }
         env.log.store.get_or_init(|| store.store_id);
         env.retention.born_format.get_or_init(|| store.born_format);
         if let Some(cluster) = &env.cluster {

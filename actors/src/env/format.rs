@@ -5,8 +5,8 @@
 //! heartbeat and after each takeover, until that is the newest.
 
 use super::Env;
-use leasehold_backend::StoreResult;
-use leasehold_backend::upgrade::{self, FORMAT, FORMAT_BEFORE_SWITCH};
+use leasehold_backend::upgrade::{self, FORMAT, OLDEST_SERVED_FORMAT};
+use leasehold_backend::{StoreError, StoreResult};
 use leasehold_core::format::Format;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -16,7 +16,7 @@ pub struct NodeFormat(AtomicU32);
 
 impl Default for NodeFormat {
     fn default() -> Self {
-        Self(AtomicU32::new(FORMAT_BEFORE_SWITCH))
+        Self(AtomicU32::new(OLDEST_SERVED_FORMAT))
     }
 }
 
@@ -38,17 +38,35 @@ impl NodeFormat {
 }
 
 impl Env {
-    /// Reads the store's format before an incarnation begins, and switches the store where this node must.
+    /// Reads the store's format before an incarnation begins. Returns true if the store had to be switched.
     ///
-    /// A node outside a cluster always switches. A member does so only if the store has lost an earlier switch.
-    pub(crate) async fn open_format(&self) -> StoreResult<()> {
+    /// A node outside a cluster always switches. A member does so only if the format is too old to serve, or if the
+    /// store has lost an earlier switch.
+    pub(crate) async fn open_format(&self) -> StoreResult<bool> {
         let mut stored = self.backend.format().await?;
         let least = if self.cluster.is_none() { FORMAT } else { self.format.get() };
-        if stored < least {
+        let must_switch = stored < least;
+        if must_switch {
             upgrade::switch_if_below(least, &*self.backend, &*self.clock).await?;
             stored = self.backend.format().await?;
         }
+
+        if stored < OLDEST_SERVED_FORMAT {
+            return Err(StoreError::refused(format!(
+                "The store still has format {stored} after its upgrade, but a node needs format \
+                 {OLDEST_SERVED_FORMAT} or later. A backend that implements `format` must also implement \
+                 `switch_format`."
+            )));
+        }
         self.format.raise(stored);
+        Ok(must_switch)
+    }
+
+    /// Gives running members two heartbeats to notice a switch. Until then, they would reject this node's commands.
+    pub(crate) async fn let_peers_follow_format(&self) -> StoreResult<()> {
+        if self.cluster.is_some() && self.backend.nodes().await?.iter().any(|row| !row.dead) {
+            self.clock.sleep(2 * self.options.heartbeat_every).await;
+        }
         Ok(())
     }
 

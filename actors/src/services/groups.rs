@@ -9,7 +9,6 @@ use futures::future::join_all;
 use leasehold_backend::{INBOX_PAGE_BYTES, PAGE_MAX};
 use leasehold_contract::{CancelGroup, EngineError, EngineResult, GROUP_WAIT_MS_MAX, GroupCancelled};
 use leasehold_core::command::{Admit, CancelInGroup, Operation, PAYLOAD_BYTES_MAX, StoreCutOff};
-use leasehold_core::format::Format;
 use leasehold_core::ids::Namespace;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Named;
@@ -56,7 +55,6 @@ impl Stage {
 }
 
 pub(crate) async fn cancel_group(engine: &EngineHandle, args: CancelGroup) -> EngineResult<GroupCancelled> {
-    engine.env.format.in_force().require(Format::SIX, OP)?;
     let wait_ms = args.wait_ms.unwrap_or(GROUP_WAIT_MS_MAX);
     if wait_ms > GROUP_WAIT_MS_MAX {
         return Err(EngineError::invalid_input(format!(

@@ -12,9 +12,8 @@ use crate::write::poll_budget::PollBudget;
 use crate::write::router::Router;
 use futures::future::try_join_all;
 use leasehold_contract::{Assignment, EngineResult};
-use leasehold_core::command::{ClaimedExecution, Command, CommandSource, Delay, Operation, SettleDelivery};
+use leasehold_core::command::{ClaimedExecution, Command, Operation, SettleDelivery};
 use leasehold_core::error::EngineError;
-use leasehold_core::format::Format;
 use leasehold_core::partition::Partition;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -270,14 +269,7 @@ pub(crate) fn undelivered(router: &Router, claimed: &ClaimedExecution) -> Comman
     router.env().meters.totals().undelivered += 1;
     let execution_id = claimed.execution_id;
     let fence = claimed.fence();
-    if router.env().format.in_force() >= Format::FOUR {
-        return SettleDelivery { execution_id, fence, is_delivered: false }.into_command();
-    }
-
-    // Older formats do not have that command. A delay that ends immediately also requeues the task.
-    let source = CommandSource::LeaseHolder;
-    let delay_until = router.partition_time();
-    Delay { execution_id, fence: fence.into(), source, delay_until }.into_command()
+    SettleDelivery { execution_id, fence, is_delivered: false }.into_command()
 }
 
 /// Returns claimed tasks to their queue.
@@ -310,14 +302,8 @@ pub(crate) async fn redeliver(router: &Router, tasks: Vec<Assignment>) -> Engine
     let settle = |task: Assignment| async move {
         let execution_id = task.claimed.execution_id;
         let fence = task.claimed.fence();
-        match router.submit(SettleDelivery { execution_id, fence, is_delivered: true }).await {
-            Ok(is_held) => Ok(is_held.then_some(task)),
-            // Store format 3 cannot record the delivery.
-            Err(error) if matches!(error.root(), EngineError::Unavailable { op: SettleDelivery::NAME }) => {
-                Ok(Some(task))
-            }
-            Err(error) => Err(error),
-        }
+        let is_held = router.submit(SettleDelivery { execution_id, fence, is_delivered: true }).await?;
+        EngineResult::Ok(is_held.then_some(task))
     };
     Ok(try_join_all(tasks.into_iter().map(settle)).await?.into_iter().flatten().collect())
 }

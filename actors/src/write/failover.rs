@@ -83,7 +83,7 @@ async fn is_lost(env: &Env, commit: Acknowledged) -> EngineResult<bool> {
 }
 
 /// Fails if the store has lost a commit.
-pub(crate) async fn check_stored(env: &Env, commit: Acknowledged) -> EngineResult<()> {
+async fn check_stored(env: &Env, commit: Acknowledged) -> EngineResult<()> {
     if is_lost(env, commit).await? {
         return Err(engine_error("deliver", env.backend.tag(), Prerequisite::lost()));
     }

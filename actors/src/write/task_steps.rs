@@ -28,7 +28,7 @@ pub(crate) fn of_task(
     execution: &Execution,
     memory: Option<&dyn Source>,
 ) -> Option<TaskSteps> {
-    if !offered.contains(STEPS_CAPABILITY) || env.format.in_force() < Format::FOUR {
+    if !offered.contains(STEPS_CAPABILITY) {
         return None;
     }
 
@@ -43,15 +43,8 @@ pub(crate) fn of_task(
         })
         .ok()?;
 
-    let format = env.format.in_force();
-    let version = if format >= Format::SEVEN {
-        4
-    } else if format >= Format::SIX {
-        3
-    } else {
-        2
-    };
-    steps.version = (offered.contains(STEPS_2_CAPABILITY) && format >= Format::FIVE).then_some(version);
+    let version = if env.format.in_force() >= Format::SEVEN { 4 } else { 3 };
+    steps.version = offered.contains(STEPS_2_CAPABILITY).then_some(version);
     Some(steps)
 }
 

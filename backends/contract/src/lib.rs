@@ -110,7 +110,7 @@ pub trait Lifecycle {
     /// Brings the schema up to date and checks that the store belongs to this
     /// partition configuration. Idempotent. A store of format 1 or 2 is [converted](upgrade::run),
     /// which waits while a node of an older program lives. A store that nodes can share
-    /// keeps format 3 until its [switch](upgrade::switch).
+    /// cannot be served below [`upgrade::OLDEST_SERVED_FORMAT`], and needs a [switch](upgrade::switch) first.
     ///
     /// # Errors
     ///
@@ -120,9 +120,9 @@ pub trait Lifecycle {
 
     /// Reads the format of a prepared store, at most [`upgrade::FORMAT`].
     ///
-    /// The default suits a store that cannot lock out older releases. Its format is never switched.
+    /// The default suits a store that never needs a switch.
     async fn format(&self) -> StoreResult<u32> {
-        Ok(upgrade::FORMAT_BEFORE_SWITCH)
+        Ok(upgrade::FORMAT)
     }
 
     /// Atomically sets a prepared store to [`upgrade::FORMAT`], marks the nodes of older releases as dead and locks

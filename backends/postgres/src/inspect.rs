@@ -195,7 +195,7 @@ impl Report {
         triggers::obstacle(&self.schema, &self.broken_triggers)
     }
 
-    /// Returns true if this program can serve the store as it is, and only the switch of its format remains.
+    /// Returns true if the store needs no conversion, and only the switch of its format remains.
     pub fn awaits_switch(&self) -> bool {
         self.pending_switch().is_some()
     }

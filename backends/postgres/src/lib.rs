@@ -48,7 +48,6 @@ mod errors;
 pub mod inbox;
 #[doc(hidden)]
 pub mod inspect;
-mod layout;
 mod lease;
 mod lookup;
 mod mark;
@@ -117,7 +116,6 @@ pub struct PostgresBackend {
     full: AtomicBool,
     restart_detector: RestartDetector,
     ownership_cache: Arc<OwnershipCache>,
-    has_heads: AtomicBool,
     packs: Arc<Packs>,
     shapes: Shapes,
     /// Is shared by this store's takeovers and unpacking, which lock the rows of its commits.
@@ -163,7 +161,6 @@ impl PostgresBackend {
             restart_detector: RestartDetector::default(),
             ownership_cache: Arc::default(),
             shapes: Shapes::default(),
-            has_heads: false.into(),
             packs: Arc::default(),
             upkeep: Arc::default(),
         })
@@ -211,7 +208,7 @@ impl PostgresBackend {
 
     /// Runs a reading statement.
     async fn read(&self, template: &'static str, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
-        self.read_made((template, 0), |_| template.to_owned(), binds).await
+        self.read_text(&self.texts.get(template), binds).await
     }
 
     async fn read_text(&self, text: &Arc<str>, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
@@ -271,7 +268,7 @@ impl Lifecycle for PostgresBackend {
     }
 
     async fn format(&self) -> StoreResult<u32> {
-        Ok(switch::look(self).await?.0)
+        switch::format(self).await
     }
 
     async fn switch_format(&self, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {

@@ -24,7 +24,7 @@ macro_rules! pack_of {
         concat!(
             "(SELECT ",
             $value,
-            " FROM {claims} AS c WHERE c.partition = ",
+            " FROM @claims AS c WHERE c.partition = ",
             $partition,
             " ORDER BY c.seq DESC LIMIT 1)"
         )

@@ -4,13 +4,12 @@ use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::inspect::{self, Contents};
 use crate::pool::Transaction;
-use crate::schema::{MARK, MIGRATIONS, WITH_HEADS, WITH_LEASES, format_of};
+use crate::schema::{MARK, MIGRATIONS, WITH_LEASES, format_of};
 use crate::{mark, triggers};
 use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::transfer::NewStore;
 use leasehold_backend::{StoreError, StoreIdentity, StoreResult, SystemClock, upgrade};
 use leasehold_core::partition::PartitionConfig;
-use std::sync::atomic::Ordering::Relaxed;
 use uuid::Uuid;
 
 /// Lets one node at a time prepare a schema. The lock ends with the
@@ -68,7 +67,6 @@ pub(crate) async fn prepare(
     };
     let born_format = born_format(store, &mut transaction).await?;
     transaction.commit().await?;
-    store.has_heads.store(version >= WITH_HEADS, Relaxed);
     for risk in server.risks().into_iter().chain(store.pools.dialer.address.risk()) {
         tracing::warn!(remedy = risk.mend, "{}", risk.what);
     }

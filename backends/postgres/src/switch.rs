@@ -5,12 +5,11 @@
 //! and heartbeats do not.
 
 use crate::binds::Binds;
-use crate::schema::{SWITCHED, WITH_HEADS, format_of};
+use crate::schema::{SWITCHED, format_of};
 use crate::{PostgresBackend, inspect, ownership};
 use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::upgrade::FORMAT_BEFORE_SWITCH;
 use leasehold_backend::{Clock as _, NodeRow, StoreError, StoreResult, SystemClock};
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// Waits for commits in flight, but not for a backup. Later commits queue behind the lock and fail after 2 s by
@@ -21,14 +20,12 @@ const LOCK: &str = "SET LOCAL lock_timeout = 500; SET LOCAL idle_in_transaction_
 /// The time in which commits run freely between two tries of the lock.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Reads the store's format and notes its layout. Also returns true if it has `heads` and `claims`.
-pub(crate) async fn look(store: &PostgresBackend) -> StoreResult<(u32, bool)> {
+/// Reads the store's format.
+pub(crate) async fn format(store: &PostgresBackend) -> StoreResult<u32> {
     let rows = store.own_again(inspect::VERSION, Binds::default).await?;
     let row = rows.first().ok_or_else(|| corrupt("migrations", "newest", "version", "the query returned no rows"))?;
     let version = Column::of(row, "migrations", &"newest").small_int(0, "version")?;
-    let has_heads = version >= WITH_HEADS.cast_signed();
-    store.has_heads.store(has_heads, Relaxed);
-    Ok((format_of(version).max(FORMAT_BEFORE_SWITCH), has_heads))
+    Ok(format_of(version).max(FORMAT_BEFORE_SWITCH))
 }
 
 /// Switches the store, or returns the older nodes if one of them is not gone.

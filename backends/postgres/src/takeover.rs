@@ -21,7 +21,7 @@ const ONE_AT_A_TIME: &str = "SELECT FROM @meta FOR UPDATE";
 ///
 /// Whoever loses a partition has the fence of its row moved, for which this
 /// waits until the commits of that node that are on their way are over. The time is
-/// read from the row then, since they may have moved it. From format 5 on, the
+/// read from the row then, since they may have moved it. The
 /// trigger `keep_heads` does the waiting.
 const TAKE: &str = "WITH given (node, nonce, floor) AS MATERIALIZED ({given}), \
     taker AS (UPDATE @nodes AS n SET fence = n.fence + 1 FROM given AS g \

@@ -149,7 +149,7 @@ impl Report {
             .or_else(|| self.mark.as_ref().map(Mark::obstacle))
     }
 
-    /// Returns true if this program can serve the store as it is, and only the switch of its format remains.
+    /// Returns true if the store needs no conversion, and only the switch of its format remains.
     pub fn awaits_switch(&self) -> bool {
         self.pending_switch().is_some()
     }

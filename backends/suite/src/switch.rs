@@ -12,16 +12,14 @@ fn older_row() -> NodeRow {
     NodeRow { node: other_node(), expires_at: START.plus(TTL_MS / 2), dead: false }
 }
 
-pub async fn a_store_of_an_older_format_is_served_and_stays_open_to_older_programs<P: Older>() {
-    for format in OLDER_FORMATS {
-        let place = P::of_format(format).await;
-        let mut engine = Engine::at(&place).await;
-        engine.created([1]).await;
-        engine.store.prepare(&PartitionConfig::default()).await.unwrap();
-        assert_eq!(engine.store.format().await.unwrap(), format);
-        assert!(place.register_older(format, &older_row()).await);
-        assert!(engine.store.nodes().await.unwrap().contains(&older_row()));
-    }
+pub async fn a_store_of_format_6_is_served_and_stays_open_to_older_programs<P: Older>() {
+    let place = P::of_format(6).await;
+    let mut engine = Engine::at(&place).await;
+    engine.created([1]).await;
+    engine.store.prepare(&PartitionConfig::default()).await.unwrap();
+    assert_eq!(engine.store.format().await.unwrap(), 6);
+    assert!(place.register_older(6, &older_row()).await);
+    assert!(engine.store.nodes().await.unwrap().contains(&older_row()));
 }
 
 pub async fn an_older_node_holds_the_switch_back_until_it_is_buried<P: Older>() {
@@ -46,7 +44,8 @@ pub async fn the_switch_buries_a_lapsed_older_node_and_spares_the_new_ones<P: Ol
     for format in OLDER_FORMATS {
         let place = P::of_format(format).await;
         let mut engine = Engine::at(&place).await;
-        let (store, id) = (engine.store.clone(), engine.created([1]).await[0]);
+        let store = engine.store.clone();
+        let ids = if format < upgrade::OLDEST_SERVED_FORMAT { Vec::new() } else { engine.created([1]).await };
         let (calls, left) = (store.membership().unwrap(), engine.neighbour(2, &[]).await.node);
         assert!(store.bury_node(left, true).await.unwrap());
         assert!(place.register_older(format, &older_row()).await);
@@ -66,7 +65,9 @@ pub async fn the_switch_buries_a_lapsed_older_node_and_spares_the_new_ones<P: Ol
         assert!(store.nodes().await.unwrap().contains(&NodeRow { dead: true, ..older_row() }));
         assert_eq!(store.heartbeat_node(left, TTL_MS).await.unwrap(), None);
         assert_eq!(store.heartbeat_node(engine.node, TTL_MS).await.unwrap(), Some(engine.clock.now()));
-        assert!(engine.exists(id).await);
+        for id in ids {
+            assert!(engine.exists(id).await);
+        }
         engine.created([1]).await;
         engine.neighbour(3, &[9]).await.created([9]).await;
         for program in OLDER_FORMATS {

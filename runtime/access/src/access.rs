@@ -332,7 +332,7 @@ impl Access {
         self.recheck(&caller).await.map(|_| caller)
     }
 
-    /// Returns the secret that all nodes share. A store of format 3 answers `unavailable`.
+    /// Returns the secret that all nodes share.
     async fn secret(&self) -> EngineResult<SigningSecret> {
         let Some(keys) = &self.0.keys else { return Ok(self.0.own_secret.clone()) };
         if let Some(secret) = self.0.stored_secret.get() {
@@ -345,7 +345,7 @@ impl Access {
         }
     }
 
-    /// Returns that secret, or the process's own, so that the root key can log in before a store is migrated.
+    /// Returns that secret, or the process's own if the keystore does not support one.
     async fn any_secret(&self) -> EngineResult<SigningSecret> {
         self.secret().await.or_else(|error| match error.root() {
             EngineError::Unavailable { .. } => Ok(self.0.own_secret.clone()),

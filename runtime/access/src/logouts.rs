@@ -12,7 +12,7 @@ use std::time::Duration;
 /// The logouts of one key, and the time at which to read them again.
 type Known = (Arc<EndedLogins>, Duration);
 
-/// The logouts by key. Without a store of format 5 they hold only in this process.
+/// The logouts by key. Without a keystore that supports them, they hold only in this process.
 pub(crate) struct Logouts {
     store: Option<Arc<dyn Keystore>>,
     clock: Arc<dyn Clock>,

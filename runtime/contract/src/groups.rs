@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 /// The longest and the default `wait_ms` of `cancel_group`.
 pub const GROUP_WAIT_MS_MAX: u64 = 5000;
 
-/// Arguments of `cancel_group`. Fails with `invalid_input`, or with `unavailable` before store format 6.
+/// Arguments of `cancel_group`. Fails with `invalid_input`.
 ///
 /// First send `group` with a `wait_ms` of 0. This sets the cut-off: work that you submit afterwards is not cancelled.
 /// Then repeat the request without `wait_ms`, passing each response's `next` as `cursor`, until `next` is null. These

@@ -22,15 +22,15 @@ pub trait Keystore: Send + Sync {
     /// Stores the hour of a key's use. Call it only when [`ApiKey::new_use`] returns a time.
     async fn note_api_key_use(&self, id: ApiKeyId) -> EngineResult<()>;
 
-    /// Loads the signing secret, which never changes. The first call on a store creates it, and needs format 4.
+    /// Loads the signing secret, which never changes. The first call on a store creates it.
     async fn signing_secret(&self) -> EngineResult<SigningSecret>;
 
     /// Commits the entry of a call. The call must not be made after an error.
     ///
-    /// A full store, and one of format 3, take no entry. The program's log then gets it, and the answer is `None`.
+    /// A full store takes no entry. The program's log then gets it, and the answer is `None`.
     async fn begin_audit(&self, call: &AuditCall) -> EngineResult<Option<AuditId>>;
 
-    /// Like [`Self::begin_audit`], with the change that the call asks for. A store before format 5 drops that.
+    /// Like [`Self::begin_audit`], with the change that the call asks for. The default drops that.
     async fn begin_audit_with(&self, call: &AuditCall, _detail: Option<&str>) -> EngineResult<Option<AuditId>> {
         self.begin_audit(call).await
     }
@@ -40,12 +40,12 @@ pub trait Keystore: Send + Sync {
     /// If it cannot be stored, the program's log gets it.
     async fn end_audit(&self, id: Option<AuditId>, call: &AuditCall, outcome: &str);
 
-    /// Loads the logouts of an API key, or of the root key. A store before format 5 answers `unavailable`.
+    /// Loads the logouts of an API key, or of the root key. The default answers `unavailable`.
     async fn load_ended_logins(&self, _issuer: Option<ApiKeyId>) -> EngineResult<EndedLogins> {
         Err(EngineError::Unavailable { op: "load_ended_logins" })
     }
 
-    /// Commits a logout. A store before format 5 answers `unavailable`.
+    /// Commits a logout. The default answers `unavailable`.
     async fn end_login(&self, _issuer: Option<ApiKeyId>, _expires_at: TimestampMs) -> EngineResult<()> {
         Err(EngineError::Unavailable { op: "end_login" })
     }

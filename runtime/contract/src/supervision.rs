@@ -15,7 +15,7 @@ pub struct DescribeSupervision {}
 pub struct SupervisionTree {
     /// The kinds, each listed after its supervisor.
     pub items: Vec<Supervised>,
-    /// The nodes that have not answered, or are older than 0.4.0. Their counts are missing.
+    /// The nodes that have not answered. Their counts are missing.
     pub missing_nodes: Vec<String>,
 }
 

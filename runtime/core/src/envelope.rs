@@ -19,7 +19,7 @@ pub fn readable(reason: &str) -> &str {
     if parse(reason.as_bytes()).is_some_and(|(codec, _)| codec != "plain") { "(encrypted reason)" } else { reason }
 }
 
-/// Returns a progress message as 0.3.0 reads it, where an empty one ends the wait for a codec.
+/// Returns a progress message as a 0.3.0 server reads it, where an empty one ends the wait for a codec.
 pub fn for_older_node(message: String) -> String {
     if message == WAITS { String::new() } else { message }
 }

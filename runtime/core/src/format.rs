@@ -2,7 +2,7 @@
 
 /// The format that a store has at present. It only rises.
 ///
-/// Under any but the newest, nodes of an older program may serve the same store.
+/// A node serves only format 6 or later. The older constants say when stored data first appeared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Format(u32);
 

@@ -72,7 +72,7 @@ impl FromStr for SearchCursor {
 /// Opens a text to search for in any letter case, as it does a regular expression.
 pub const IGNORE_CASE: &str = "(?i)";
 
-/// Opens the id of a [`Group`] in place of a text to search for. An older program finds nothing with it.
+/// Opens the id of a [`Group`] in place of a text to search for.
 pub const IN_GROUP: &str = "(?group)";
 
 /// Stands for any key in the filter of a tag.

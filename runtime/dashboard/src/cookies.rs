@@ -18,11 +18,9 @@ pub(crate) const CLOCK: &str = "leasehold_clock";
 /// The browser's time zone. Only script sets it.
 pub(crate) const ZONE: &str = "leasehold_zone";
 
-/// Returns the names of the login's cookie, in the order in which they are read.
-///
-/// All ports of a host share its cookies, so each store has its own name. Nodes of 0.2.0 know only the plain one.
-pub(crate) async fn session_names(access: &Access) -> EngineResult<[String; 2]> {
-    Ok([format!("{SESSION}_{}", access.store_label().await?), SESSION.to_owned()])
+/// Returns the name of the login's cookie. All ports of a host share its cookies, so each store has its own name.
+pub(crate) async fn session_name(access: &Access) -> EngineResult<String> {
+    Ok(format!("{SESSION}_{}", access.store_label().await?))
 }
 
 pub(crate) fn get(headers: &HeaderMap, name: &str) -> Option<String> {

@@ -90,7 +90,7 @@ pub(crate) async fn caller(request: &Parts, access: &Access) -> EngineResult<Cal
     if !access.has_token() {
         return access.resolve(None, peer).await;
     }
-    match cookies::session_names(access).await?.iter().find_map(|name| cookies::get(&request.headers, name)) {
+    match cookies::get(&request.headers, &cookies::session_name(access).await?) {
         Some(cookie) => access.resolve_cookie(&cookie, peer).await,
         // A first visit is no denial, and must not be counted as one.
         None => Err(Denial::Unauthorized.error("log in with an API key")),

@@ -1,6 +1,6 @@
 //! Exchanges a key for a signed cookie, and ends that login.
 
-use crate::cookies::{self, session_names};
+use crate::cookies::{self, session_name};
 use crate::fields::Fields;
 use crate::gate;
 use crate::layout::{self, Visit};
@@ -44,12 +44,10 @@ pub(crate) async fn enter(
     peer: Option<IpAddr>,
 ) -> Response {
     let signed = access.login(sent.raw("key").unwrap_or_default(), peer).await;
-    match async { Ok((signed?, session_names(access).await?)) }.await {
-        Ok((signed, names)) => {
+    match async { Ok((signed?, session_name(access).await?)) }.await {
+        Ok((signed, name)) => {
             let mut response = Redirect::to(&back.to_string()).into_response();
-            for name in names {
-                visit.jar.set(&mut response, &name, &signed.text, LOGIN_TTL.as_secs());
-            }
+            visit.jar.set(&mut response, &name, &signed.text, LOGIN_TTL.as_secs());
             response
         }
         Err(error) if status(&error) == StatusCode::UNAUTHORIZED => {
@@ -61,19 +59,17 @@ pub(crate) async fn enter(
 }
 
 pub(crate) async fn leave(visit: &Visit, access: &Access, request: &Parts) -> Response {
-    let names = match session_names(access).await {
-        Ok(names) => names,
+    let name = match session_name(access).await {
+        Ok(name) => name,
         Err(error) => return layout::refusal(visit, status(&error), &sentence(&error)),
     };
     let mut response = Redirect::to(&visit.links.bare("/login").to_string()).into_response();
-    if let Some(cookie) = names.iter().find_map(|name| cookies::get(&request.headers, name))
+    if let Some(cookie) = cookies::get(&request.headers, &name)
         && let Err(error) = access.logout(&cookie, gate::peer(request)).await
     {
         let text = format!("This browser is logged out, but a copy of its cookie may still work. {}", sentence(&error));
         response = layout::refusal(visit, status(&error), &text);
     }
-    for name in names {
-        visit.jar.remove(&mut response, &name);
-    }
+    visit.jar.remove(&mut response, &name);
     response
 }

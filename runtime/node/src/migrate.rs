@@ -5,53 +5,11 @@
 //!
 //! Until the store has format 7, a bulk replay of mailbox messages has these limitations:
 //!
-//! * A 0.4.0 node replays the messages in reverse order, newest first.
 //! * If two messages were sent in the same millisecond, the one that originally finished first is replayed first.
 //! * If the node restarts, the replay's report may count a rejected message twice.
 //!
 //! In the output of `--dry-run --json`, the field `upgrade` contains `to_format`, `partitions` and `waits_for`, or is
 //! `null` if there is nothing to do. On PostgreSQL, `triggers` lists the triggers that need restoring.
-//!
-//! A store has these limitations before format 5:
-//!
-//! * Executions: No `after_failure` and no task catalogue. Approvals are stored without their subject.
-//! * Steps: Workflows cannot `close` a topic or `spread` children over partitions. Steps that a handler stops waiting
-//!   for are not recorded. A replay does not reuse existing children, and reruns a step whose undo has failed. Undos do
-//!   not wait for running steps.
-//! * Durable actors: Not available.
-//! * Schedules: No `replace_unclaimed`. Editing, pausing or rolling back a schedule may silently drop due runs. With
-//!   `overlap` set to `queue`, a run may start a minute late. A run does not wait for the previous run's undos. A
-//!   manually triggered run does not join the caller's trace.
-//! * Keys: No `ordered_by`, fair scheduling, `keep_key`, `after_end` or `submit_token`. If the response to a singleton,
-//!   replace or debounce submit is lost, the SDKs return `outcome_unknown` instead of retrying. A key's next execution
-//!   does not wait for the previous one's undos.
-//! * Budgets and quotas: Names are not stored, so create each named budget and quota again after the format upgrade.
-//! * Workers: Lease handles are longer than 100 characters.
-//! * Access: No personal keys, maximum priority or retention, `api-key update` or audit `detail`. A logout takes effect
-//!   only on the node that handled it.
-//! * Bulk jobs: While a 0.2.0 node is running, a filter with `(?group)` or `*=` may miss matches.
-//!
-//! Before format 4, it also has these:
-//!
-//! * Executions: A replay clears the hold and the start time, except on flow members. Reusing a `sequence` number for
-//!   different stream frames is not rejected.
-//! * Steps: Not available.
-//! * Schedules: Not available.
-//! * Keys: Only idempotency keys, singletons and hashed lanes are available.
-//! * Budgets and quotas: No `stop`, `reset_cron` or warnings from spending calls. A spent budget holds back further
-//!   work only if its action is `suspend`. The status field `refused` stays empty. Reservations do not wait and are not
-//!   released with the lease, and a refund does not check whether the budget has been reset since. A quota slot is
-//!   freed as soon as its lease ends.
-//! * Workers: There is no `give-back` route, so a task that one worker returns reaches the next with its `kind` set to
-//!   `resumed`. If a poll disconnects while it is being retried, two workers can get the same task, but only one can
-//!   report a result.
-//! * Access: No API keys.
-//! * Bulk jobs: While a 0.1.0 node is running, a filter with `(?i)` or a category may miss matches. Reports have no
-//!   `incomplete_flows` field.
-//! * Retention: No `--keep-failed`. Each node keeps only its share of the `--max-count` for events. Reusing the
-//!   `flow_id` of a deleted flow immediately creates a new flow.
-//!
-//! Events from before format 3 have no namespace, lane, kind or tags.
 
 mod to;
 

@@ -29,12 +29,6 @@ impl Queueing {
         self.mailbox.get_or_insert_with(|| MailboxPolicy::ordered_by(""))
     }
 
-    /// Returns true if a node of an older format would not obey them.
-    #[cfg(feature = "engine")]
-    pub const fn needs_format_5(&self) -> bool {
-        self.mailbox.is_some() || self.fair_key.is_some() || self.hook.is_some()
-    }
-
     /// Adds them to a policy, for which `null` stands for none.
     pub fn attach(&self, policy: &mut Value) -> Result<(), &'static str> {
         if let Some(mailbox) = &self.mailbox {

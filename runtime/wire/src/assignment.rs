@@ -15,7 +15,7 @@ pub struct AssignmentView {
     /// The task.
     #[serde(flatten)]
     pub task: TaskView,
-    /// Its journal at the claim, if the poll offers the capability `leasehold.steps` and the store has format 4.
+    /// Its journal at the claim, if the poll offers the capability `leasehold.steps`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub steps: Option<TaskSteps>,
     /// Its limits. An older server does not send them.

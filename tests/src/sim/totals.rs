@@ -153,8 +153,7 @@ impl Act {
 
     async fn with_faults(&mut self, seed: u64, keys: u64) -> Result<(), String> {
         let rate = self.dice.pick(&[0, 0, 30]);
-        // A store of an older format is switched during the faults.
-        if self.world.inspector().format().await.expect(CALM) >= 6 && !self.dice.one_in(3) {
+        if !self.dice.one_in(3) {
             self.set_total(rate).await;
         }
         self.submit(keys, self.dice.pick(&[&[0][..], &[0, 0, 5]])).await;

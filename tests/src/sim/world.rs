@@ -128,11 +128,11 @@ impl World {
 
     /// A world with two to five nodes. It has no faults until [`Self::disturb`].
     ///
-    /// Every second one begins with an older format, and is switched during the faults. A lone node would switch at once.
+    /// Every second one begins with format 6, and is switched during the faults. A lone node would switch at once.
     pub async fn clustered(seed: u64, partitions: PartitionConfig) -> Self {
         let mut world = Self::empty(seed, partitions);
-        if let Some(format) = [4, 5, 6].get((seed / 5 % 6) as usize) {
-            world.store = world.store.clone().of_format(*format);
+        if seed / 5 % 6 < 3 {
+            world.store = world.store.clone().of_format(6);
         }
         let (clock, store) = (world.clock.clone(), world.store.clone());
         world.cluster = Some(Cluster::new(seed, clock, store, world.options(), world.audit.clone()));

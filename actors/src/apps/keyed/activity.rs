@@ -1,6 +1,5 @@
 //! Tracks the live actors and the accepted messages of a node, so that a handover or a shutdown can wait for them.
 
-use crate::apps::gate::Name;
 use crate::apps::ownership_term::OwnershipTerm;
 use leasehold_backend::Clock;
 use leasehold_core::partition::Partition;
@@ -10,6 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
+
+/// The kind and the key of an actor.
+pub(super) type Name = (Arc<str>, Arc<str>);
 
 /// The phases of a graceful shutdown, in their order. Each token is cancelled when its phase begins.
 #[derive(Default)]
@@ -62,8 +64,8 @@ pub(super) struct State {
     pub failed_stop_hooks: u64,
     /// The running stop hooks of actors that started before the `stopping` phase. Asks are accepted while there is one.
     pub awaited_stop_hooks: u64,
-    /// The period in which actors may postpone the moves of a leaving node.
-    pub leaving: Option<Range<Duration>>,
+    /// The time until which actors may postpone the moves of a leaving node.
+    pub leave_by: Option<Duration>,
 }
 
 impl State {

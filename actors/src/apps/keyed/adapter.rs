@@ -18,26 +18,17 @@ use tracing::{Instrument, Span};
 
 tokio::task_local! {
     /// Set only while the application's code runs.
-    static DELAYS_MOVE: bool;
+    static INSIDE_ACTOR: ();
 }
 
 /// Returns true in the handler and the hooks of a keyed actor.
 pub(super) fn is_inside_actor() -> bool {
-    DELAYS_MOVE.try_with(|_| ()).is_ok()
-}
-
-/// Returns true in a handler or hook that a move is waiting for.
-pub(super) fn delays_move() -> bool {
-    DELAYS_MOVE.try_with(|delays| *delays).unwrap_or(false)
-}
-
-fn is_departing(context: &ActorContext) -> bool {
-    context.term.departure.gate.is_paused()
+    INSIDE_ACTOR.try_with(|()| ()).is_ok()
 }
 
 /// Runs the application's code. Returns `None` if it panics.
-async fn guarded<T>(span: Span, delays_move: bool, work: impl Future<Output = T>) -> Option<T> {
-    AssertUnwindSafe(DELAYS_MOVE.scope(delays_move, work)).catch_unwind().instrument(span).await.ok()
+async fn guarded<T>(span: Span, work: impl Future<Output = T>) -> Option<T> {
+    AssertUnwindSafe(INSIDE_ACTOR.scope((), work)).catch_unwind().instrument(span).await.ok()
 }
 
 /// A [`KeyedActor`] without its type, so that ractor is compiled only once for all kinds.
@@ -100,7 +91,7 @@ impl Running {
             let (actor, task) = Actor::spawn(None, Adapter(context.clone()), value).await?;
             Ok(Self { actor, task })
         };
-        guarded(span, is_departing(context), start).await.ok_or(panic)?.map_err(StartFailure::Hook)
+        guarded(span, start).await.ok_or(panic)?.map_err(StartFailure::Hook)
     }
 
     /// Runs the first message, and then further ones until `interrupt` completes. The actor takes them from the inbox
@@ -148,8 +139,8 @@ impl Adapter {
     async fn serve(&self, inbox: &Inbox, interrupt: &CancellationToken, value: &mut dyn AnyActor) -> Served {
         loop {
             let envelope = inbox.head().take_if(|envelope| self.0.is_current() && !envelope.receipt.is_abandoned());
-            let Some(Envelope { message, span, is_urgent, receipt }) = envelope else { return Served::Interrupted };
-            match guarded(span, is_urgent || is_departing(&self.0), async { value.receive(message).await }).await {
+            let Some(Envelope { message, span, receipt }) = envelope else { return Served::Interrupted };
+            match guarded(span, async { value.receive(message).await }).await {
                 Some(reply) => receipt.respond(Ok(Delivery::Done(Some(reply)))),
                 None => return Served::Panicked(Some(receipt)),
             }
@@ -203,7 +194,7 @@ impl Actor for Adapter {
                 served = self.serve(&inbox, &interrupt, &mut **value) => drop(port.send(served)),
             },
             Order::StopHook(span, port) => {
-                drop(port.send(guarded(span, is_departing(&self.0), async { value.stop().await }).await));
+                drop(port.send(guarded(span, async { value.stop().await }).await));
             }
         }
         Ok(())

@@ -2,7 +2,6 @@
 
 use super::activity::Accepted;
 use super::payload::Payload;
-use crate::apps::gate::Ticket;
 use leasehold_contract::EngineResult;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tracing::Span;
@@ -19,8 +18,6 @@ pub(super) enum Delivery {
 pub(super) struct Envelope {
     pub message: Payload,
     pub span: Span,
-    /// True for an ask that a move is waiting for.
-    pub is_urgent: bool,
     pub receipt: Receipt,
 }
 
@@ -41,7 +38,6 @@ pub(super) struct Receipt {
     pub port: Option<oneshot::Sender<EngineResult<Delivery>>>,
     /// A tell gives it up when it is forwarded.
     pub permit: Option<OwnedSemaphorePermit>,
-    pub ticket: Option<Ticket>,
     pub accepted: Accepted,
 }
 
@@ -53,7 +49,6 @@ impl Receipt {
 
     pub fn respond(self, outcome: EngineResult<Delivery>) {
         drop(self.permit);
-        drop(self.ticket);
         drop(self.port.map(|port| port.send(outcome)));
         self.accepted.settle();
     }

@@ -12,8 +12,7 @@
 //! If the key moves again while messages are being forwarded, the owner in between holds the oldest of them.
 //! A forwarded message therefore waits for the actors of all epochs after its own.
 
-use super::activity::Progress;
-use crate::apps::gate::Name;
+use super::activity::{Name, Progress};
 use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
 use crate::cluster::Peer;
 use crate::cluster::protocol::AwaitActors;
@@ -100,7 +99,7 @@ async fn wait_at(engine: &EngineHandle, term: &OwnershipTerm, peer: &Peer, reque
         // The old actor keeps running if the connection drops briefly, so an interrupted wait is retried.
         let was_waiting =
             matches!(response, Err(EngineError::OutcomeUnknown { .. })) && clock.monotonic() > sent_at + LOOK_EVERY;
-        if was_waiting && peer.awaits_actors {
+        if was_waiting {
             retry_until = clock.monotonic() + OVERLAP_MAX;
         }
         match response {
@@ -108,7 +107,7 @@ async fn wait_at(engine: &EngineHandle, term: &OwnershipTerm, peer: &Peer, reque
             Ok(false) => break,
             Err(EngineError::ResourceExhausted { .. }) => clock.sleep(LOOK_EVERY).await,
             Err(_) if clock.monotonic() < retry_until => clock.sleep(LOOK_EVERY).await,
-            // The node has stopped or is cut off, or it runs a release before 0.5.0, which has no hooks.
+            // The node has stopped or is cut off.
             Err(error) => {
                 tracing::debug!(node = %peer.node, %error, "a node did not report its keyed actors");
                 break;

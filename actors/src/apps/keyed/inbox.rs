@@ -28,10 +28,6 @@ impl Inbox {
         self.queue.lock().await
     }
 
-    pub async fn len(&self) -> usize {
-        self.queue().await.len() + usize::from(self.head().is_some())
-    }
-
     /// Waits until the head holds a message. Returns false if the idle time or `give_up` ends first.
     pub async fn fill_head(&self, give_up: impl Future<Output = ()>) -> bool {
         let mut queue = self.queue().await;

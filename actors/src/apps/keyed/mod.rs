@@ -33,7 +33,7 @@ mod shutdown;
 
 pub use address::ActorAddress;
 pub(crate) use delivery::{answer, check_message};
-pub(crate) use departure::{begin_leaving, prepare_move};
+pub(crate) use departure::{begin_leaving, postpones_move};
 pub(crate) use handover::await_actors;
 pub(crate) use kind::Kinds;
 pub(crate) use shutdown::{Shutdown, finish_messages};

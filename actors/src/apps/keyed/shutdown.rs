@@ -85,7 +85,7 @@ pub(crate) async fn finish_messages(engine: &EngineHandle, limit: Duration) {
     within(engine, limit, engine.node.kinds.activity.until(|state| state.pending == 0)).await;
 }
 
-pub(super) async fn within<T>(engine: &EngineHandle, limit: Duration, work: impl Future<Output = T>) -> Option<T> {
+async fn within<T>(engine: &EngineHandle, limit: Duration, work: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         biased;
         done = work => Some(done),

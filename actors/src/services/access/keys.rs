@@ -9,7 +9,6 @@ use leasehold_contract::{
 };
 use leasehold_core::access::{ApiKey, ApiKeyId, ApiKeyName, ApiKeySecret, Scope, lane_owner};
 use leasehold_core::command::{ApiKeyChange, ChangeApiKey, StoreApiKey};
-use leasehold_core::format::Format;
 use leasehold_core::ids::{LANE_BYTES_MAX, LaneId, Namespace};
 use leasehold_core::partition::Partition;
 use std::sync::Arc;
@@ -21,11 +20,9 @@ const LANES_SHOWN: usize = 100;
 const SOON_MS: u64 = 7 * 86_400_000;
 
 pub(crate) async fn create_api_key(engine: &EngineHandle, args: CreateApiKey) -> EngineResult<ApiKeyIssued> {
-    engine.env.format.in_force().require_four("create_api_key")?;
     let (id, now) = (ApiKeyId(engine.env.entropy.next_u64()), engine.env.time.now());
     let secret = ApiKeySecret::new(id, random_secret(engine));
     let key = args.record(id, secret.digest(), now)?;
-    engine.env.format.in_force().require(key.extensions.first_format(), "create_api_key")?;
     let mut issued = ApiKeyIssued::new(secret, ApiKeyView::of(&key, now)?);
     // All reads come first. A failure after the commit would lose the secret.
     if let Some(namespace) = &key.namespace {
@@ -97,14 +94,12 @@ pub(crate) async fn rotate_api_key(engine: &EngineHandle, args: RotateApiKey) ->
 
 pub(crate) async fn update_api_key(engine: &EngineHandle, args: UpdateApiKey) -> EngineResult<ApiKeyView> {
     const OP: &str = "update_api_key";
-    engine.env.format.in_force().require(Format::FIVE, OP)?;
     let id = id_of(engine, OP, &args.key).await?;
     view(engine, engine.router.submit(ChangeApiKey { id, change: ApiKeyChange::Update(Box::new(args)) }).await?)
 }
 
 /// Reads an id, or looks a name up.
 async fn id_of(engine: &EngineHandle, op: &'static str, key: &str) -> EngineResult<ApiKeyId> {
-    engine.env.format.in_force().require_four(op)?;
     if let Ok(id) = key.parse() {
         return Ok(id);
     }

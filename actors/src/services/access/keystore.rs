@@ -6,7 +6,6 @@ use leasehold_backend::urgency;
 use leasehold_contract::{EngineError, EngineResult, Keystore};
 use leasehold_core::access::{ApiKey, ApiKeyId, AuditCall, AuditDetail, AuditId, EndedLogins, SigningSecret};
 use leasehold_core::command::{ApiKeyChange, BeginAudit, ChangeApiKey, EndAudit, EndLogin, SeedSigningSecret};
-use leasehold_core::format::Format;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Named;
 use leasehold_core::time::TimestampMs;
@@ -39,18 +38,15 @@ impl Keystore for EngineHandle {
     }
 
     async fn begin_audit_with(&self, call: &AuditCall, detail: Option<&str>) -> EngineResult<Option<AuditId>> {
-        let (format, detail) = (self.env.format.in_force(), detail.map(AuditDetail::clean));
-        if format >= Format::FOUR {
-            let detail = detail.clone().filter(|_| format >= Format::FIVE);
-            match self.router.submit(BeginAudit { call: call.cleaned(), detail }).await {
-                // Cancels and trims are what frees a full store.
-                Err(error) if matches!(error.root(), EngineError::ResourceExhausted { pool: "store", .. }) => {}
-                // The call itself is certainly not made, so its caller may repeat it.
-                Err(error) if matches!(error.root(), EngineError::OutcomeUnknown { .. }) => {
-                    return Err(crate::write::router::unserved(Partition::SYSTEM));
-                }
-                stored => return stored.map(Some),
+        let detail = detail.map(AuditDetail::clean);
+        match self.router.submit(BeginAudit { call: call.cleaned(), detail: detail.clone() }).await {
+            // Cancels and trims are what frees a full store.
+            Err(error) if matches!(error.root(), EngineError::ResourceExhausted { pool: "store", .. }) => {}
+            // The call itself is certainly not made, so its caller may repeat it.
+            Err(error) if matches!(error.root(), EngineError::OutcomeUnknown { .. }) => {
+                return Err(crate::write::router::unserved(Partition::SYSTEM));
             }
+            stored => return stored.map(Some),
         }
         log(None, call, detail.as_deref(), None);
         Ok(None)
@@ -58,7 +54,6 @@ impl Keystore for EngineHandle {
 
     async fn load_ended_logins(&self, issuer: Option<ApiKeyId>) -> EngineResult<EndedLogins> {
         const OP: &str = "load_ended_logins";
-        self.env.format.in_force().require(Format::FIVE, OP)?;
         let none = EndedLogins::new(issuer);
         Ok(self.load_named(OP, Partition::SYSTEM, none.key()).await?.map_or(none, Arc::unwrap_or_clone))
     }

@@ -28,7 +28,6 @@ async fn page(
     limit: Option<u32>,
     is_wanted: &(dyn Fn(&Record) -> Option<bool> + Sync),
 ) -> EngineResult<Page> {
-    engine.env.format.in_force().require_four(op)?;
     let (limit, mut page) = (page_limit(limit)? as usize, Page { wanted: Vec::new(), last: None });
     // One record beyond the limit shows whether more follow. Only a filter needs further reads.
     let (mut size, mut left) = (PAGE_MAX.min(limit + 1), EXAMINED_MAX);

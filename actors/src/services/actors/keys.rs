@@ -9,7 +9,6 @@ use leasehold_contract::{
     RefusedKey,
 };
 use leasehold_core::command::{ReadMailbox, RemoveActor, RemoveReminder};
-use leasehold_core::format::Format;
 use leasehold_core::ids::Namespace;
 use uuid::Uuid;
 
@@ -70,7 +69,6 @@ pub(crate) async fn delete_actors(engine: &EngineHandle, args: DeleteActors) -> 
 
 pub(crate) async fn forget_reminder(engine: &EngineHandle, args: ForgetReminder) -> EngineResult<KeysChanged> {
     const OP: &str = "forget_reminder";
-    engine.env.format.in_force().require(Format::SIX, OP)?;
     let mut report = KeysChanged::default();
     let mailboxes = if args.key.is_some() == (args.all || args.prefix.is_some()) {
         return Err(EngineError::invalid_input("key: set exactly one of `key`, `prefix` and `all`"));

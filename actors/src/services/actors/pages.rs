@@ -7,7 +7,6 @@ use crate::engine::EngineHandle;
 use crate::services::limits::pages::page_limit;
 use futures::future::try_join_all;
 use leasehold_contract::{EngineError, EngineResult, ListActors, MailboxAddress};
-use leasehold_core::format::Format;
 use leasehold_core::mailbox::{Mailbox, StuckMailbox};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Kinded, Record, RecordKind};
@@ -131,7 +130,6 @@ pub(super) async fn page(
     op: &'static str,
     args: &ListActors,
 ) -> EngineResult<(Vec<(u16, Arc<Mailbox>)>, Option<Cursor>)> {
-    engine.env.format.in_force().require(Format::FIVE, op)?;
     let (limit, partitions) = (page_limit(args.limit)? as usize, engine.partition_count());
     let start = args.cursor.as_deref().map_or_else(|| Some(Cursor::default()), Cursor::parse);
     let start =

@@ -13,7 +13,6 @@ use leasehold_contract::{
 use leasehold_core::command::Sender;
 use leasehold_core::erasure::result_erased;
 use leasehold_core::error::ValidationKind;
-use leasehold_core::format::Format;
 use leasehold_core::record::Execution;
 use leasehold_core::state::PublicState;
 use serde_json::{Map, Value, json};
@@ -23,7 +22,6 @@ use tokio_util::sync::CancellationToken;
 const OP: &str = "send_to_actor";
 
 pub(crate) async fn send_to_actor(engine: &EngineHandle, args: SendToActor) -> EngineResult<SentToActor> {
-    engine.env.format.in_force().require(Format::FIVE, OP)?;
     let address = MailboxPolicy::actor(&args.name, &args.key).address(&args.address()?.namespace)?;
     if args.items.len() > SEND_ITEMS_MAX {
         let detail = format!(

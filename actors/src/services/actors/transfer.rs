@@ -8,7 +8,6 @@ use leasehold_contract::{
     IMPORT_ITEMS_MAX, ImportActors, JsonText, ListActors, MailboxAddress, RefusedImport, TRANSFER_BYTES,
 };
 use leasehold_core::command::{EditActor, ReadMailbox};
-use leasehold_core::format::Format;
 use leasehold_core::mailbox::ORDERED;
 
 /// The states that an import compares and stores at once.
@@ -46,7 +45,6 @@ pub(crate) async fn export_actors(engine: &EngineHandle, args: ExportActors) -> 
 type Item<'a> = (u32, MailboxAddress, &'a ExportedActor);
 
 pub(crate) async fn import_actors(engine: &EngineHandle, args: ImportActors) -> EngineResult<ActorsImported> {
-    engine.env.format.in_force().require(Format::FIVE, "import_actors")?;
     if args.items.len() > IMPORT_ITEMS_MAX {
         return Err(EngineError::invalid_input(format!(
             "items: at most {IMPORT_ITEMS_MAX} are allowed, but got {}; split the import",

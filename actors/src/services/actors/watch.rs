@@ -11,7 +11,6 @@ use crate::shared::tails::TailPermit;
 use crate::supervision::Role;
 use futures::{StreamExt, stream};
 use leasehold_contract::{ActorFeed, ActorSnapshot, EngineError, EngineResult, Feed, MailboxAddress, WatchActor};
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -121,7 +120,6 @@ impl Watcher {
 }
 
 pub(crate) async fn watch_actor(engine: &EngineHandle, args: WatchActor) -> EngineResult<ActorFeed> {
-    engine.env.format.in_force().require(Format::FIVE, "watch_actor")?;
     let address = args.address()?;
     let permit = engine.env.tails.open(beside(engine, &address))?;
     let relay = engine.relays.of(address.clone(), |reads| {

@@ -3,8 +3,7 @@
 //! The search goes newest first. When it meets a message, the job's cursor stays where it is, and this module reads the
 //! remaining matches, sorts the messages and hands them out. The search then continues, and skips messages.
 //!
-//! Only the position of the last message is stored, so a restart reads the matches again. An older node that takes the
-//! job over finds every remaining match below the cursor.
+//! Only the position of the last message is stored, so a restart reads the matches again.
 //!
 //! Replayed messages queue behind the waiting ones, unless one of the failed messages has paused its mailbox. Up to 256
 //! older failed messages then run first, followed by the message that caused the pause, and then by the waiting

@@ -170,8 +170,7 @@ async fn turn(engine: &EngineHandle, job: &BulkJob, state: &mut JobState) -> Eng
     let next = lasting(last.following(engine, job, &mut state.messages).await)?;
     let found = next.as_ref().map(|next| (next.targets.clone(), next.next)).map_err(Clone::clone);
     let next = next.unwrap_or_default();
-    let is_stored = !next.incomplete.is_empty() && engine.env.format.in_force() >= Format::FOUR;
-    let incomplete = is_stored.then(|| next.incomplete.clone());
+    let incomplete = (!next.incomplete.is_empty()).then(|| next.incomplete.clone());
     let last_message = next.last_message.filter(|_| engine.env.format.in_force() >= Format::SEVEN);
     let turn = BulkTurn { number: job.turn, acted, found, incomplete, last_message };
     keep(engine, job.bulk_id, KeepBulk::Advance(job.bulk_id, turn)).await?;

@@ -20,7 +20,6 @@ use leasehold_contract::{
     ERASE_IDS_MAX, EngineError, EngineResult, EraseExecutions, EraseOutcome, ErasedExecution, ExecutionsErased,
 };
 use leasehold_core::command::{Erase, ErasePart, EraseStage};
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::Execution;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +34,6 @@ const AT_ONCE: usize = 8;
 type Target = (Arc<Execution>, EraseStage);
 
 pub(crate) async fn erase_executions(engine: &EngineHandle, args: EraseExecutions) -> EngineResult<ExecutionsErased> {
-    engine.env.format.in_force().require(Format::SIX, OP)?;
     let count = args.execution_ids.len();
     if count > ERASE_IDS_MAX {
         let detail = format!(

@@ -12,7 +12,6 @@ use leasehold_backend::{LoggedEvent, PAGE_MAX};
 use leasehold_contract::EngineResult;
 use leasehold_core::command::TrimLog;
 use leasehold_core::event::EventId;
-use leasehold_core::format::Format;
 use leasehold_core::log::LogStart;
 use leasehold_core::partition::Partition;
 use leasehold_core::retention::Keep;
@@ -146,11 +145,6 @@ impl EngineHandle {
         let own: BTreeSet<_> = heads.iter().map(|(partition, _)| *partition).collect();
         let swept_in = trimmer.sweeps_in.take();
         let Some(max) = max.filter(|_| self.env.cluster.is_some()) else { return (own, max) };
-        if self.env.format.in_force() < Format::FOUR {
-            // Older programs keep their own logs within their part of the limit.
-            let part = (u128::from(max) * own.len() as u128).div_ceil(all.len() as u128);
-            return (own, Some(part as u64));
-        }
         let epoch = heads.iter().find(|(partition, _)| *partition == Partition::SYSTEM).map(|(_, head)| head.epoch);
         if epoch.is_none() || epoch != swept_in {
             // Another node trims or has trimmed these logs.

@@ -15,9 +15,7 @@ use leasehold_core::command::{
     ExpireExecution, ExpireOutcome, Minted, ProgressUpdated, PromoteDelayed, PromoteOutcome, ReplayExecution, Replayed,
     SetExecutionTag, TagSet, UpdateProgress,
 };
-use leasehold_core::envelope::for_older_node;
 use leasehold_core::error::EngineError;
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_macros::async_impl;
 use tracing::instrument;
@@ -78,8 +76,6 @@ impl Executions for EngineHandle {
         message: Option<String>,
     ) -> EngineResult<ProgressUpdated> {
         let held = self.open(handle)?;
-        let may_be_older = self.env.format.in_force() < Format::SIX;
-        let message = if may_be_older { message.map(for_older_node) } else { message };
         let update = UpdateProgress { execution_id: held.execution_id, fence: held.fence().into(), percent, message };
         self.submit(held.execution_id, update).await
     }

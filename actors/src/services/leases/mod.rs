@@ -23,7 +23,6 @@ use leasehold_core::command::{
     RenewLease, Renewed, RevokeLease, RevokeOutcome, UnblockExecution, Unblocked, WaitChildren,
 };
 use leasehold_core::error::{BugKind, EngineError};
-use leasehold_core::format::Format;
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
@@ -123,7 +122,7 @@ impl Leases for EngineHandle {
     }
 
     fn reads_short_handles(&self) -> bool {
-        self.env.format.in_force() >= Format::FIVE
+        true
     }
 
     async fn fail(&self, handle: &Handle, reason: FailureReason, class: FailureClass) -> EngineResult<FailOutcome> {

@@ -14,11 +14,10 @@ use leasehold_contract::{
     UsageAnswer, UsageOutcome,
 };
 use leasehold_core::command::limits::{
-    AdjustBudget, ApplyEffects, BudgetChange, CountAmounts, Counted, DefineBudget, DeleteLimit, ResetUsage,
-    SetResetCalendar, SpendBudget, Spending, StopLease, StopLimit,
+    AdjustBudget, ApplyEffects, BudgetChange, CountAmounts, DefineBudget, DeleteLimit, ResetUsage, SetResetCalendar,
+    SpendBudget, Spending, StopLease, StopLimit,
 };
 use leasehold_core::error::Entity;
-use leasehold_core::format::Format;
 use leasehold_core::ids::{BudgetId, ExecutionId, LeaseEpoch};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::limits::{Amounts, Budget, BudgetTerms, Effect, LimitId};
@@ -58,15 +57,6 @@ fn terms(args: CreateBudget) -> BudgetTerms {
     }
 }
 
-/// Returns the option `finish_started` as a command takes it. Before format 6 no budget has it, so false is no change.
-fn finishing(engine: &EngineHandle, given: Option<bool>) -> EngineResult<Option<bool>> {
-    let format = engine.env.format.in_force();
-    if given == Some(true) {
-        format.require(Format::SIX, "finish_started")?;
-    }
-    Ok(given.filter(|_| format >= Format::SIX))
-}
-
 pub(crate) async fn create_budget(engine: &EngineHandle, args: CreateBudget) -> EngineResult<LimitOutcome> {
     let id = args.budget_id;
     engine.router.submit(DefineBudget { home: home(engine, id), id, terms: terms(args) }).await
@@ -77,7 +67,7 @@ pub(crate) async fn create_budget_with_warnings(
     args: CreateBudgetWithWarnings,
 ) -> EngineResult<LimitAnswer> {
     let name = names::check(engine, LimitId::Budget(args.budget_id), args.name.as_deref())?;
-    let finish_started = finishing(engine, args.finish_started)?;
+    let finish_started = args.finish_started;
     let (args, cron, time_zone) = args.into_parts();
     let (id, home, terms) = (args.budget_id, home(engine, args.budget_id), terms(args));
     let define = DefineBudget { home, id, terms: terms.clone() };
@@ -97,7 +87,9 @@ pub(crate) async fn create_budget_with_warnings(
         answer.warnings.extend(calendar_differences(stored.reset_calendar()?.as_ref(), calendar.as_ref()));
         answer.warnings.extend(finishing_differences(stored.finishes_started(), finish_started == Some(true)));
     }
-    answer.warnings.extend(names::store(engine, name).await?);
+    if let Some(name) = name {
+        engine.router.submit(name).await?;
+    }
     Ok(answer)
 }
 
@@ -109,7 +101,7 @@ pub(crate) async fn update_budget_with_calendar(
     engine: &EngineHandle,
     args: UpdateBudgetWithCalendar,
 ) -> EngineResult<BudgetStatus> {
-    let finish_started = finishing(engine, args.finish_started)?;
+    let finish_started = args.finish_started;
     let (args, cron, time_zone) = args.into_parts();
     let UpdateBudget { budget_id: id, hard_limits, soft_limits, reset_interval_ms, stop_work } = args;
     let (home, warnings) = (home(engine, id), budget_zeros(&hard_limits, &soft_limits));
@@ -184,14 +176,7 @@ async fn spend(
     execution_id.map_or(Ok(()), |id| check_home(engine, id))?;
     let (home, key) = (home(engine, id), key.unwrap_or_default());
     let spend = SpendBudget { home, id, spending, amounts, key, execution_id, lease_epoch };
-    let counted = match engine.router.submit(CountAmounts { home, spend: spend.clone() }).await {
-        // This node or the budget's owner still serves format 3, and has decided nothing.
-        Err(error) if matches!(error.root(), EngineError::Unavailable { .. }) => {
-            let (outcome, stop) = *engine.router.submit(spend).await?;
-            Counted { stop, ..outcome.into() }
-        }
-        counted => *counted?,
-    };
+    let counted = *engine.router.submit(CountAmounts { home, spend }).await?;
     if let Some(stop) = counted.stop {
         // Its intent is on the way too. The reporter must not get its answer and end the execution first.
         engine.router.submit(StopLease(stop)).await.map_err(|error| {

@@ -10,7 +10,6 @@ use leasehold_contract::{
 };
 use leasehold_core::command::limits::{AdjustKey, TendLimit};
 use leasehold_core::error::Entity;
-use leasehold_core::format::Format;
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::record::RecordKind;
 use leasehold_core::record::limits::{KeyRange, LimitId, OwnTerms, Quota, QuotaKey};
@@ -36,7 +35,6 @@ pub(crate) async fn load_key(engine: &EngineHandle, key: &QuotaKey, policy: &Quo
 }
 
 pub(crate) async fn read_quota_key(engine: &EngineHandle, args: ReadQuotaKey) -> EngineResult<QuotaKeyStatus> {
-    engine.env.format.in_force().require_four("read_quota_key")?;
     let key = QuotaKey::new(args.quota_policy_id, "key", args.key.into())?;
     let policy = defined(engine, key.policy_id).await?;
     QuotaKeyStatus::of(&key, &load_key(engine, &key, &policy).await?, engine.env.time.now())
@@ -48,7 +46,6 @@ async fn adjust(engine: &EngineHandle, key: QuotaKey, terms: Option<OwnTerms>) -
 }
 
 pub(crate) async fn set_quota_key(engine: &EngineHandle, args: SetQuotaKey) -> EngineResult<QuotaKeyStatus> {
-    engine.env.format.in_force().require_four("set_quota_key")?;
     let key = QuotaKey::new(args.quota_policy_id, "key", args.key.into())?;
     let (rate, cap) = (args.max_requests_per_window, args.max_concurrent);
     let terms = OwnTerms { window_seconds: args.window_seconds, rate, cap };
@@ -62,7 +59,6 @@ pub(crate) async fn set_quota_key(engine: &EngineHandle, args: SetQuotaKey) -> E
 }
 
 pub(crate) async fn unset_quota_key(engine: &EngineHandle, args: UnsetQuotaKey) -> EngineResult<QuotaKeyStatus> {
-    engine.env.format.in_force().require_four("unset_quota_key")?;
     adjust(engine, QuotaKey::new(args.quota_policy_id, "key", args.key.into())?, None).await
 }
 
@@ -83,7 +79,6 @@ async fn scan(
 }
 
 pub(crate) async fn list_quota_keys(engine: &EngineHandle, args: ListQuotaKeys) -> EngineResult<QuotaKeyPage> {
-    engine.env.format.in_force().require_four("list_quota_keys")?;
     let (id, limit) = (args.quota_policy_id, page_limit(args.limit)?);
     let after = page_cursor(args.cursor.as_deref())?.map(QuotaPolicyId::from);
     if after.is_some_and(|after| !KeyRange::of(id).contains(after)) {
@@ -118,9 +113,6 @@ pub(crate) async fn list_quota_keys(engine: &EngineHandle, args: ListQuotaKeys) 
 ///
 /// The change is stored, so a failure is only logged. A key also reads its policy at each admission, alarm and recount.
 pub(super) async fn spread(engine: &EngineHandle, id: QuotaPolicyId, pages: usize, is_chosen: fn(&Quota) -> bool) {
-    if engine.env.format.in_force() < Format::FOUR {
-        return;
-    }
     let home = home(engine, id);
     let visit = async {
         let mut after = None;

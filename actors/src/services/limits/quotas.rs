@@ -97,7 +97,9 @@ pub(crate) async fn create_quota_policy_with_warnings(
         answer.warnings.extend(quota_differences(stored.terms, given));
         answer.warnings.extend(total_differences(Total::of(&stored)?.terms, total));
     }
-    answer.warnings.extend(names::store(engine, name).await?);
+    if let Some(name) = name {
+        engine.router.submit(name).await?;
+    }
     Ok(answer)
 }
 

@@ -19,7 +19,7 @@ use leasehold_contract::{
     EngineResult, FlowRetentionSet, GetRetention, LaneRetention, ReadRemovalHorizon, RemovalHorizon, RetentionSettings,
     RetentionTrimmed, SetFlowRetention, SetRetention, SetRetentionRule, TrimRetention,
 };
-use leasehold_core::command::{ChangeRetention, KeepFlow, Operation, RuleChange};
+use leasehold_core::command::{ChangeRetention, KeepFlow, RuleChange};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
@@ -79,8 +79,6 @@ pub(crate) async fn set_retention_rule(
         settings.would_remove = Some(preview::count(engine, &rules, args).await?);
         return Ok(settings);
     }
-    // The owner may be an older program.
-    change.clone().into_command().check_format(engine.env.format.in_force())?;
     let set = |peer: Option<Arc<Peer>>| async move {
         match peer {
             Some(peer) => remote_calls::call(&peer, remote_calls::SET_RETENTION, args).await,

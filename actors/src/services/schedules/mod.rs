@@ -13,7 +13,6 @@ use leasehold_contract::{
 use leasehold_core::command::schedules::{
     BackfillRuns, ChangeSchedule, DeclareSet, ScheduleChange, ScheduleKept, StoreSchedule, TriggerRun,
 };
-use leasehold_core::format::Format;
 use leasehold_core::full_policy::Policy;
 use leasehold_core::ids::Namespace;
 use leasehold_core::partition::Partition;
@@ -31,14 +30,8 @@ fn or_default(namespace: Option<Namespace>) -> Namespace {
     namespace.unwrap_or_else(|| Namespace::new("default"))
 }
 
-/// Places a schedule, after checking its name and the store's format.
-fn address(
-    engine: &EngineHandle,
-    op: &'static str,
-    namespace: Option<Namespace>,
-    name: String,
-) -> EngineResult<Address> {
-    engine.env.format.in_force().require_four(op)?;
+/// Places a schedule, after checking its name.
+fn address(engine: &EngineHandle, namespace: Option<Namespace>, name: String) -> EngineResult<Address> {
     check_full_name("name", &name)?;
     Ok(Address::new(engine.partition_count(), or_default(namespace), name))
 }
@@ -53,7 +46,7 @@ fn definition(engine: &EngineHandle, args: PutSchedule) -> EngineResult<Definiti
     };
     let timing = Timing { cron, time_zone, every_ms, starts_at, ends_at };
     let definition = Definition::new(&timing, RunPolicy { overlap, catch_up, catch_up_window_ms, jitter_ms }, &target)?;
-    // An older owner would store the policy, and ignore a newer member of it such as `fair_key`.
+    // An older owner would store the policy, and ignore a newer member of it.
     let policies = match &target {
         Target::Execution(execution) => vec![&execution.policy],
         Target::Flow(flow) => flow.members.iter().map(|member| &member.policy).collect(),
@@ -62,11 +55,7 @@ fn definition(engine: &EngineHandle, args: PutSchedule) -> EngineResult<Definiti
         let needed = Policy::first_format_of(policy.get().as_bytes());
         engine.env.format.in_force().require(needed, "put_schedule")?;
     }
-    if !args.replace_unclaimed {
-        return Ok(definition);
-    }
-    engine.env.format.in_force().require(Format::FIVE, "replace_unclaimed")?;
-    definition.replacing_unclaimed()
+    if args.replace_unclaimed { definition.replacing_unclaimed() } else { Ok(definition) }
 }
 
 fn answer(engine: &EngineHandle, kept: ScheduleKept) -> EngineResult<ScheduleAnswer> {
@@ -81,7 +70,7 @@ fn answer(engine: &EngineHandle, kept: ScheduleKept) -> EngineResult<ScheduleAns
 }
 
 pub(crate) async fn put_schedule(engine: &EngineHandle, args: PutSchedule) -> EngineResult<ScheduleAnswer> {
-    let address = address(engine, "put_schedule", args.namespace.clone(), args.name.clone())?;
+    let address = address(engine, args.namespace.clone(), args.name.clone())?;
     check_name("name", &address.name)?;
     let (definition, salt) = (definition(engine, args)?, engine.env.entropy.uuid());
     let store = StoreSchedule { address, definition, salt, set_number: None, is_rollback: None };
@@ -90,7 +79,7 @@ pub(crate) async fn put_schedule(engine: &EngineHandle, args: PutSchedule) -> En
 
 pub(crate) async fn get_schedule(engine: &EngineHandle, args: GetSchedule) -> EngineResult<ScheduleAnswer> {
     const OP: &str = "get_schedule";
-    let address = address(engine, OP, args.namespace, args.name)?;
+    let address = address(engine, args.namespace, args.name)?;
     let records = engine.read(OP, Partition::flow(address.partition), &[address.key(), address.target_key()]).await?;
     let Some(schedule) = records.iter().flatten().find_map(Record::named) else {
         return Ok(ScheduleAnswer::new(ScheduleOutcome::NotFound));
@@ -108,26 +97,25 @@ async fn change(engine: &EngineHandle, address: Address, change: ScheduleChange)
 }
 
 pub(crate) async fn delete_schedule(engine: &EngineHandle, args: DeleteSchedule) -> EngineResult<ScheduleAnswer> {
-    change(engine, address(engine, "delete_schedule", args.namespace, args.name)?, ScheduleChange::Delete).await
+    change(engine, address(engine, args.namespace, args.name)?, ScheduleChange::Delete).await
 }
 
 pub(crate) async fn pause_schedule(engine: &EngineHandle, args: PauseSchedule) -> EngineResult<ScheduleAnswer> {
-    change(engine, address(engine, "pause_schedule", args.namespace, args.name)?, ScheduleChange::Pause).await
+    change(engine, address(engine, args.namespace, args.name)?, ScheduleChange::Pause).await
 }
 
 pub(crate) async fn resume_schedule(engine: &EngineHandle, args: ResumeSchedule) -> EngineResult<ScheduleAnswer> {
-    change(engine, address(engine, "resume_schedule", args.namespace, args.name)?, ScheduleChange::Resume).await
+    change(engine, address(engine, args.namespace, args.name)?, ScheduleChange::Resume).await
 }
 
 pub(crate) async fn trigger_schedule(engine: &EngineHandle, args: TriggerSchedule) -> EngineResult<ScheduleTriggered> {
-    let address = address(engine, "trigger_schedule", args.namespace, args.name)?;
+    let address = address(engine, args.namespace, args.name)?;
     let (key, minted_at) = match args.idempotency_key.filter(|key| !key.is_empty()) {
         Some(key) => (key, None),
         None => (engine.env.entropy.uuid().to_string(), Some(engine.env.time.now())),
     };
-    // An older node would refuse the field, and a run matters more than its trace.
-    let trace = args.trace_context.filter(|_| engine.env.format.in_force() >= Format::FIVE);
-    let (outcome, run) = engine.router.submit(TriggerRun { address, key, minted_at, trace }).await?;
+    let (outcome, run) =
+        engine.router.submit(TriggerRun { address, key, minted_at, trace: args.trace_context }).await?;
     Ok(ScheduleTriggered::new(outcome, run))
 }
 
@@ -135,7 +123,7 @@ pub(crate) async fn backfill_schedule(
     engine: &EngineHandle,
     args: BackfillSchedule,
 ) -> EngineResult<ScheduleBackfilled> {
-    let address = address(engine, "backfill_schedule", args.namespace, args.name)?;
+    let address = address(engine, args.namespace, args.name)?;
     let mut sum = ScheduleBackfilled::new(ScheduleOutcome::Backfilled);
     sum.next = Some(args.from_at);
     while let (Some(Rfc3339(from_at)), limit @ 1..) = (sum.next, BACKFILL_TIMES_MAX - sum.created - sum.existing) {
@@ -161,7 +149,6 @@ pub(crate) async fn declare_schedules(
     engine: &EngineHandle,
     args: DeclareSchedules,
 ) -> EngineResult<SchedulesDeclared> {
-    engine.env.format.in_force().require_four("declare_schedules")?;
     let (namespace, mut members) = (or_default(args.namespace), BTreeMap::new());
     for (index, member) in args.schedules.into_iter().enumerate() {
         let name = member.name.clone();

@@ -31,7 +31,6 @@ async fn page(
     op: &'static str,
     args: ListSchedules,
 ) -> EngineResult<(Vec<Arc<Schedule>>, Option<String>)> {
-    engine.env.format.in_force().require_four(op)?;
     let (limit, partitions) = (page_limit(args.limit)? as usize, engine.partition_count());
     let unreadable = || EngineError::invalid_input("cursor: must be the `next` value of an earlier page");
     let cursor = args.cursor.as_deref().map(|cursor| parse(cursor, partitions).ok_or_else(unreadable)).transpose()?;

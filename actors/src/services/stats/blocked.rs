@@ -34,7 +34,7 @@ pub(super) async fn count(engine: &EngineHandle, args: &ReadLaneDemand, ready: u
     if ready == 0 || engine.lane_order(OP, &args.lane_id).await?.is_some_and(|order| !order.state.hands_out()) {
         return Ok(ready);
     }
-    // An older node does not know this call. Its work then counts as demand.
+    // The work of a node that does not respond counts as demand.
     let others = remote_calls::call_all::<Limited>(engine, remote_calls::READ_LIMITED, args).await;
     let limited: Limited = others.into_iter().flatten().chain(limited_here(engine, args)).collect();
     let mut homes = BTreeMap::<_, BTreeSet<_>>::new();

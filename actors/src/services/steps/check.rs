@@ -23,7 +23,6 @@ const LIMIT_DEFAULT: u32 = 1000;
 const ENTRIES_MAX: usize = 10_000;
 
 pub(crate) async fn check_journals(engine: &EngineHandle, args: CheckJournals) -> EngineResult<IndexReconciled> {
-    engine.env.format.in_force().require_four(OP)?;
     let mut left = page_limit(args.limit.or(Some(LIMIT_DEFAULT)))? as usize;
     let cursor = args.cursor.as_deref().map(str::parse::<ExecutionId>).transpose();
     let cursor =

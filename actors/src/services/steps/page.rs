@@ -18,7 +18,6 @@ const LIMIT_MAX: u32 = 10_000;
 pub(super) const READ_ENTRIES: usize = 128;
 
 pub(crate) async fn list_steps(engine: &EngineHandle, args: ListSteps) -> EngineResult<StepPage> {
-    engine.env.format.in_force().require_four(OP)?;
     let limit = args.limit.unwrap_or(LIMIT_MAX);
     if !(1..=LIMIT_MAX).contains(&limit) {
         return Err(EngineError::invalid_input(format!("limit: must be from 1 to {LIMIT_MAX}, but is {limit}")));

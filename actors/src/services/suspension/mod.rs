@@ -152,10 +152,8 @@ impl EngineHandle {
         self.submit(args.execution_id, Minted(args)).await
     }
 
-    async fn suspend_with(&self, mut suspend: Suspend) -> EngineResult<SuspendOutcome> {
-        let format = self.env.format.in_force();
-        suspend.check_format(format)?;
-        suspend.continuation_metadata_pointer = suspend.note_under(format).map(str::to_owned);
+    async fn suspend_with(&self, suspend: Suspend) -> EngineResult<SuspendOutcome> {
+        suspend.check_format(self.env.format.in_force())?;
         self.submit(suspend.execution_id, suspend).await.map(|outcome| self.suspend_outcome(*outcome))
     }
 

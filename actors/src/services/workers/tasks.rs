@@ -7,7 +7,6 @@ use leasehold_contract::{
 };
 use leasehold_core::catalogue::{DeclaredKind, DeclaredTask, Handlers};
 use leasehold_core::command::AwaitHandler;
-use leasehold_core::format::Format;
 use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, Named, RecordKey, RecordKind, Registration};
@@ -31,7 +30,6 @@ pub(crate) async fn declare_tasks(engine: &EngineHandle, args: DeclareTasks) -> 
 
 pub(crate) async fn decline_task(engine: &EngineHandle, call: DeclineTask) -> EngineResult<TaskDeclined> {
     const OP: &str = "decline_task";
-    engine.env.format.in_force().require(Format::FIVE, OP)?;
     let execution = engine.get(OP, call.execution_id).await?;
     let handlers = engine.handlers_of(OP, &execution).await?;
     engine.submit(call.execution_id, AwaitHandler { call, handlers }).await

@@ -7,7 +7,6 @@ use crate::write::router::Router;
 use futures::future::join_all;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::command::limits::{AdmissionResult, ApplyEffects, CheckBudget, Refusal, TakeKeySlots, TakeSlots};
-use leasehold_core::format::Format;
 use leasehold_core::ids::{BudgetId, ExecutionId, QuotaPolicyId};
 use leasehold_core::record::limits::{Budget, Effect, LimitId};
 use leasehold_core::record::{Execution, Record};
@@ -85,7 +84,7 @@ async fn check_budget(
     let Some(refusal) = router.submit(CheckBudget { home, id }).await? else { return Ok(None) };
 
     let may_pass = |execution: &Arc<Execution>| execution.is_under_way() && execution.budget_ids().contains(&id);
-    if env.format.in_force() < Format::SIX || !executions.iter().any(may_pass) {
+    if !executions.iter().any(may_pass) {
         return Ok(Some(Closed { refusal, budget: None }));
     }
 
@@ -133,27 +132,22 @@ async fn take_slots(
     results_for(&own)
 }
 
-/// Sends one command for all keys of a policy. Before store format 5, each key needs its own command.
+/// Sends one command for all keys of a policy.
 async fn send(env: &Env, router: &Router, policy: QuotaPolicyId, executions: &[&Arc<Execution>]) -> AdmissionResults {
     let home = LimitId::Quota(policy).home(&env.options.partitions);
-    let format = env.format.in_force();
     let mut takes = BTreeMap::new();
     for execution in executions {
         // An execution with an unreadable key was already given an error.
         let (Some(id), Ok(key)) = (execution.quota_id(), execution.quota_key()) else { continue };
-        let ranks = (format >= Format::FOUR).then(Vec::new);
-        let take = takes.entry(id).or_insert(TakeSlots { home, id, asks: Vec::new(), ranks, key });
+        let take = takes.entry(id).or_insert(TakeSlots { home, id, asks: Vec::new(), ranks: None, key });
         take.asks.push((execution.id, execution.gate()));
-        if let Some(ranks) = &mut take.ranks {
-            ranks.push(execution.rank());
-        }
+        take.ranks.get_or_insert_default().push(execution.rank());
     }
 
     let takes: Vec<_> = takes.into_values().collect();
-    if format >= Format::FIVE && takes.iter().any(|take| take.key.is_some()) {
+    if takes.iter().any(|take| take.key.is_some()) {
         match router.submit(TakeKeySlots { home, takes: takes.clone() }).await {
-            // Fall back to one command per key: a corrupt key must not block the others, and the policy's node may not
-            // have seen the format upgrade yet.
+            // Fall back to one command per key, because a corrupt key must not block the others.
             Err(error) if !error.is_retryable() && !matches!(error.root(), EngineError::Timeout { .. }) => {
                 tracing::debug!(quota_policy = %policy, %error, "falling back to one request per quota key");
             }

@@ -19,12 +19,7 @@ async fn another_node_creates_no_child_whose_spawn_is_lost() {
         let parent = claim(sender).await;
         let fail_over = cluster.store.back_up();
 
-        // Before format 7, only the sender checks, so the failover must come before its request.
-        if format == 7 {
-            target.plan.next_commit(CommitFault::DelayBefore(1));
-        } else {
-            sender.plan.next_commit(CommitFault::DelayAfter(1));
-        }
+        target.plan.next_commit(CommitFault::DelayBefore(1));
         let (written, ()) = tokio::join!(spread(sender, &parent, 0, CHILDREN, 0), async {
             settle().await;
             if is_lost {

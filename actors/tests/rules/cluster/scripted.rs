@@ -33,16 +33,17 @@ struct Peer {
     requests: Arc<Mutex<Vec<(String, Duration)>>>,
     /// True if offers get no answer at all.
     ignores_offers: Arc<AtomicBool>,
-    /// The messages for keyed actors. It reads them as 0.4.0 does.
+    /// The messages that it has accepted for keyed actors. It rejects item 2 until it has item 3.
     told: Arc<Mutex<Vec<u32>>>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct OlderToActor {
+struct ToActor {
     kind: String,
     key: String,
     message: Bytes,
     is_ask: bool,
+    forwarded_from: u64,
 }
 
 fn answer(value: impl Serialize) -> Bytes {
@@ -56,7 +57,6 @@ impl Peer {
         let roster = store.roster().await.unwrap();
         let mut card = NodeInfo::decode(roster.members[0].card.as_ref().unwrap()).unwrap();
         ADDRESS.clone_into(&mut card.address);
-        card.awaits_actors = false;
         store.register_node(node, LEASE_MS).await.unwrap();
         store.publish_card(node, &serde_json::to_vec(&card).unwrap()).await.unwrap();
         let endpoint = Endpoint {
@@ -87,14 +87,19 @@ impl Peer {
                 "claim" => wire::encode(&EngineResult::<()>::Err(MISSED)).unwrap(),
                 "claimed-before" => answer(json!({"executions": [], "partitions": []})),
                 "commands" => Bytes::from_static(b"garbled"),
-                "await-actors" => return Answer::One(ready(Err("unknown route".to_owned())).boxed()),
-                "actor" => match wire::decode_request::<OlderToActor>(&request) {
-                    Ok(tell) => {
-                        let told = wire::decode_request(&tell.message).map(|item| mailbox.lock().unwrap().push(item));
-                        wire::encode(&told).unwrap()
+                "await-actors" => answer(false),
+                "check-message" => answer(true),
+                "actor" => {
+                    let tell: ToActor = wire::decode_request(&request).unwrap();
+                    let item = wire::decode_request(&tell.message).unwrap();
+                    let mut told = mailbox.lock().unwrap();
+                    if item == 2 && !told.contains(&3) {
+                        wire::encode(&EngineResult::<()>::Err(EngineError::invalid_input("unreadable"))).unwrap()
+                    } else {
+                        told.push(item);
+                        answer(())
                     }
-                    Err(error) => return Answer::One(ready(Err(error.to_string())).boxed()),
-                },
+                }
                 _ => answer(()),
             };
             Answer::One(ready(Ok(body)).boxed())
@@ -327,7 +332,7 @@ impl KeyedActor for Stuck {
 }
 
 #[tokio::test]
-async fn keyed_actors_start_beside_an_older_node_and_forward_their_messages_to_it() {
+async fn a_forwarded_tell_that_is_rejected_lets_later_ones_pass_and_is_sent_again() {
     let cluster = Cluster::of(1).await;
     let peer = Peer::join(&cluster, json!([])).await;
     Actors::new(cluster.engine(0)).on("stuck", |_| Stuck).unwrap();
@@ -344,5 +349,6 @@ async fn keyed_actors_start_beside_an_older_node_and_forward_their_messages_to_i
     assert_eq!(peer.times_of("await-actors").len(), cluster.partitions.flows().count());
 
     peer.take_one(&cluster).await;
-    assert_eq!(*peer.told.lock().unwrap(), [1, 2, 3]);
+    cluster.pass(500).await;
+    assert_eq!(*peer.told.lock().unwrap(), [1, 3, 2]);
 }

@@ -28,7 +28,10 @@ use std::time::Duration;
 /// The format of a new store, and of one that is switched.
 pub const FORMAT: u32 = 7;
 
-/// The oldest format that this version can serve without a conversion, alongside older nodes, until the [`switch`].
+/// The oldest format that a node serves. Any node [switches](switch) an older store before it starts.
+pub const OLDEST_SERVED_FORMAT: u32 = 6;
+
+/// The oldest format that needs only the [`switch`], and no conversion.
 pub const FORMAT_BEFORE_SWITCH: u32 = 3;
 
 /// The number of records in one batch. Each has at most 64 KiB.

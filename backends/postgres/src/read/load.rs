@@ -197,7 +197,8 @@ impl Loads for PostgresBackend {
             kinds().for_each(|kind| keys.bind(kind, &mut binds));
             binds
         };
-        for row in &self.read_made(("load", used), |_| template(used), binds).await? {
+        let text = self.texts().made_of("load", used, || template(used));
+        for row in &self.read_text(&text, binds).await? {
             let column = Column::of(row, "load", &"?");
             let place = keys.places.get(column.small_int(1, "position")? as usize);
             let &(partition, load, index) =

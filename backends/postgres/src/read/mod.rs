@@ -1,6 +1,5 @@
 //! Reads: short pages, one statement each and therefore one snapshot.
 
-mod across_switch;
 mod inbox;
 mod joint;
 mod lists;

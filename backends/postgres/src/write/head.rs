@@ -1,4 +1,4 @@
-//! Advances the head of a commit: its committer's row in `heads`, or before format 5 the row of its node.
+//! Advances the head of a commit, which is its committer's row in `heads`.
 //!
 //! The head must have the expected sequence number and fence. A batch updates one head, however many partitions it
 //! covers. Only takeovers write the rows of partitions.
@@ -17,19 +17,13 @@ pub(super) const HEADS: usize = COMMITTERS + 1;
 
 /// Opens the statement. A batch may rest on the commits of other committers or nodes, and a failover may have lost those
 /// alone. So no head may be behind what was acknowledged.
-const ADVANCE: &str = "\
+pub(super) const ADVANCE: &str = "\
     head AS (UPDATE @heads AS h SET seq = h.seq + 1, time = greatest(h.time, ?::int8), refused = ?::int4[] \
     WHERE h.node = ?::uuid AND h.seq = ?::int8 AND h.fence = ?::int8 AND h.committer = ?::int4 \
     AND NOT EXISTS (SELECT FROM \
         (SELECT unnest(?::uuid[]) AS node, unnest(?::int4[]) AS committer, unnest(?::int8[]) AS seq) AS r \
         WHERE r.seq > coalesce((SELECT o.seq FROM @heads AS o WHERE o.node = r.node AND o.committer = r.committer \
             ORDER BY o.seq DESC LIMIT 1), 0)) \
-    RETURNING 1)";
-
-/// Opens the statement before format 5.
-const ADVANCE_NODE: &str = "\
-    head AS (UPDATE @nodes AS n SET commit_seq = n.commit_seq + 1, time = greatest(n.time, ?::int8), \
-    refused = ?::int4[] WHERE n.node = ?::uuid AND n.commit_seq = ?::int8 AND n.fence = ?::int8 AND NOT n.dead \
     RETURNING 1)";
 
 /// One attempt to advance the head.
@@ -40,39 +34,33 @@ pub(super) struct Advance<'b> {
     pub(super) refused: &'b BTreeSet<Partition>,
     /// The fence that must stand.
     pub(super) fence: i64,
-    /// The least number of each head, or `None` before format 5.
-    pub(super) reached: Option<[i64; HEADS]>,
+    /// The least number of each head.
+    pub(super) reached: [i64; HEADS],
     /// The commits that have caused changes in the batch.
     pub(super) causes: &'b [Acknowledged],
 }
 
 impl Advance<'_> {
-    /// Returns a name for the statement, and its opening.
-    pub(super) const fn opening(&self) -> (&'static str, &'static str) {
-        if self.reached.is_some() { ("commit", ADVANCE) } else { ("commit of a node", ADVANCE_NODE) }
-    }
-
-    /// Binds the values of the opening.
+    /// Binds the values of [`ADVANCE`].
     pub(super) fn bind(&self, binds: &mut Binds) -> StoreResult<()> {
         binds.int(self.batch.parts.iter().map(|part| part.time.0).max().unwrap_or(0));
         binds.maybe_partitions((!self.refused.is_empty()).then(|| self.refused.iter().copied().collect()));
         binds.uuid(self.batch.node.as_uuid());
         binds.int(number("commit sequence", self.batch.seq)?);
         binds.int(self.fence);
-        if let Some(reached) = self.reached {
-            let own = self.batch.node.as_uuid();
-            let others = (0..HEADS).filter(|other| *other != self.committer && reached[*other] > 0);
-            let mut least: BTreeMap<_, _> = others.map(|other| ((own, other), reached[other])).collect();
-            for cause in self.causes {
-                let seq = least.entry((cause.node.as_uuid(), cause.committer)).or_default();
-                *seq = number("commit sequence", cause.batch.saturating_add(1))?.max(*seq);
-            }
 
-            binds.small_int(self.committer as i32);
-            binds.uuids(least.keys().map(|(node, _)| *node));
-            binds.small_ints(least.keys().map(|(_, committer)| *committer as i32));
-            binds.ints(least.into_values());
+        let own = self.batch.node.as_uuid();
+        let others = (0..HEADS).filter(|other| *other != self.committer && self.reached[*other] > 0);
+        let mut least: BTreeMap<_, _> = others.map(|other| ((own, other), self.reached[other])).collect();
+        for cause in self.causes {
+            let seq = least.entry((cause.node.as_uuid(), cause.committer)).or_default();
+            *seq = number("commit sequence", cause.batch.saturating_add(1))?.max(*seq);
         }
+
+        binds.small_int(self.committer as i32);
+        binds.uuids(least.keys().map(|(node, _)| *node));
+        binds.small_ints(least.keys().map(|(_, committer)| *committer as i32));
+        binds.ints(least.into_values());
         Ok(())
     }
 }

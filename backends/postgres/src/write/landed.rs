@@ -9,15 +9,11 @@ use leasehold_backend::{Batch, StoreError, StoreResult};
 
 /// The place of a node's committer in its sequence, and what its last commit
 /// left out.
-const HEAD: &str = "SELECT seq, coalesce(refused, '{}') FROM {heads} AS h \
+const HEAD: &str = "SELECT seq, coalesce(refused, '{}') FROM @heads AS h \
     WHERE node = ? AND committer = ? ORDER BY seq DESC LIMIT 1";
 
 /// Takes back the step of a commit that wrote nothing.
 const TAKE_BACK: &str = "UPDATE @heads SET seq = $3 WHERE node = $1 AND committer = $2 AND seq = $3 + 1";
-
-/// The same before format 5. It fails if the switch came first.
-const TAKE_BACK_NODE: &str = "UPDATE @nodes SET commit_seq = $3 WHERE node = $1 AND $2 = 0 \
-    AND CASE WHEN commit_seq < 0 THEN @damaged('the format has changed; nodes', 0, 1) ELSE commit_seq = $3 + 1 END";
 
 /// Tells part by part.
 ///
@@ -42,13 +38,12 @@ pub(crate) async fn landed(store: &PostgresBackend, committer: usize, batch: &Ba
     if parts.contains(&true) {
         store.ownership_cache().note_applied(committer, batch);
     } else if steps == 1 {
-        let template = |has_heads| if has_heads { TAKE_BACK } else { TAKE_BACK_NODE }.to_owned();
         let binds = || {
             let mut binds = head();
             binds.int(seq);
             binds
         };
-        store.read_made((TAKE_BACK, 0), template, binds).await?;
+        store.read(TAKE_BACK, binds).await?;
     }
     Ok(parts)
 }

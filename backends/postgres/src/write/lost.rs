@@ -10,7 +10,7 @@ use leasehold_backend::{Acknowledged, StoreResult};
 use std::collections::{BTreeMap, BTreeSet};
 
 const HEADS: &str =
-    "SELECT node, committer::int8, max(seq) FROM {heads} AS h WHERE node = ANY (?::uuid[]) GROUP BY 1, 2";
+    "SELECT node, committer::int8, max(seq) FROM @heads AS h WHERE node = ANY (?::uuid[]) GROUP BY 1, 2";
 
 pub(super) async fn find_lost(store: &PostgresBackend, parts: &[Acknowledged]) -> StoreResult<Vec<bool>> {
     let nodes: BTreeSet<_> = parts.iter().map(|part| part.node.as_uuid()).collect();

@@ -73,7 +73,7 @@ impl Commits for PostgresBackend {
     }
 
     fn committers_of(&self, _: Partition) -> Range<usize> {
-        0..if self.has_heads() { self.committers_max() } else { 1 }
+        0..self.committers_max()
     }
 
     fn commits_are_cheap(&self) -> bool {
@@ -104,11 +104,7 @@ impl Commits for PostgresBackend {
         let mut rows = Rows::of(batch)?;
         let mut refused = BTreeSet::new();
         let mut ownership = self.ownership_cache().of(self, committer, batch).await?;
-        let mut planned = Vec::new();
-        // A node that still commits through its own row has no packs.
-        if ownership.as_ref().is_some_and(|stands| stands.has_heads) {
-            planned = self.packs.plan(batch, &mut rows, self.pools.dialer.clock.monotonic());
-        }
+        let mut planned = self.packs.plan(batch, &mut rows, self.pools.dialer.clock.monotonic());
         let causes: Vec<_> = prerequisites.iter().map(|needed| needed.commit).collect();
         let mut alone = None;
         for _ in 0..TRIES_MAX {
@@ -121,7 +117,7 @@ impl Commits for PostgresBackend {
                 rows.drop_partitions(&lost);
                 refused.extend(lost);
             }
-            let reached = stands.has_heads.then(|| self.ownership_cache().reached(batch.node));
+            let reached = self.ownership_cache().reached(batch.node);
             let advance =
                 Advance { committer, batch, refused: &refused, fence: stands.fence, reached, causes: &causes };
             let Err(error) = send(self, &advance, &rows).await else {
@@ -170,8 +166,7 @@ impl Commits for PostgresBackend {
 
 async fn send(store: &PostgresBackend, advance: &Advance<'_>, rows: &Rows) -> StoreResult<()> {
     let shape = store.shapes.choose(Shape::of(rows));
-    let (name, opening) = advance.opening();
-    let text = store.texts().made_of(name, shape.number(), || shape.template(opening));
+    let text = store.texts().made_of("commit", shape.number(), || shape.template());
     let mut binds = Binds::for_commit();
     shape.bind(advance, rows, &mut binds)?;
     let copy = store.recorder().is_on().then(|| RecordedCommit { text: text.clone() });

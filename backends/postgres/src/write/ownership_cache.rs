@@ -16,10 +16,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// The fence of a live node at a place of its sequence, with what it owns.
 const STANDING: &str = "\
-    SELECT n.fence, p.partition, p.epoch, p.nonce, n.commit_seq < 0 \
+    SELECT n.fence, p.partition, p.epoch, p.nonce \
     FROM @nodes AS n LEFT JOIN @partitions AS p ON p.owner = n.node WHERE n.node = $1 AND NOT n.dead \
     AND (SELECT bool_or(r.place - 1 = $3::int4 AND h.seq = $2::int8) AND bool_and(coalesce(h.seq, 0) >= r.seq) \
-        FROM unnest($4::int8[]) WITH ORDINALITY AS r (seq, place) LEFT JOIN LATERAL (SELECT o.seq FROM {heads} AS o \
+        FROM unnest($4::int8[]) WITH ORDINALITY AS r (seq, place) LEFT JOIN LATERAL (SELECT o.seq FROM @heads AS o \
             WHERE o.node = $1 AND o.committer = r.place::int4 - 1 ORDER BY o.seq DESC LIMIT 1) AS h ON true)";
 
 /// A node's fence, and what it owned when that was read.
@@ -27,8 +27,6 @@ const STANDING: &str = "\
 pub(super) struct CachedOwnership {
     node: NodeId,
     pub(super) fence: i64,
-    /// False before format 5.
-    pub(super) has_heads: bool,
     /// Epoch and nonce by partition.
     owned: HashMap<Partition, (u64, u64)>,
 }
@@ -50,7 +48,7 @@ impl CachedOwnership {
         let rows = store.read(STANDING, asked).await?;
         let Some(first) = rows.first() else { return Ok(None) };
         let column = Column::of(first, "nodes", &node);
-        let (fence, has_heads) = (column.int(0, "fence")?, column.bool(4, "commit_seq")?);
+        let fence = column.int(0, "fence")?;
         let mut owned = HashMap::with_capacity(rows.len());
         for row in &rows {
             let column = Column::of(row, "partitions", &node);
@@ -61,7 +59,7 @@ impl CachedOwnership {
             let nonce = column.int(3, "nonce")?.cast_unsigned();
             owned.insert(column.partition(1, "partition")?, (column.count(2, "epoch")?, nonce));
         }
-        Ok(Some(Self { node, fence, has_heads, owned }))
+        Ok(Some(Self { node, fence, owned }))
     }
 
     fn owns(&self, expected: &Expected) -> bool {
@@ -124,8 +122,7 @@ impl OwnershipCache {
         committer: usize,
         batch: &Batch,
     ) -> StoreResult<Option<Arc<CachedOwnership>>> {
-        // The node's own row is the head of committer 0 alone.
-        match self.known(batch).filter(|known| known.has_heads || committer == 0) {
+        match self.known(batch) {
             Some(known) => Ok(Some(known)),
             None => self.anew(store, committer, batch).await,
         }

@@ -7,12 +7,11 @@
 //! row.
 
 use super::form::Form;
-use super::head::Advance;
+use super::head::{ADVANCE, Advance};
 use super::rows::{EncodedExecution, In, Rows};
 use super::sections::{FEW, SECTIONS, Section};
 use super::values::{KEYS, bind_new};
 use crate::binds::Binds;
-use crate::layout::laid_out;
 use crate::lookup::row_of;
 use leasehold_backend::StoreResult;
 
@@ -115,12 +114,12 @@ impl Shape {
 
     /// The template of the statement. It answers, or fails where the head does
     /// not advance or the store does not hold what the engine knows.
-    pub(super) fn template(self, opening: &str) -> String {
+    pub(super) fn template(self) -> String {
         let change = |(name, section): (String, &Section)| {
-            let text = laid_out(section.change, true).replace("{x}", &self.form().rows(&section.takes.concat()));
+            let text = section.change.replace("{x}", &self.form().rows(&section.takes.concat()));
             format!("{name} AS ({})", text.replace("{group}", GROUP))
         };
-        let changes: Vec<_> = std::iter::once(opening.to_owned()).chain(self.changes().map(change)).collect();
+        let changes: Vec<_> = std::iter::once(ADVANCE.to_owned()).chain(self.changes().map(change)).collect();
         let looks: Vec<_> = std::iter::once("true".to_owned()).chain(self.looks()).collect();
         format!(
             "WITH {} SELECT CASE WHEN EXISTS (SELECT FROM head) THEN {} ELSE @damaged('nodes', 0, 1) END",
@@ -211,19 +210,13 @@ mod tests {
         let batch = Batch { node: NodeId::from_uuid(Uuid::nil()), seq: 0, parts: Vec::new() };
         for (deleted, inbox) in [(0, 0), (1, 0), (0, 1), (4, 1), (5, 1), (4, 2)] {
             let (refused, rows) = (BTreeSet::new(), kept(deleted, inbox));
-            let advance = Advance {
-                committer: 0,
-                batch: &batch,
-                refused: &refused,
-                fence: 1,
-                reached: Some([1; _]),
-                causes: &[],
-            };
+            let advance =
+                Advance { committer: 0, batch: &batch, refused: &refused, fence: 1, reached: [1; _], causes: &[] };
             for shape in [Shape::of(&rows), Shape::of(&rows).with(Shape(u32::MAX))] {
                 let mut binds = Binds::default();
                 shape.bind(&advance, &rows, &mut binds).unwrap();
                 let arguments = binds.finish().unwrap();
-                let taken = shape.template(advance.opening().1).matches('?').count();
+                let taken = shape.template().matches('?').count();
                 assert_eq!(sqlx::Arguments::len(&arguments), taken, "{deleted} {inbox}");
             }
         }

@@ -11,7 +11,6 @@ use super::head::COMMITTERS;
 use super::packs::{OwnershipTerm, Pack, Packs};
 use crate::PostgresBackend;
 use crate::binds::Binds;
-use crate::layout::laid_out;
 use crate::lookup::{pack_of, row_of};
 use crate::pool::Pool;
 use crate::stats::Counters;
@@ -57,7 +56,7 @@ pub(crate) fn in_takeover(partitions: &str) -> String {
 }
 
 fn template(partitions: &str, lock: &str, rest: &str) -> String {
-    laid_out(&UNPACK.replace("{partitions}", partitions).replace("{lock}", lock).replace("{rest}", rest), true)
+    UNPACK.replace("{partitions}", partitions).replace("{lock}", lock).replace("{rest}", rest)
 }
 
 /// Starts the task that unpacks by age. It ends when no member runs, or with the store.

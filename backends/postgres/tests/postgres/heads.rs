@@ -47,11 +47,10 @@ async fn while_one_commit_is_held_three_others_end() {
 }
 
 #[tokio::test]
-async fn a_taker_that_knows_of_no_switch_waits_for_each_committer_and_fences_all() {
+async fn a_taker_waits_for_each_committer_and_fences_all() {
     for committer in [0, 3] {
-        let place = TestSchema::of_format(4).await;
+        let place = TestSchema::fresh();
         let (mut giver, taker) = (engine(&place).await, Engine::with(&place, 2, &[]).await);
-        giver.store.switch_format(&[]).await.unwrap();
         giver.clock.advance(500);
         let held = create(&mut giver, 7, 0);
         let (lock, task) = hold(&place, &giver, committer, &held).await;
@@ -119,47 +118,27 @@ async fn a_node_commits_no_more_once_the_store_has_lost_a_step_of_another_head()
 
 #[tokio::test]
 async fn a_node_keeps_its_count_and_its_unknown_outcome_through_a_switch_by_another() {
-    for asks_first in [true, false] {
-        let place = TestSchema::of_format(4).await;
-        let mut engine = engine(&place).await;
-        let refused = create(&mut engine, 3, 0);
-        let changes = [1, 2].map(|partition| engine.create(engine.id(partition))).to_vec();
-        let batch = engine.batch(changes);
-        Engine::with(&place, 1, &[2, 3]).await;
-        assert_eq!(engine.store.commit(&refused).await.unwrap(), [Refused]);
-        assert_eq!(engine.store.landed(&refused).await.unwrap(), [false]);
-        assert_eq!(engine.send(&batch).await.unwrap(), [Applied, Refused]);
-        place.open(&engine.clock).await.unwrap().switch_format(&[]).await.unwrap();
-        assert_eq!(engine.store.committers_of(Partition::flow(1)), 0..1);
-        if asks_first {
-            assert_eq!(engine.store.landed(&batch).await.unwrap(), [true, false]);
-        }
-        engine.created([1]).await;
-        assert_eq!(engine.store.committers_of(Partition::flow(1)), 0..4);
-        assert_eq!(commit(&mut engine, 3, 1, 0).await, Applied);
-    }
+    let place = TestSchema::of_format(4).await;
+    let mut engine = engine(&place).await;
+    let changes = [1, 2].map(|partition| engine.create(engine.id(partition))).to_vec();
+    let batch = engine.batch(changes);
+    // Under format 4, a 0.5.0 node records this batch in its own row.
+    place.raw().await.execute("UPDATE nodes SET commit_seq = 1, refused = '{2}'").await.unwrap();
+
+    place.open(&engine.clock).await.unwrap().switch_format(&[]).await.unwrap();
+    assert_eq!(engine.store.landed(&batch).await.unwrap(), [true, false]);
+    assert_eq!(commit(&mut engine, 0, 3, 1).await, Applied);
+    assert_eq!(commit(&mut engine, 3, 4, 0).await, Applied);
 }
 
 #[tokio::test]
-async fn a_node_on_format_5_has_all_committers_before_and_after_the_switch() {
-    let place = TestSchema::of_format(5).await;
+async fn a_node_on_format_6_has_all_committers_before_and_after_the_switch() {
+    let place = TestSchema::of_format(6).await;
     let mut engine = engine(&place).await;
-    assert_eq!(engine.store.committers_of(Partition::flow(1)), 0..4);
-    assert_eq!(engine.store.format().await.unwrap(), 5);
     assert_eq!(engine.store.committers_of(Partition::flow(1)), 0..4);
     assert_eq!(commit(&mut engine, 3, 1, 0).await, Applied);
     place.open(&engine.clock).await.unwrap().switch_format(&[]).await.unwrap();
     assert_eq!(commit(&mut engine, 3, 1, 1).await, Applied);
-}
-
-#[tokio::test]
-async fn before_the_switch_a_commit_is_fenced_by_the_row_of_its_node() {
-    let place = TestSchema::of_format(4).await;
-    let mut engine = engine(&place).await;
-    engine.created([1]).await;
-    Engine::with(&place, 1, &[1]).await;
-    assert_eq!(commit(&mut engine, 0, 1, 1).await, Refused);
-    assert_eq!(commit(&mut engine, 1, 2, 2).await, Refused, "it has no other head");
 }
 
 #[tokio::test]

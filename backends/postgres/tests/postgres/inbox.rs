@@ -105,6 +105,7 @@ async fn a_store_of_the_first_version_gets_its_inbox() {
         .await
         .unwrap();
     let after = engine(&place).await;
+    after.store.switch_format(&[]).await.unwrap();
     assert_eq!(after.inbox().await, []);
     assert_eq!(after.store.list_executions(Partition::flow(1), None, 10).await.unwrap().len(), 1);
 }

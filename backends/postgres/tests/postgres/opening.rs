@@ -112,6 +112,7 @@ async fn a_store_of_the_second_version_gets_a_place_for_kept_records() {
         after.store.prepare(&PartitionConfig::default()).await.unwrap(),
         leasehold_backend::StoreIdentity { born_format: 2, schema_version: 9, ..identity }
     );
+    after.store.switch_format(&[]).await.unwrap();
     assert!(after.exists(id).await);
     kept::write(&mut after, 9, vec![kept::made(kept::suspended(1, 1))]).await;
     let listed = after.store.scan_kept(Partition::flow(9), RecordKind::Suspended.into(), None, 10).await.unwrap();
@@ -162,6 +163,7 @@ async fn the_upgrade_from_version_8_waits_for_its_nodes_and_admits_none_afterwar
     let late = place.raw().await.execute(REGISTER).await.unwrap_err();
     assert!(late.to_string().contains("this_store_needs_a_newer_program"), "{late}");
     let mut after = Engine::with(&place, 2, &[1]).await;
+    after.store.switch_format(&[]).await.unwrap();
     assert!(after.exists(id).await && after.epochs.contains_key(&1));
     after.created([1]).await;
 }

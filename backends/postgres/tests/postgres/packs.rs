@@ -4,7 +4,7 @@ use crate::fencing::stuck;
 use crate::support::{Engine, TestSchema, claim_all, engine, number, unpacked};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{AuditCursor, Entropy, HeadLimits, JointReads, ReadyGroup, SeededEntropy};
-use leasehold_backend_suite::{Older, START, create_command, kept};
+use leasehold_backend_suite::{START, create_command, kept};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::RenewLease;
 use leasehold_core::decision::{Change, ChangeSet};
@@ -59,11 +59,11 @@ async fn assert_stored(engine: &Engine, ids: &[ExecutionId]) {
 
 #[tokio::test]
 async fn reads_and_the_view_answer_as_a_store_without_packs_does() {
-    let (plain, packed) = (TestSchema::of_format(4).await, TestSchema::of_format(4).await);
+    let (plain, packed) = (TestSchema::fresh(), TestSchema::fresh());
     let mut engines = [engine(&plain).await, engine(&packed).await];
-    engines[1].store.switch_format(&[]).await.unwrap();
     let mut ids = Vec::new();
-    for engine in &mut engines {
+    // A claim that is committed alone goes to its row.
+    for (engine, claims_per_commit) in engines.iter_mut().zip([1, usize::MAX]) {
         ids = engine.created([1, 1, 1, 1, 1, 1, 1, 1, 2, 2, 2, 2]).await;
         // The claim of the last removes a timer, so it goes to its row.
         for (lane, deadline) in [("a", None), ("z", None), ("default", Some(START.plus(60_000)))] {
@@ -73,21 +73,24 @@ async fn reads_and_the_view_answer_as_a_store_without_packs_does() {
             let (partition, changes, _) = engine.decide(create);
             engine.commit(vec![(partition, changes)]).await;
         }
-        claim_all(engine, &ids[2..]).await;
+        for claims in ids[2..].chunks(claims_per_commit) {
+            claim_all(engine, claims).await;
+        }
         let end = engine.complete(ids[3]);
         engine.commit(vec![end]).await;
     }
     for read in 0..READS {
-        // A store that is only opened knows of no switch.
-        let unaware = packed.open(&engines[1].clock).await.unwrap();
         for limit in [99, 3] {
-            assert_eq!(answer(&unaware, read, &ids, limit).await, answer(&engines[0].store, read, &ids, limit).await);
+            assert_eq!(
+                answer(&engines[1].store, read, &ids, limit).await,
+                answer(&engines[0].store, read, &ids, limit).await
+            );
         }
     }
     let (mut before, mut raw) = (plain.raw().await, packed.raw().await);
     let table = "SELECT sum(hashtext(e::text)) FROM executions AS e";
     let expected = number(&mut before, table).await;
-    assert_eq!(number(&mut raw, IN_ROWS).await, 1);
+    assert_eq!((number(&mut before, IN_ROWS).await, number(&mut raw, IN_ROWS).await), (12, 1));
     assert_eq!(number(&mut raw, "SELECT sum(hashtext(e::text)) FROM executions_now AS e").await, expected);
     assert!(engines[1].store.audit(&AuditCursor::default()).await.unwrap().flaws.is_empty());
     unpacked(&engines[1], &mut raw).await;
@@ -137,10 +140,9 @@ async fn an_ended_member_that_comes_back_is_not_overridden() {
 }
 
 #[tokio::test]
-async fn a_taker_that_knows_of_no_switch_moves_the_claims_of_a_killed_node_to_their_rows() {
-    let place = TestSchema::of_format(4).await;
+async fn a_taker_moves_the_claims_of_a_killed_node_to_their_rows() {
+    let place = TestSchema::fresh();
     let (mut killed, mut taker) = (engine(&place).await, Engine::with(&place, 2, &[]).await);
-    killed.store.switch_format(&[]).await.unwrap();
     let (ids, mut raw) = (killed.created([1; 5]).await, place.raw().await);
     claim_all(&mut killed, &ids).await;
     taker.store.bury_node(killed.node, true).await.unwrap();

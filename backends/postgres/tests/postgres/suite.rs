@@ -96,12 +96,12 @@ async fn the_switch_does_not_wait_for_a_backup() {
 
 #[tokio::test]
 async fn the_switch_lets_commits_pass_while_it_waits_for_a_registration_and_then_sees_it() {
-    let place = TestSchema::of_format(4).await;
+    let place = TestSchema::of_format(6).await;
     let (mut engine, tool) = (Engine::at(&place).await, Engine::with(&place, 2, &[]).await);
     let row = NodeRow { node: uuid::Uuid::from_u128(1).into(), expires_at: START.plus(TTL_MS), dead: false };
     let mut older = place.raw().await;
     older.execute("BEGIN").await.unwrap();
-    older.execute(registration(4, &row)).await.unwrap();
+    older.execute(registration(6, &row)).await.unwrap();
     let others = async {
         let waiting = "SELECT 1 FROM pg_locks WHERE relation = 'nodes'::regclass AND NOT granted";
         while older.fetch_optional(waiting).await.unwrap().is_none() {}

@@ -64,7 +64,7 @@ impl Checked {
                 "this vote is for {key}, and {name} is neither that person nor a member of that group"
             ));
         }
-        // A partition on a node of 0.2.0 does not count people.
+        // Unlike the partition's check, this also rejects a repeat with the same signal id.
         if approval.votes.iter().any(|vote| vote.counted && vote.by == name) {
             return Err(voted_already(name));
         }

@@ -90,7 +90,7 @@ impl SuspendArgs {
         self
     }
 
-    /// Tells approvers what they decide, in at most 4,096 bytes. A store before format 5 drops it.
+    /// Tells approvers what they decide, in at most 4,096 bytes.
     #[must_use]
     pub fn with_subject(mut self, subject: &str) -> Self {
         let mut note = Note::read(self.continuation_metadata_pointer.as_deref());
@@ -99,7 +99,7 @@ impl SuspendArgs {
         self
     }
 
-    /// Ends a quorum once so many have voted `rejected` that it cannot be reached. It needs format 6.
+    /// Ends a quorum once so many have voted `rejected` that it cannot be reached.
     ///
     /// The suspension then closes as resumed, with neither `satisfied_at` nor a trigger.
     #[must_use]

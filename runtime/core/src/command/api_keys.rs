@@ -67,7 +67,7 @@ pub enum ApiKeyChange {
     Revoke,
     /// Records the hour in which the key was last used.
     Use,
-    /// Changes the key's settings. The sender must check that the store has format 5.
+    /// Changes the key's settings.
     Update(Box<UpdateApiKey>),
 }
 

@@ -4,7 +4,6 @@ use super::fencing::{self, OnExpiry, Override, Source};
 use super::{Decide, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, StateKind, ValidationKind};
-use crate::format::Format;
 use crate::ids::{ExecutionId, LeaseFence};
 use crate::partition::fnv1a64;
 use crate::policy::StreamPolicy;
@@ -233,7 +232,7 @@ impl Decide for AppendFrame {
         if let Some(sequence) = self.sequence {
             head.numbered = Some((self.fence.lease_epoch, sequence, id, version));
         }
-        if let Some(digest) = digest.filter(|_| view.format() >= Format::FOUR) {
+        if let Some(digest) = digest {
             head.extensions.set(&digest)?;
         }
         view.put_new(Arc::new(head).into_record());

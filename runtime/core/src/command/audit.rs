@@ -23,7 +23,7 @@ const TRIM_DELAY_MS: u64 = 3_600_000;
 pub struct BeginAudit {
     /// The call.
     pub call: AuditCall,
-    /// The change that the call requests. The sender must check that the store has format 5.
+    /// The change that the call requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
 }

@@ -99,7 +99,7 @@ pub struct BulkTurn {
     pub acted: Vec<Result<bool, EngineError>>,
     /// The next targets and the cursor after them, or the error with which the search failed permanently.
     pub found: Result<(Vec<Target>, Option<SearchCursor>), EngineError>,
-    /// The flows of those targets that their replay leaves incomplete. It needs format 4.
+    /// The flows of those targets that their replay leaves incomplete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incomplete: Option<Vec<FlowId>>,
     /// The last message that a replay has taken as a target. It needs format 7.

@@ -5,7 +5,6 @@ use super::flow::{FlowView, Halt, On};
 use super::workers::{NAMESPACE, REGISTRY, within};
 use super::{Step, Subject, text};
 use crate::catalogue::{DECLARE_TASKS_MAX, DeclareTasks, DeclaredCount, DeclaredKind, DeclaredTask, TasksDeclared};
-use crate::format::Format;
 use crate::ids::Namespace;
 use crate::record::{Extensions, Named, RecordKey, StoredCommand, Timer};
 use crate::view::View;
@@ -44,7 +43,7 @@ impl Step for DeclareTasks {
         for ((kind, _), task) in last {
             let task = task.fitted(&mut outcome.warnings);
             let mut extensions = Extensions::default();
-            extensions.keep(self.actor_of(kind).filter(|_| view.format() >= Format::SIX).as_ref())?;
+            extensions.keep(self.actor_of(kind).as_ref())?;
             let new = DeclaredTask { namespace: namespace.clone(), task, declared_at: now, extensions };
             let key = new.key();
             let timer_name = key.kept().map(|(_, timer_name)| timer_name).unwrap_or_default();

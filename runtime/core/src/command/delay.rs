@@ -5,7 +5,6 @@
 use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::{Decide, leasing};
 use crate::decision::{Context, Rejection};
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::record::Attempt;
 use crate::state::{DelayReason, Park, PublicState};
@@ -56,7 +55,7 @@ impl Decide for Delay {
 
         let mut next = (*held.execution).clone();
         // Older workers lack `give_back`, and send a delay that is already due instead.
-        let gives_back = self.delay_until <= context.now && view.format() >= Format::FOUR;
+        let gives_back = self.delay_until <= context.now;
         if gives_back {
             // The run will be repeated, so none of its time counts toward the attempt timeout.
             leasing::restore_time(&mut next);

@@ -4,7 +4,6 @@
 //! These ids let a client refuse a vote that may have been meant for the older execution.
 
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::record::{Execution, Extension, Tag};
 use crate::view::View;
@@ -33,13 +32,13 @@ impl Execution {
     }
 }
 
-/// Stores on a new execution which earlier holders of its key are unfinished. Does nothing before format 6.
+/// Stores on a new execution which earlier holders of its key are unfinished.
 pub(super) fn note_earlier_holders(
     view: &mut View<'_>,
     holder: Option<&Execution>,
     successor_id: ExecutionId,
 ) -> Result<(), EngineError> {
-    let Some(holder) = holder.filter(|_| view.format() >= Format::SIX) else { return Ok(()) };
+    let Some(holder) = holder else { return Ok(()) };
     let mut unfinished = holder.earlier_holders()?;
     unfinished.push(holder.id);
     unfinished

@@ -36,6 +36,7 @@ impl Format {
     /// # Errors
     ///
     /// `unavailable`.
+    #[doc(hidden)]
     pub fn require_four(self, op: &'static str) -> Result<(), EngineError> {
         self.require(Self::FOUR, op)
     }
@@ -61,7 +62,7 @@ pub(super) fn check_changes(command: &Command, view: &View<'_>) -> Result<(), En
     }
 
     let stored = set.changes.iter().filter_map(|change| Some(of_record(&change.key, change.new.as_ref()?)));
-    let sent = set.sends.iter().map(of_stored).chain(set.posts.first().map(|_| Format::FIVE));
+    let sent = set.sends.iter().map(of_stored);
     format.require(newest(stored.chain(sent)), command.name())
 }
 
@@ -79,13 +80,11 @@ fn of_command(command: &Command) -> Format {
         }
         Command::AppendSteps(append) => {
             let requests = append.write.entries.iter().flat_map(|new| new.child.iter().chain(&new.undo));
-            let of_journal = append.write.is_of_version_2().then_some(Format::FIVE);
-            newest(requests.map(|request| of_request(request)).chain(of_journal))
+            newest(requests.map(|request| of_request(request)))
         }
         Command::FinishMessages(finish) => {
             newest(finish.messages.iter().flat_map(|message| &message.tells).map(of_request))
         }
-        Command::ChangeRetention(change) if change.keep_failed_ms.is_some() => Format::FOUR,
         Command::ApplyEffects(apply) => newest(apply.effects.iter().map(of_effect)),
         Command::Defer(defer) => {
             newest(defer.timers.iter().map(|timer| &timer.command).chain(&defer.sends).map(of_stored))

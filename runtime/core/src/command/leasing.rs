@@ -5,7 +5,6 @@
 
 use crate::error::EngineError;
 use crate::event::{Fact, LeaseFact};
-use crate::format::Format;
 use crate::handle::{BackendTag, Handle, HandleKind, HandlePayload};
 use crate::ids::{
     AttemptId, AttemptIndex, ExecutionId, LaneId, LeaseEpoch, LeaseFence, LeaseId, RequestId, SuspensionId, WorkerId,
@@ -128,7 +127,7 @@ pub(super) fn start_attempt(
 ) -> ClaimedExecution {
     let mut next = execution.clone();
     // A corrupt extension must not fail the claim here. It is reported when the task is read.
-    if view.format() >= Format::SIX && keep_time(&mut next).is_err() {
+    if keep_time(&mut next).is_err() {
         next.clone_from(execution);
     }
 
@@ -203,7 +202,7 @@ pub(super) fn resume_attempt(
     };
     let attempt_timeout_ms = remaining_attempt_timeout_ms.filter(|ms| *ms > 0).or(stored_remaining_ms);
 
-    let is_rerun = view.format() >= Format::FOUR && attempt.was_cut_off();
+    let is_rerun = attempt.was_cut_off();
     if is_rerun && execution.has_stream() {
         // Not every kind of claim generates an attempt id, so derive it from the new lease id.
         let attempt_id = AttemptId::from_uuid(grantee.lease_id.as_uuid());
@@ -403,9 +402,7 @@ pub(super) fn interrupt(view: &mut View<'_>, next: &mut Execution, suspension_id
 /// Interrupts a run that will be repeated, and does not count its time toward the timeout. `cause` must be one that
 /// [`Attempt::was_cut_off`] recognizes.
 pub(super) fn cut_off(view: &mut View<'_>, next: &mut Execution, cause: &str, park: Park, now: TimestampMs) {
-    if view.format() >= Format::FOUR {
-        restore_time(next);
-    }
+    restore_time(next);
     interrupt(view, next, cause, park, now);
 }
 

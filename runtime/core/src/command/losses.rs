@@ -2,7 +2,6 @@
 
 use crate::envelope::readable;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::{ExecutionId, Namespace};
 use crate::record::{Execution, LossCause, Lost, StoredCommand};
 use crate::text::{KIND_BYTES_MAX, fitted};
@@ -38,12 +37,10 @@ pub(super) fn note_create(
     send(view, Lost { cause: LossCause::Create, namespace, kind, execution_id, reason: error.to_string(), at })
 }
 
-/// Sends the report as an intent. Formats before 6 cannot store it, so it is dropped there.
+/// Sends the report as an intent.
 fn send(view: &mut View<'_>, lost: Lost) -> Result<(), EngineError> {
-    if view.format() >= Format::SIX {
-        let reason = fitted(readable(&lost.reason), REASON_BYTES);
-        view.send(StoredCommand::of(&NoteLoss { lost: Lost { reason, ..lost } })?);
-    }
+    let reason = fitted(readable(&lost.reason), REASON_BYTES);
+    view.send(StoredCommand::of(&NoteLoss { lost: Lost { reason, ..lost } })?);
     Ok(())
 }
 

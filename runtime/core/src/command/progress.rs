@@ -3,9 +3,8 @@
 use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::{Decide, text};
 use crate::decision::{Context, Rejection};
-use crate::envelope::{WAITS, for_older_node};
+use crate::envelope::WAITS;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::record::Execution;
 use crate::time::TimestampMs;
@@ -70,10 +69,10 @@ impl Decide for UpdateProgress {
 
         let mut next = (*held.execution).clone();
         next.progress.percent = self.percent.or(next.progress.percent);
-        if let Some(report) = self.codec_report(&next).filter(|_| view.format() >= Format::SIX) {
+        if let Some(report) = self.codec_report(&next) {
             next.set_codec_fault(report)?;
         } else if let Some(message) = &self.message {
-            next.progress.message = Some(for_older_node(message.clone()));
+            next.progress.message = Some(message.clone());
         }
         next.progress.updated_at = Some(context.now);
         next.last_mutation_at = context.now;

@@ -2,10 +2,9 @@
 //! finished, or while it waits in a mailbox. They apply again after a replay, or when the wait ends.
 //!
 //! The saved value is a [`Beneath`]. A flow member stores it in its member record. Any other execution stores it in
-//! an extension, which format 3 does not support, so there it is lost.
+//! an extension.
 
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::record::flow::{Beneath, FlowKey, FlowRecord, Member};
 use crate::record::{Execution, Record};
 use crate::state::{BlockedBy, BlockingReason, DelayReason, EligibilityState, Park};
@@ -65,7 +64,7 @@ pub(super) fn write(view: &mut View<'_>, next: &mut Execution, beneath: Option<B
         (Some(member), beneath) if member.beneath != beneath => {
             view.put(Record::Flow(Member { beneath, ..(*member).clone() }.into()));
         }
-        (None, Some(beneath)) if view.format() >= Format::FOUR => extensions.set(&beneath)?,
+        (None, Some(beneath)) => extensions.set(&beneath)?,
         _ => {}
     }
     next.extras.change(|extras| extras.extensions = extensions);

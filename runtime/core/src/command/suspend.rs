@@ -81,14 +81,6 @@ pub struct Suspend {
 }
 
 impl Suspend {
-    /// Returns the continuation data to store. Before format 5 its subject is removed, as older nodes would refuse
-    /// it.
-    #[doc(hidden)]
-    pub fn note_under(&self, format: Format) -> Option<&str> {
-        let note = self.continuation_metadata_pointer.as_deref();
-        if format >= Format::FIVE { note } else { Note::read(note).pointer }
-    }
-
     /// Refuses options that the format does not have.
     ///
     /// # Errors
@@ -105,7 +97,7 @@ impl Suspend {
         if note.is_step {
             format.require(Format::SEVEN, "is_step")?;
         }
-        if note.until_rejected { format.require(Format::SIX, "until_rejected") } else { Ok(()) }
+        Ok(())
     }
 
     fn notification(&self) -> Option<Notification> {
@@ -224,13 +216,7 @@ impl Suspend {
         Ok(waitpoint)
     }
 
-    fn suspension(
-        &self,
-        execution: &Execution,
-        waitpoints: &[Waitpoint],
-        format: Format,
-        now: TimestampMs,
-    ) -> Suspension {
+    fn suspension(&self, execution: &Execution, waitpoints: &[Waitpoint], now: TimestampMs) -> Suspension {
         Suspension {
             suspension_id: self.suspension_id,
             attempt_index: execution.current_attempt_index(),
@@ -248,7 +234,7 @@ impl Suspend {
             condition: Arc::new(self.resume_condition.clone()),
             progress: Progress::new(&self.resume_condition),
             policy: Arc::new(self.resume_policy.clone()),
-            continuation_metadata_pointer: self.note_under(format).map(Arc::from),
+            continuation_metadata_pointer: self.continuation_metadata_pointer.as_deref().map(Arc::from),
             buffered: BufferedSummary::default(),
             last_signal_at: None,
             satisfied_at: None,
@@ -277,7 +263,7 @@ impl Suspend {
         }
 
         let details = details(self.suspension_id, &waitpoints)?;
-        let mut suspension = self.suspension(execution, &waitpoints, view.format(), now);
+        let mut suspension = self.suspension(execution, &waitpoints, now);
 
         // An active waitpoint no longer expires on its own. The suspension's timeout applies instead.
         let activated = |id: &WaitpointId| self.waitpoints.iter().any(|binding| binding.waitpoint_id() == *id);

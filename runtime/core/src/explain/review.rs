@@ -242,7 +242,7 @@ impl Review {
     /// Returns each failed undo with what it means for a replay `from` an entry, newest first.
     pub(super) fn failed_undos(&self, from: Option<u64>) -> impl ExactSizeIterator<Item = (ExecutionId, String)> {
         self.failed_undos.iter().rev().map(move |(seq, Undo { step, id, failure })| {
-            // Below format 5 a failed undo forgets its step.
+            // In a journal from before format 5, a failed undo has forgotten its step.
             let repeats = from.is_some_and(|from| from <= *seq) || self.steps.get(seq).is_some_and(|it| it.is_undone);
             let fate = if repeats { "repeats it under a new idempotency key" } else { "keeps its result" };
             let (plain, failure) = (id.plain(), failure.as_deref().unwrap_or_default());

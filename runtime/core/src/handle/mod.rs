@@ -11,7 +11,7 @@
 //! lease_epoch:u64 lease_ttl_ms:u64 lane_id:str worker_instance_id:str
 //! ```
 //!
-//! The short form has no lane and no worker. Programs before format 5 cannot read it.
+//! The short form has no lane and no worker.
 //!
 //! ```text
 //! 02 03 backend:u8

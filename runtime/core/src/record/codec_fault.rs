@@ -1,6 +1,6 @@
 //! Keeps a worker's report that its codec cannot read or store a value. The next claim removes it.
 //!
-//! From format 6 the report has a tag. Before that it takes the place of the progress message.
+//! The report has a tag. In a record from before format 6, it takes the place of the progress message.
 
 use super::{Execution, Extension, Tag};
 use crate::envelope::WAITS;

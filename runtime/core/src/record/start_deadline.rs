@@ -65,7 +65,6 @@ impl Execution {
         let Some(StartDeadline { within_ms, at }) = self.extension()? else { return Ok(()) };
         let options = StartOptions { within_ms, by: at };
 
-        // A node of version 0.4.0 would not set the date when dependencies end, so the execution would never expire.
         if format >= Format::SEVEN {
             self.set_extension(&options)?;
         }

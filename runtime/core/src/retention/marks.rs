@@ -72,7 +72,7 @@ pub enum Reminded {
     FlowAgain(FlowId),
     /// An idempotency key that no execution takes along.
     Key(IdempotencyKey),
-    /// A failed execution that its rule keeps longer. It needs format 4.
+    /// A failed execution that its rule keeps longer.
     Failure(ExecutionId),
 }
 

@@ -42,11 +42,6 @@ impl WriteSteps {
         Self { execution_id, fence, sequence, seen, entries: Vec::new(), park: None, linger_ms: None }
     }
 
-    /// Returns true if it uses what the first version of journals lacks.
-    pub(crate) fn is_of_version_2(&self) -> bool {
-        self.linger_ms.is_some() || self.entries.iter().any(|new| super::is_of_version_2(new.kind, new.of))
-    }
-
     /// Returns the number of children that it creates.
     pub fn spawns(&self) -> usize {
         self.entries.iter().filter(|entry| entry.kind == EntryKind::Spawn).count()

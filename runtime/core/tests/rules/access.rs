@@ -8,7 +8,7 @@ use leasehold_core::access::{
 };
 use leasehold_core::codec::encode;
 use leasehold_core::command::{
-    ApiKeyChange, BeginAudit, ChangeApiKey, EndAudit, Operation, RunDeferred, SeedSigningSecret, StoreApiKey, TrimAudit,
+    ApiKeyChange, BeginAudit, ChangeApiKey, EndAudit, RunDeferred, SeedSigningSecret, StoreApiKey,
 };
 use leasehold_core::error::EngineError;
 use leasehold_core::record::{Kinded, Record, Timer};
@@ -232,21 +232,6 @@ fn an_entry_beyond_the_most_replaces_the_oldest() {
     assert_eq!(entries(&w), [1, AUDIT_ENTRIES_MAX]);
     begin(&mut w);
     assert_eq!(entries(&w), [AUDIT_ENTRIES_MAX, AUDIT_ENTRIES_MAX + 1]);
-}
-
-#[test]
-fn format_3_refuses_every_command() {
-    let w = World::new().in_format_3();
-    for command in [
-        StoreApiKey { key: record(&w, json!({"name": "ci", "role": "viewer"})).unwrap() }.into_command(),
-        ChangeApiKey { id: ID, change: ApiKeyChange::Use }.into_command(),
-        SeedSigningSecret { secret: SigningSecret::new([1; 32]) }.into_command(),
-        BeginAudit { call: AuditCall::new("root", "login"), detail: None }.into_command(),
-        EndAudit { id: AuditId(1), outcome: "ok".into() }.into_command(),
-        TrimAudit {}.into_command(),
-    ] {
-        assert!(refused(w.decide(&command).outcome, "unavailable").to_string().contains("leasehold migrate"));
-    }
 }
 
 #[test]

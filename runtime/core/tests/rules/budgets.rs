@@ -1,7 +1,7 @@
-//! Budgets under format 3, and reservations whose lease ends unheard.
+//! Reservations whose lease ends unheard.
 
 use crate::fixture::World;
-use leasehold_core::command::limits::{DefineBudget, ResetUsage, SpendBudget, Spending, UsageOutcome};
+use leasehold_core::command::limits::{DefineBudget, SpendBudget, Spending, UsageOutcome};
 use leasehold_core::ids::{BudgetId, ExecutionId, LeaseEpoch};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::limits::{Amounts, Budget, BudgetTerms, LimitId, StopWork};
@@ -38,21 +38,5 @@ fn a_rerun_does_not_meet_the_reservation_of_its_earlier_lease() {
         spend(&mut w, Spending::Reserve(None), 600, "first", 1);
         assert_eq!(spend(&mut w, Spending::Reserve(None), 700, key, 2), UsageOutcome::Ok);
         assert_eq!(budget(&w).reserved, tokens(700));
-    }
-}
-
-#[test]
-fn format_3_refuses_no_spending_and_closes_only_for_a_suspension() {
-    for stop_work in [StopWork::None, StopWork::Fail, StopWork::Suspend] {
-        let mut w = World::new().in_format_3();
-        define(&mut w, stop_work);
-        w.run(ResetUsage { home: HOME, id: BUDGET }).unwrap();
-        spend(&mut w, Spending::Record, 100, "", 1);
-        spend(&mut w, Spending::Reserve(None), 800, "held", 1);
-        for spending in [Spending::Report, Spending::Reserve(None), Spending::Settle] {
-            assert!(matches!(spend(&mut w, spending, 300, "key", 1), UsageOutcome::HardBreach { .. }));
-            assert_eq!(budget(&w).admits(), stop_work != StopWork::Suspend);
-        }
-        assert_eq!(budget(&w).usage, tokens(200));
     }
 }

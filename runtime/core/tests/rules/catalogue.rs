@@ -1,9 +1,8 @@
-//! The size and the format of the catalogue of tasks.
+//! The size of the catalogue of tasks.
 
-use crate::fixture::{World, lane, refused};
+use crate::fixture::{World, lane};
 use leasehold_core::catalogue::{DeclareTasks, DeclaredTask, TaskDeclaration};
 use leasehold_core::command::ExpireDeclaration;
-use leasehold_core::format::Format;
 use std::ops::Range;
 
 fn declare(kinds: Range<u32>) -> DeclareTasks {
@@ -25,11 +24,4 @@ fn a_full_namespace_refreshes_its_tasks_and_takes_a_new_one_after_an_expiry() {
     );
     w.run(ExpireDeclaration { key: DeclaredTask::key_of("default", "0", lane().as_str()) }).unwrap();
     assert_eq!(w.run(declare(4096..4098)).unwrap().written, 1);
-}
-
-#[test]
-fn format_4_has_no_catalogue() {
-    let mut w = World::new();
-    w.format = Format::FOUR;
-    refused(w.run(declare(0..1)), "unavailable");
 }

@@ -153,26 +153,7 @@ fn a_command_may_set_its_own_timer_again() {
 }
 
 #[test]
-fn format_3_refuses_timers_sends_and_their_commands() {
-    let mut w = World::new();
-    let execution_id = w.create();
-    let timer = w.set_timer(0, &label(execution_id, "a"));
-    let mut w = w.in_format_3();
-    let command = label(execution_id, "a").into_command();
-    refused(w.run(RunDeferred::new(command, Some(Arc::new(timer.clone())))), "unavailable");
-    refused(w.run(Defer::new(HOME)), "unavailable");
-    assert!(w.has(&timer));
-    // Inside a released command they reach the check of changes.
-    let inside = |defer: Defer| Admitted { execution_id, ticket: None, command: defer.into_command() };
-    w.run(inside(Defer::new(HOME))).unwrap();
-    for defer in [Defer::new(HOME).set(timer.clone()), Defer::new(HOME).send(timer.command)] {
-        let error = refused(w.run(inside(defer)), "unavailable");
-        assert!(w.last.is_empty() && error.to_string().contains("leasehold migrate"), "{error}");
-    }
-}
-
-#[test]
-fn format_4_stores_its_own_commands_and_no_later_one() {
+fn format_6_stores_its_own_commands_and_no_later_one() {
     #[derive(serde::Serialize)]
     struct Later<const ON_FLOW: bool>;
 
@@ -186,7 +167,7 @@ fn format_4_stores_its_own_commands_and_no_later_one() {
     }
 
     let mut w = World::new();
-    w.format = Format::FOUR;
+    w.format = Format::SIX;
     let execution_id = w.create();
     let ways = |command: StoredCommand| {
         [Defer::new(HOME).set(Timer::new(TimestampMs(1), b"name", command.clone())), Defer::new(HOME).send(command)]
@@ -197,13 +178,11 @@ fn format_4_stores_its_own_commands_and_no_later_one() {
     }
     for defer in [stored(&Later::<false>), stored(&Later::<true>)].into_iter().flat_map(ways) {
         let command = defer.into_command();
-        refused(command.check_format(Format::FOUR), "unavailable");
-        refused(command.check_format(Format::FIVE), "unavailable");
         refused(command.check_format(Format::SIX), "unavailable");
         command.check_format(Format::SEVEN).unwrap();
         let error = refused(w.run(Admitted { execution_id, ticket: None, command }), "unavailable");
         assert!(w.last.is_empty() && error.to_string().contains("needs format 7"), "{error}");
     }
     let apply = ApplyEffects { home: HOME, effects: vec![Effect::Command(stored(&Later::<false>))] };
-    refused(apply.into_command().check_format(Format::FOUR), "unavailable");
+    refused(apply.into_command().check_format(Format::SIX), "unavailable");
 }

@@ -3,10 +3,8 @@
 use crate::fixture::{START, World, detail, operator, refused};
 use bytes::Bytes;
 use leasehold_core::command::{
-    Admit, AdmitOutcome, CancelExecution, CreateExecution, CreateOutcome, FenceTriple, HoldExecution, Operation,
-    ReleaseHold,
+    Admit, AdmitOutcome, CancelExecution, CreateExecution, CreateOutcome, FenceTriple, HoldExecution, ReleaseHold,
 };
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::inbox;
 use leasehold_core::record::{BlobKey, BlobKind, Record, RecordKey};
@@ -41,9 +39,8 @@ fn cancel(world: &mut World, execution_id: ExecutionId) {
 }
 
 #[test]
-fn a_singleton_is_a_duplicate_until_its_holder_has_ended_also_under_format_3() {
+fn a_singleton_is_a_duplicate_until_its_holder_has_ended() {
     let mut world = World::new();
-    world.format = Format::THREE;
     let (first, _) = send(&mut world, SINGLETON, "a", 0);
     world.claim(first);
     world.pass(5000);
@@ -152,15 +149,12 @@ fn a_repeat_under_its_id_changes_neither_itself_nor_its_successor() {
 }
 
 #[test]
-fn both_modes_work_through_the_inbox_and_wait_there_for_format_4() {
+fn both_modes_work_through_the_inbox() {
     for (policy, state) in [(REPLACE, PublicState::Cancelled), (DEBOUNCE, PublicState::Waiting)] {
         let mut world = World::new();
         let (first, _) = send(&mut world, policy, "a", 0);
         let args = keyed(&mut world, policy, "b");
         let entry = Admit::new(7, args.execution_id, &inbox::encode(&args).unwrap());
-        for command in [entry.clone().into_command(), args.into_command()] {
-            refused(command.check_format(Format::THREE), "unavailable");
-        }
         let Ok(AdmitOutcome::Admitted(outcome)) = world.run(entry) else { panic!("it is refused") };
         assert_eq!((world.public_state(first), &world.last.inbox[..]), (state, &[7][..]));
         assert_eq!(payload(&world, outcome.execution_id()), "b");

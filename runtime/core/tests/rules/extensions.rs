@@ -1,4 +1,4 @@
-//! Tags that this program does not know, and the gate of format 3.
+//! Tags that this program does not know, and the format gate.
 
 use crate::fixture::{World, refused};
 use crate::situation::{complete_args, fail_args};
@@ -47,11 +47,6 @@ fn bytes_of(record: &Record) -> Vec<u8> {
 }
 
 impl World {
-    pub fn in_format_3(mut self) -> Self {
-        self.format = Format::THREE;
-        self
-    }
-
     /// Passes a record through its stored bytes.
     fn reload(&mut self, key: &RecordKey) -> Record {
         let bytes = bytes_of(&self.records[key]);
@@ -71,16 +66,15 @@ impl World {
         assert_eq!(hex(&bytes_of(&self.reload(key))), hex(&bytes_of(&before)) + "e101fb60ea05046b657074");
     }
 
-    /// Checks that older formats refuse a command that writes the tagged record, and that the newest keeps the tag.
+    /// Checks that format 6 refuses a command that writes the tagged record, and that the newest keeps the tag.
     fn keeps_tag(&mut self, key: &RecordKey, operation: impl Operation + Clone) {
         let before = self.reload(key);
-        for format in [Format::THREE, Format::FOUR, Format::FIVE, Format::SIX] {
-            let mut world = self.clone();
-            world.format = format;
-            let older = world.decide(&operation.clone().into_command());
-            assert!(older.changes.is_empty());
-            refused(older.outcome, "unavailable");
-        }
+        let mut world = self.clone();
+        world.format = Format::SIX;
+        let older = world.decide(&operation.clone().into_command());
+        assert!(older.changes.is_empty());
+        refused(older.outcome, "unavailable");
+
         self.run(operation).unwrap();
         let after = self.reload(key);
         assert_ne!(after, before, "the command changes the record");
@@ -170,16 +164,6 @@ fn the_rules_of_retention_keep_an_unknown_tag() {
         &key,
         ChangeRetention { born_format: 3, change: RuleChange::Executions(Keep::FOREVER), keep_failed_ms: None },
     );
-}
-
-#[test]
-fn format_3_takes_what_has_no_tag() {
-    let mut w = World::new().in_format_3();
-    let id = w.create_with_policy(r#"{"retention_ms":86400000}"#);
-    let fence = w.claim(id).fence().into();
-    assert!(w.execution(id).extras.get().is_some());
-    w.run(complete_args(id, fence)).unwrap();
-    w.run(spend(Spending::Reserve(None))).unwrap();
 }
 
 #[test]

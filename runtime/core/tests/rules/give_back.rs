@@ -7,7 +7,6 @@ use leasehold_core::command::{
     AppendFrame, AppendSteps, CancelExecution, Claim, ClaimOutcome, ClaimedExecution, CommandSource, Delay,
     FailExecution, FenceTriple, GiveBack, ReplayExecution, RevokeLease, Settle, SettleDelivery, UnblockExecution,
 };
-use leasehold_core::format::Format;
 use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::Holder;
@@ -213,14 +212,9 @@ fn a_run_from_the_top_has_its_full_time_and_starts_its_output_over() {
 }
 
 #[test]
-fn a_real_wait_keeps_its_stream_and_its_time_and_so_does_format_3() {
+fn a_real_wait_keeps_its_stream_and_its_time() {
     let goes_on = (0, HandleKind::Resumed, 58_000, None);
     assert_eq!(rerun(World::new(), true, |w, held| delay(w, held, 1)), goes_on);
-    for cut in [(|w, held| delay(w, held, 0)) as Cut, breach] {
-        let mut w = World::new();
-        w.format = Format::THREE;
-        assert_eq!(rerun(w, true, cut), goes_on);
-    }
 }
 
 #[test]

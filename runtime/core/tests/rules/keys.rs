@@ -1,11 +1,10 @@
 //! The quotas of keys, in the partition of their policy.
 
 use crate::fixture::{World, detail, refused};
+use leasehold_core::command::CreateExecution;
 use leasehold_core::command::limits::{
     AdjustKey, AdjustQuota, ApplyEffects, DefineQuota, DeleteLimit, StopLimit, TakeKeySlots, TakeSlots, TendLimit,
 };
-use leasehold_core::command::{CreateExecution, Operation};
-use leasehold_core::format::Format;
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::Record;
@@ -178,7 +177,7 @@ fn a_deleted_policy_limits_no_key_and_its_successor_knows_no_own_terms() {
 }
 
 #[test]
-fn a_key_has_1_to_256_bytes_and_needs_a_policy_and_format_4() {
+fn a_key_has_1_to_256_bytes_and_needs_a_policy() {
     let mut world = World::new();
     let args = |world: &mut World, policy: Option<QuotaPolicyId>, name: &str| {
         let policy = serde_json::json!({"quota_policy_id": policy, "quota_key": name});
@@ -194,9 +193,6 @@ fn a_key_has_1_to_256_bytes_and_needs_a_policy_and_format_4() {
     }
     let name = "ä".repeat(128);
     let good = args(&mut world, Some(POLICY), &name);
-    for command in [good.clone().into_command(), own(None).into_command()] {
-        refused(command.check_format(Format::THREE), "unavailable");
-    }
     let id = world.run(good).unwrap().execution_id();
     let execution = world.execution(id);
     assert_eq!((execution.quota_key(), execution.quota_id()), (Ok(Some(key(&name))), Some(key(&name).id())));

@@ -5,7 +5,6 @@ use leasehold_core::command::{
     CancelExecution, Claim, ClaimOutcome, CreateExecution, FailExecution, FenceTriple, FinishMessages, ReadMailbox,
     ReplayExecution, StartMailbox, StopMailbox,
 };
-use leasehold_core::format::Format;
 use leasehold_core::ids::{ExecutionId, LeaseFence, Namespace};
 use leasehold_core::mailbox::{
     FinishOutcome, FinishedMessage, Mailbox, MailboxAddress, MailboxPage, OPEN_MESSAGES_MAX, PoisonChoice, thin_events,
@@ -160,15 +159,6 @@ fn poison_can_be_retried_beyond_the_limit_of_replays() {
         world.run(StartMailbox { address: address(), poison: Some(PoisonChoice::Retry) }).unwrap();
         assert_eq!(listed(&mut world), ids);
     }
-}
-
-#[test]
-fn a_message_needs_format_5() {
-    let mut world = World::new();
-    world.format = Format::FOUR;
-    let create = message(&mut world);
-    assert_eq!(create.first_format(), Format::FIVE);
-    refused(world.run(create), "unavailable");
 }
 
 #[test]

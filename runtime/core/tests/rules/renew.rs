@@ -7,7 +7,6 @@ use leasehold_core::command::{
 };
 use leasehold_core::envelope::WAITS;
 use leasehold_core::explain::{Cause, Facts, explain};
-use leasehold_core::format::Format;
 use leasehold_core::ids::{AttemptIndex, ExecutionId};
 use leasehold_core::index::Queue;
 use leasehold_core::time::Rfc3339;
@@ -92,13 +91,18 @@ fn a_fault_of_the_codec_and_its_end_leave_the_message_of_the_handler() {
 
 #[test]
 fn the_next_lease_removes_a_fault_of_the_codec_in_either_format() {
-    for (format, during, after) in [(Format::FIVE, NO_KEY, None), (Format::SIX, "page 4", Some("page 4"))] {
+    for (is_of_format_5, during, after) in [(true, NO_KEY, None), (false, "page 4", Some("page 4"))] {
         let Staged { mut world, id, fence } = S::Leased.stage();
-        world.format = format;
-        for message in ["page 4", NO_KEY] {
-            world.run(report(id, fence, None, Some(message))).unwrap();
+        world.run(report(id, fence, None, Some("page 4"))).unwrap();
+        if is_of_format_5 {
+            let mut execution = (*world.execution(id)).clone();
+            execution.progress.message = Some(NO_KEY.to_owned());
+            let record = leasehold_core::record::Record::Execution(execution.into());
+            world.records.insert(record.key(), record);
+        } else {
+            world.run(report(id, fence, None, Some(NO_KEY))).unwrap();
         }
-        world.format = Format::SIX;
+
         assert_eq!(Cause::of(&world.execution(id)), Some(Cause::CodecFailing));
         assert_eq!(world.execution(id).progress.message.as_deref(), Some(during));
         world.pass(TTL_MS);

@@ -202,11 +202,3 @@ async fn two_stores_on_one_host_keep_their_logins_apart() {
         assert_eq!(browser.get("").await.text(".account b"), "viewer", "{action}");
     }
 }
-
-#[tokio::test]
-async fn a_login_also_holds_under_the_name_that_older_nodes_use() {
-    let site = Site::new().await;
-    let browser = site.role("viewer").await;
-    browser.cookies.lock().unwrap().retain(|name, _| name == "leasehold_session");
-    assert_eq!(browser.get("").await.text(".account b"), "viewer");
-}

@@ -7,6 +7,7 @@
 use super::Move;
 use super::scan::SMALL_ROWS;
 use leasehold_backend::transfer::{Mark, Stage, Transfer};
+use leasehold_backend::upgrade::OLDEST_SERVED_FORMAT;
 use leasehold_backend::{NodeRow, Setting, StoreError, StoreResult};
 use leasehold_core::error::EngineError;
 use leasehold_core::partition::PartitionConfig;
@@ -70,6 +71,10 @@ pub(super) async fn idle(source: &dyn Transfer, config: PartitionConfig) -> Stor
     }
 
     no_stranded_work(source).await?;
+    // Executions in such a store cannot be read yet. The move repeats these checks after the upgrade.
+    if source.format().await? < OLDEST_SERVED_FORMAT {
+        return Ok(());
+    }
     no_live_leases(source, config, now).await
 }
 

@@ -19,7 +19,6 @@ use leasehold_contract::{
     FlowSpec, Flows, SignalOutcome, SubmitFlowOutcome, Suspension,
 };
 use leasehold_core::command::Operation;
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_macros::async_impl;
 use std::future::poll_fn;
@@ -170,13 +169,6 @@ impl<T> Submission<T> {
             ));
         }
         let engine = self.target.local().ok_or(EngineError::Unavailable { op: "into_create" })?;
-        if self.draft.keys.keep_key || self.draft.keys.debounce_waits {
-            // The inbox would refuse it only after the application's commit.
-            engine.env().format.in_force().require(Format::FIVE, "keep_key and after_end")?;
-        }
-        if self.draft.keys.queueing.as_ref().is_some_and(|queueing| queueing.needs_format_5()) {
-            engine.env().format.in_force().require(Format::FIVE, "after_failure, ordered_by and fair_key")?;
-        }
         self.draft.encode_inline(&*self.target, None)?;
         let (args, _) = place(engine, self.draft)?;
         args.check()?;

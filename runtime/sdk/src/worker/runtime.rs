@@ -156,7 +156,7 @@ impl WorkerBuilder {
     /// # Errors
     ///
     /// `invalid_input` or `invalid_capabilities` for what it was built with;
-    /// `unavailable` on an engine without a running node, and for schedules under store format 3.
+    /// `unavailable` on an engine without a running node.
     pub async fn start(self) -> EngineResult<Worker> {
         if let Some(error) = self.refused {
             return Err(error);

@@ -1,4 +1,6 @@
-//! `cargo xtask upgrade`: replaces old nodes by new ones, rolls them back, replaces them again and switches the format.
+//! `cargo xtask upgrade`: replaces old nodes by new ones, rolls them back, replaces them again and runs `migrate`.
+//!
+//! If the old program has an older format, that command must lock it out. Otherwise it must still be able to join.
 //!
 //! One load runs throughout, and none of its calls may fail.
 //! Each mix of old and new nodes answers a pass of compared calls ([`programs`]). The store's owners are read
@@ -18,6 +20,7 @@ use crate::rig::owners::{Owners, Trails};
 use crate::rig::site::Site;
 use crate::rig::{busy, time};
 use leasehold_backend::Backend;
+use leasehold_backend::upgrade::FORMAT;
 use programs::Comparison;
 use rustix::process::Signal;
 use std::path::Path;
@@ -45,15 +48,26 @@ async fn upgrade(args: &Upgrade, title: &str, nodes: &mut Nodes, [old, new]: [&P
     let watch = AbortOnDropHandle::new(tokio::spawn(follow(nodes.store.clone(), trails.clone())));
     let load = Load::start(nodes, args.shape.lease(), args.rate)?;
 
-    switch::is_held_back(nodes, new).await?;
-    line(&format!("{title}: `leasehold migrate` waits for the old nodes and names them"));
+    let has_new_format = nodes.store.format().await? < FORMAT;
+    if has_new_format {
+        switch::is_held_back(nodes, new).await?;
+        line(&format!("{title}: `leasehold migrate` waits for the old nodes and names them"));
+    }
     for (way, to) in [("old to new", new), ("rollback", old), ("forward again", new)] {
         replace_all(args, &format!("{title}, {way}"), nodes, to, &mut comparison).await?;
     }
-    switch::run(nodes, new).await?;
+    if has_new_format {
+        switch::run(nodes, new).await?;
+        line(&format!("{title}: switched; every node has the new format"));
+        line(&format!("{title}: the old program says: {}", switch::refusal(nodes, old).await?));
+    } else {
+        switch::changes_nothing(nodes, new).await?;
+        replace(nodes, 0, old).await?;
+        line(&format!(
+            "{title}: both programs have format {FORMAT}; an old node still joins after `leasehold migrate`"
+        ));
+    }
     comparison.pass(nodes, args.calls.get()).await?;
-    line(&format!("{title}: switched; every node has the new format"));
-    line(&format!("{title}: the old program says: {}", switch::refusal(nodes, old).await?));
 
     if watch.is_finished() {
         return watch.await?;
@@ -74,6 +88,15 @@ async fn upgrade(args: &Upgrade, title: &str, nodes: &mut Nodes, [old, new]: [&P
     if returned.is_empty() { Ok(()) } else { Err(format!("partitions moved back and forth: {returned:?}").into()) }
 }
 
+/// Replaces the program of one node, and returns the owners once the cluster is balanced again.
+async fn replace(nodes: &mut Nodes, seat: usize, to: &Path) -> Fallible<Owners> {
+    let seat = &mut nodes.seats[seat];
+    seat.end(Signal::TERM).await?;
+    seat.install(to);
+    seat.start().await?;
+    nodes.balanced().await
+}
+
 async fn replace_all(
     args: &Upgrade,
     title: &str,
@@ -82,11 +105,7 @@ async fn replace_all(
     comparison: &mut Comparison,
 ) -> Fallible {
     for last in 0..nodes.seats.len() {
-        let seat = &mut nodes.seats[last];
-        seat.end(Signal::TERM).await?;
-        seat.install(to);
-        seat.start().await?;
-        let owners = nodes.balanced().await?;
+        let owners = replace(nodes, last, to).await?;
         if last + 1 == nodes.seats.len() {
             break;
         }

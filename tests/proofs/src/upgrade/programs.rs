@@ -34,19 +34,7 @@ const REPORT_EVERY: Duration = Duration::from_secs(30);
 const TIME_DIGITS: usize = 13;
 
 /// Parts of validation errors that are worded differently in the older release: the current text, then the older one.
-const REWORDED: &[(&str, &str)] = &[
-    (": must not contain a NUL byte", ": NUL byte"),
-    (": must not be empty", ": empty"),
-    (" are allowed", ""),
-    (", but the limit is ", ", at most "),
-    ("the payload has ", "payload of "),
-    ("the result has ", "result of "),
-    ("the signal's payload has ", ""),
-    ("percent: must be from 0 to 100,", "percent: at most 100,"),
-    ("max_concurrent: must be at most", "max_concurrent: at most"),
-    ("name: must have 1 to 256 bytes and no NUL byte", "name: 1 to 256 bytes without NUL"),
-    (", because it is draining or disabled", ""),
-];
+const REWORDED: &[(&str, &str)] = &[];
 
 /// The operations that are sent as they are drawn.
 const AS_DRAWN: &[&str] = &[
@@ -203,13 +191,7 @@ impl Side {
 /// Restores the older release's wording in a validation error, so that the whole message can be compared.
 fn with_older_wording(error: EngineError) -> EngineError {
     let EngineError::Validation { kind, detail } = error.root() else { return error };
-    let mut older = REWORDED.iter().fold(detail.clone(), |text, (new, old)| text.replace(new, old));
-    // "limit: must be from 1 to 9, but is 0" used to name the value first: "limit: 0, must be from 1 to 9".
-    if let Some((field, rest)) = older.split_once(": ")
-        && let Some((rule, value)) = rest.split_once(", but is ")
-    {
-        older = format!("{field}: {value}, {rule}");
-    }
+    let older = REWORDED.iter().fold(detail.clone(), |text, (new, old)| text.replace(new, old));
     if older == *detail { error } else { EngineError::validation(*kind, older) }
 }
 

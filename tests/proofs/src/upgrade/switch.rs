@@ -40,6 +40,16 @@ pub(super) async fn run(nodes: &Nodes, new: &Path) -> Fallible {
     if living(nodes).await? == before { Ok(()) } else { Err("the switch has ended the life of a node".into()) }
 }
 
+/// Checks that the command finds a store of the newest format up to date, and ends no node.
+pub(super) async fn changes_nothing(nodes: &Nodes, new: &Path) -> Fallible {
+    let before = living(nodes).await?;
+    let log = ended(&nodes.seats[0].beside(new, "migrate")?).await?;
+    if !log.contains("up to date") || log.contains("upgraded") {
+        return Err(format!("`leasehold migrate` has not found the store up to date: {log}").into());
+    }
+    if living(nodes).await? == before { Ok(()) } else { Err("`leasehold migrate` has ended a node".into()) }
+}
+
 /// Starts the old program, and returns the line with which it refuses the store.
 pub(super) async fn refusal(nodes: &Nodes, old: &Path) -> Fallible<String> {
     let log = ended(&nodes.seats[0].beside(old, "serve")?).await?;

@@ -42,8 +42,6 @@ pub const CLUSTER_FAULTS: &[&str] = &[
     "receiver_dies_taken",
     "store_gone",
     "store_hangs",
-    "switch_from_format_4",
-    "switch_from_format_5",
     "switch_from_format_6",
 ];
 
@@ -96,14 +94,11 @@ impl Cluster {
 
     /// Switches a store of an older format. Each node notices that at its own time.
     fn switch_format(&self) {
-        let kind = match self.inspector.format().now_or_never() {
-            Some(Ok(4)) => "switch_from_format_4",
-            Some(Ok(5)) => "switch_from_format_5",
-            Some(Ok(6)) => "switch_from_format_6",
-            _ => return,
-        };
+        if !matches!(self.inspector.format().now_or_never(), Some(Ok(6))) {
+            return;
+        }
         self.inspector.switch_format(&[]).now_or_never().and_then(Result::ok).expect("nothing goes wrong here");
-        self.note(kind, "");
+        self.note("switch_from_format_6", "");
     }
 
     fn stir(self: &Arc<Self>) {

@@ -5,7 +5,7 @@ mod supervisor;
 
 pub(crate) use successor::check_message;
 
-use super::adapter::{delays_move, is_inside_actor};
+use super::adapter::is_inside_actor;
 use super::envelope::{Delivery, Envelope, Receipt};
 use super::handover::{self, Until};
 use super::kind::{Kind, full};
@@ -115,7 +115,7 @@ impl Target {
             let mut lost = 0;
             let mut failure = None;
             let mut rejected = Vec::new();
-            for Envelope { message, span, is_urgent, mut receipt } in tells {
+            for Envelope { message, span, mut receipt } in tells {
                 // The next epoch may be on this node, and takes a permit of its own.
                 receipt.permit = None;
                 let mut unsent = Some(message);
@@ -127,7 +127,7 @@ impl Target {
 
                 if let Some(message) = unsent.filter(|_| error.code() == "invalid_input") {
                     receipt.permit = engine.node.kinds.get(&self.kind).and_then(|kind| kind.admit().ok());
-                    rejected.push(Envelope { message, span, is_urgent, receipt });
+                    rejected.push(Envelope { message, span, receipt });
                     continue;
                 }
                 lost += 1;
@@ -227,21 +227,18 @@ impl Target {
         mode: Mode,
     ) -> EngineResult<Option<Payload>> {
         let op = mode.op();
-        let mut request = ToActor {
+        let request = ToActor {
             kind: self.kind.to_string(),
             key: self.key.to_string(),
             message: message.as_ref().ok_or(EngineError::OutcomeUnknown { op })?.encode()?,
             is_ask: mode == Mode::Ask,
             forwarded_from: mode.forwarded_from(),
         };
-        if request.forwarded_from.is_some() {
-            if peer.ask_if_known(op, &request).await?.is_some() {
-                return Ok(None);
-            }
-            // A node before 0.5.0 rejects the field, and gets an ordinary tell.
-            request.forwarded_from = None;
-        }
-        Ok(peer.ask_once(op, &request).await?.map(|reply| Box::new(Encoded(reply)) as Payload))
+        let reply = match mode {
+            Mode::Forward(_) => peer.call_once(op, &request).await?,
+            Mode::Ask | Mode::Tell => peer.ask_once(op, &request).await?,
+        };
+        Ok(reply.map(|reply| Box::new(Encoded(reply)) as Payload))
     }
 
     /// Leaves the message in its place after any error that may be retried.
@@ -302,19 +299,6 @@ async fn post(
     span: Span,
 ) -> EngineResult<Delivery> {
     let take = |unsent: &mut Option<Payload>| unsent.take().ok_or(EngineError::OutcomeUnknown { op: mode.op() });
-
-    let gate = &context.term.departure.gate;
-    let name = || (kind.name.clone(), context.key.clone());
-    let is_urgent = mode == Mode::Ask && delays_move();
-    let ticket = if mode == Mode::Ask {
-        is_urgent.then(|| gate.admit_urgent_ask(name()))
-    } else {
-        let admitted = gate.admit_tell(&*engine.env.clock, name(), mode != Mode::Tell || delays_move());
-        let Some(ticket) = context.term.ended.run_until_cancelled(admitted).await else {
-            return take(unsent).map(Delivery::Returned);
-        };
-        Some(ticket)
-    };
     let permit = Some(kind.admit()?);
 
     let envelopes = kind.mailbox(context, |context, actor_permit, queue| {
@@ -331,8 +315,8 @@ async fn post(
     let Ok(room) = room else { return take(unsent).map(Delivery::Returned) };
 
     let (port, reply) = (mode == Mode::Ask).then(oneshot::channel).unzip();
-    let receipt = Receipt { port, permit, ticket, accepted: engine.node.kinds.activity.accept() };
-    drop(room.send(Envelope { message: take(unsent)?, span, is_urgent, receipt }));
+    let receipt = Receipt { port, permit, accepted: engine.node.kinds.activity.accept() };
+    drop(room.send(Envelope { message: take(unsent)?, span, receipt }));
     match reply {
         Some(reply) => reply.await.map_err(|_| EngineError::OutcomeUnknown { op: ASK })?,
         None => Ok(Delivery::Done(None)),

@@ -1,20 +1,17 @@
 //! Finds out whether the next owner of a key can run its queued messages, and whether it waits for the old actor.
 
-use super::{TELL, Target, is_not_registered};
+use super::Target;
 use crate::apps::keyed::handover::OVERLAP_MAX;
 use crate::apps::keyed::payload::Encoded;
 use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
 use crate::cluster::Peer;
-use crate::cluster::protocol::{CheckMessage, ToActor};
+use crate::cluster::protocol::CheckMessage;
 use crate::engine::EngineHandle;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use leasehold_contract::EngineResult;
 use std::sync::Arc;
-use std::time::Duration;
 
-/// The time in which a node that has just started registers its kinds.
-const REGISTRATION_TIME: Duration = Duration::from_secs(1);
 /// The number of messages that are checked at once.
 const CHECKS_MAX: usize = 16;
 
@@ -31,12 +28,7 @@ impl Target {
         let once = |peer: Option<Arc<Peer>>| async move {
             match peer {
                 None => engine.term(term.partition).await.map(|_| false),
-                Some(peer) if peer.awaits_actors => self.rejects_any(&peer, term, messages).await,
-                Some(peer) if self.lacks_kind(&peer).await? => {
-                    engine.env.clock.sleep(REGISTRATION_TIME).await;
-                    self.lacks_kind(&peer).await
-                }
-                Some(_) => Ok(false),
+                Some(peer) => self.rejects_any(&peer, term, messages).await,
             }
         };
         while term.has_kept_lease() {
@@ -61,53 +53,33 @@ impl Target {
         }
         Ok(false)
     }
+}
 
-    /// A node before 0.5.0 does not report its kinds. So it gets an empty message, which no kind can decode.
-    async fn lacks_kind(&self, peer: &Peer) -> EngineResult<bool> {
-        let request = ToActor {
-            kind: self.kind.to_string(),
-            key: self.key.to_string(),
-            message: Bytes::new(),
-            is_ask: false,
-            forwarded_from: None,
-        };
-        match peer.ask_if_known(TELL, &request).await {
-            Err(error) if error.code() == "invalid_input" => Ok(is_not_registered(&error)),
-            response => response.map(|_| false),
-        }
+/// After a move, waits until another actor of the key may have been running for [`OVERLAP_MAX`].
+pub(super) async fn overlapped(engine: &EngineHandle, term: &OwnershipTerm) {
+    let clock = &engine.env.clock;
+    // The test kit has one node, and its clock would race through this loop.
+    if clock.skips() {
+        return std::future::pending().await;
     }
 
-    /// After a move, waits until another actor of this key may have been running for [`OVERLAP_MAX`].
-    pub(super) async fn overlapped(&self, engine: &EngineHandle, term: &OwnershipTerm) {
-        let clock = &engine.env.clock;
-        // The test kit has one node, and its clock would race through this loop.
-        if clock.skips() {
-            return std::future::pending().await;
-        }
-
-        let mut alone_at = clock.monotonic();
-        while clock.monotonic() < alone_at + OVERLAP_MAX {
-            clock.sleep(LOOK_EVERY).await;
-            let is_alone = tokio::select! {
-                biased;
-                is_alone = self.is_alone(engine, term) => is_alone,
-                () = clock.sleep_until(alone_at + OVERLAP_MAX) => false,
-            };
-            if is_alone {
-                alone_at = clock.monotonic();
-            }
+    let mut alone_at = clock.monotonic();
+    while clock.monotonic() < alone_at + OVERLAP_MAX {
+        clock.sleep(LOOK_EVERY).await;
+        if is_alone(engine, term) {
+            alone_at = clock.monotonic();
         }
     }
+}
 
-    /// Returns true if the key's owner cannot start an actor now: it waits for this node, or lacks the kind.
-    pub(super) async fn is_alone(&self, engine: &EngineHandle, term: &OwnershipTerm) -> bool {
-        match engine.env.cluster.as_ref().and_then(|cluster| cluster.owner_of(term.partition)) {
-            Some(owner) if !owner.awaits_actors => self.lacks_kind(&owner).await.is_ok_and(|lacks| lacks),
-            // When a whole cluster stops, the next owner may be gone before this node.
-            _ if engine.node.kinds.activity.phases.begun.is_cancelled() => true,
-            owner => term.has_kept_lease() && owner.is_none_or(|owner| owner.is_up()),
-        }
+/// Returns true if the key's owner cannot start an actor now, because it waits for this node.
+pub(super) fn is_alone(engine: &EngineHandle, term: &OwnershipTerm) -> bool {
+    // When a whole cluster stops, the next owner may be gone before this node.
+    if engine.node.kinds.activity.phases.begun.is_cancelled() {
+        return true;
     }
+    let owner = engine.env.cluster.as_ref().and_then(|cluster| cluster.owner_of(term.partition));
+    term.has_kept_lease() && owner.is_none_or(|owner| owner.is_up())
 }
 
 /// Returns true if this node could run a message that the partition's previous owner wants to forward.

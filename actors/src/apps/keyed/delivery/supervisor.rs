@@ -1,6 +1,7 @@
 //! Starts and stops the actor of one key, replaces it after a panic, and hands its mailbox over after a move.
 
 use super::Target;
+use super::successor::{is_alone, overlapped};
 use crate::apps::keyed::ActorContext;
 use crate::apps::keyed::activity::{Activity, Registration};
 use crate::apps::keyed::adapter::{Running, Served, StartFailure};
@@ -25,8 +26,6 @@ use tokio_util::sync::CancellationToken;
 const AFTER_GRACE: Duration = Duration::from_secs(2);
 /// The longest pause before a failed start hook is retried.
 const START_PAUSE_MAX: Duration = Duration::from_secs(5);
-/// Replaces [`START_PAUSE_MAX`] while a move waits for the mailbox.
-const MOVING_START_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// The longest pause before rejected tells are offered again.
 const OFFER_PAUSE_MAX: Duration = Duration::from_secs(5);
 
@@ -182,7 +181,7 @@ impl Supervisor {
         tokio::select! {
             biased;
             _ = &mut run => term.ended.cancel(),
-            () = self.target.overlapped(&self.engine, term) => {
+            () = overlapped(&self.engine, term) => {
                 term.ended.cancel();
                 run.await;
             }
@@ -204,7 +203,7 @@ impl Supervisor {
         let phases = &self.activity().phases;
         let after_move = async {
             self.context.superseded().await;
-            Box::pin(self.target.overlapped(&self.engine, &self.context.term)).await;
+            Box::pin(overlapped(&self.engine, &self.context.term)).await;
         };
         if phases.expired.run_until_cancelled(after_move).await.is_none() {
             self.clock().sleep(AFTER_GRACE).await;
@@ -215,13 +214,10 @@ impl Supervisor {
         let Target { kind, key } = &self.target;
         self.while_open(handover::wait(&self.engine, &self.context.term, Some((kind, key)), Until::Stopped)).await;
 
-        let gate = &self.context.term.departure.gate;
-        while let Some(has_message) = self.while_open(self.next_message(&CancellationToken::new())).await {
+        while let Some(has_message) = self.while_open(self.next_message()).await {
             if has_message {
-                let admitted = gate.admit_actor(self.clock(), (kind.clone(), key.clone()));
-                let Some(live) = self.while_open(admitted).await else { return };
                 // The mailbox stays open during the stop hook, so a new message waits for it.
-                self.run_actor(&live.stop).await;
+                self.run_actor().await;
             }
             if self.while_open(self.retire()).await != Some(false) {
                 return;
@@ -232,25 +228,15 @@ impl Supervisor {
     }
 
     /// Starts the actor, lets it run messages until it is idle or must stop, and stops it.
-    async fn run_actor(&self, stop: &CancellationToken) {
+    async fn run_actor(&self) {
         let Target { kind, key } = &self.target;
         let is_awaited = !self.activity().phases.stopping.is_cancelled();
         let mut actor = None;
         let mut failing_since = None;
-        let mut messages_left = None;
-        while self.while_open(self.next_message(stop)).await == Some(true) {
-            // Later messages do not count, or a busy actor would never stop.
-            if stop.is_cancelled() {
-                let left = messages_left.unwrap_or(self.inbox.len().await);
-                if left == 0 || self.context.term.departure.gate.skips_mailboxes() {
-                    break;
-                }
-                messages_left = Some(left - usize::from(actor.is_some()));
-            }
-
+        while self.while_open(self.next_message()).await == Some(true) {
             tokio::select! {
                 biased;
-                flow = self.advance(&mut actor, &mut failing_since, stop) => if flow.is_break() {
+                flow = self.advance(&mut actor, &mut failing_since) => if flow.is_break() {
                     break;
                 },
                 () = self.out_of_time() => {
@@ -266,14 +252,9 @@ impl Supervisor {
         }
     }
 
-    /// Waits until a move or a shutdown wants the actor to stop.
-    async fn stop_requested(&self, stop: &CancellationToken) {
-        stop.run_until_cancelled(self.activity().phases.stopping.cancelled()).await;
-    }
-
     /// Waits until the head holds a message that may start. Returns false if the actor is idle.
-    async fn next_message(&self, stop: &CancellationToken) -> bool {
-        while self.inbox.fill_head(self.stop_requested(stop)).await {
+    async fn next_message(&self) -> bool {
+        while self.inbox.fill_head(self.activity().phases.stopping.cancelled()).await {
             let abandoned = self.inbox.head().take_if(|envelope| envelope.receipt.is_abandoned());
             match abandoned {
                 Some(envelope) => envelope.receipt.accepted.settle(),
@@ -293,20 +274,15 @@ impl Supervisor {
         self.kind.retire(&self.context.key, &self.context.term, is_needed)
     }
 
-    /// Starts the actor if there is none, and otherwise runs messages: only one if `stop` is already cancelled.
-    async fn advance(
-        &self,
-        actor: &mut Option<Running>,
-        failing_since: &mut Option<Duration>,
-        stop: &CancellationToken,
-    ) -> ControlFlow<()> {
+    /// Starts the actor if there is none, and otherwise runs messages.
+    async fn advance(&self, actor: &mut Option<Running>, failing_since: &mut Option<Duration>) -> ControlFlow<()> {
         let Some(running) = actor else {
             if self.while_open(Box::pin(self.wait_until_alone())).await.is_some() {
-                *actor = Box::pin(self.start_actor(failing_since, stop)).await;
+                *actor = Box::pin(self.start_actor(failing_since)).await;
             }
             return ControlFlow::Continue(());
         };
-        match running.serve(&self.inbox, self.while_open(self.stop_requested(stop))).await {
+        match running.serve(&self.inbox, self.while_open(self.activity().phases.stopping.cancelled())).await {
             Served::Idle => return ControlFlow::Break(()),
             Served::Interrupted => {}
             Served::Panicked(receipt) => {
@@ -320,15 +296,15 @@ impl Supervisor {
         ControlFlow::Continue(())
     }
 
-    /// Delays a start after a move, because the next owner may have registered the kind since it was asked.
+    /// Delays a start after a move while the next owner may be running an actor of this key.
     async fn wait_until_alone(&self) {
-        while self.is_extended && !self.target.is_alone(&self.engine, &self.context.term).await {
+        while self.is_extended && !is_alone(&self.engine, &self.context.term) {
             self.clock().sleep(LOOK_EVERY).await;
         }
     }
 
     /// A failed start hook fails an ask. A tell has no caller who could retry it, so it waits for another start.
-    async fn start_actor(&self, failing_since: &mut Option<Duration>, stop: &CancellationToken) -> Option<Running> {
+    async fn start_actor(&self, failing_since: &mut Option<Duration>) -> Option<Running> {
         let started = Running::start(&self.kind.construct, &self.context, self.target.span(None)).await;
         let is_tell = self.inbox.head().as_ref().is_some_and(|envelope| envelope.receipt.port.is_none());
         let take_receipt = || self.inbox.head().take().map(|envelope| envelope.receipt);
@@ -360,10 +336,8 @@ impl Supervisor {
 
         let now = self.clock().monotonic();
         let pause = now.saturating_sub(*failing_since.get_or_insert(now)).clamp(LOOK_EVERY, START_PAUSE_MAX);
-        if is_tell && stop.is_cancelled() {
-            self.while_open(self.clock().sleep(pause.min(MOVING_START_PAUSE_MAX))).await;
-        } else if is_tell {
-            self.while_open(stop.run_until_cancelled(self.clock().sleep(pause))).await;
+        if is_tell {
+            self.while_open(self.clock().sleep(pause)).await;
         } else if let Some(receipt) = take_receipt() {
             receipt.respond(Err(EngineError::Transport { backend: "actor", kind: BackendErrorKind::Other, message }));
         }

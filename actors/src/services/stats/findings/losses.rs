@@ -4,7 +4,6 @@ use super::wait_messages::{counted, finding, rough};
 use super::{OP, Scope};
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, Finding, FindingPage, Severity};
-use leasehold_core::format::Format;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Loss, LossCause, RecordKind};
 use leasehold_core::search::headline;
@@ -13,9 +12,6 @@ use leasehold_core::time::TimestampMs;
 pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     let engine = scope.engine;
     let mut page = FindingPage::default();
-    if engine.env.format.in_force() < Format::SIX {
-        return Ok(page);
-    }
     let losses = engine.scan_named::<Loss>(OP, Partition::SYSTEM, RecordKind::Loss.into(), None, PAGE_MAX).await?;
     if losses.len() == PAGE_MAX {
         page.unchecked.push("There are too many kinds of lost work to check them all.".to_owned());

@@ -4,7 +4,6 @@ use super::wait_messages::{counted, finding, rough};
 use super::{OP, Scope, records};
 use leasehold_contract::{EngineResult, Finding, FindingPage, Severity};
 use leasehold_core::explain::{Cause, command_line, mailbox_pause};
-use leasehold_core::format::Format;
 use leasehold_core::ids::{ExecutionId, Namespace};
 use leasehold_core::mailbox::{Mailbox, StuckMailbox};
 use leasehold_core::partition::Partition;
@@ -39,9 +38,6 @@ type Groups = BTreeMap<(Namespace, String, Trouble), Group>;
 
 pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     let engine = scope.engine;
-    if engine.env.format.in_force() < Format::FIVE {
-        return Ok(FindingPage::default());
-    }
     let (parts, mut page) = records::scan::<StuckMailbox>(scope, RecordKind::StuckMailbox, "stuck mailboxes").await?;
     let mut groups = Groups::new();
     for (index, stuck) in (0..engine.partition_count()).zip(parts) {

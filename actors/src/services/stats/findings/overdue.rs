@@ -49,7 +49,7 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     let mut args = ListFindings::default();
     args.namespace = scope.namespace.cloned();
 
-    // Other checks report a missing node. A node before 0.5.0 does not know this call.
+    // Other checks report a missing node.
     let mut nodes = remote_calls::call_all::<Vec<OpenRun>>(scope.engine, READ_RUNS, &args).await;
     nodes.push(runs_here(scope.engine, &args));
     if nodes.iter().any(|runs| runs.len() == RUNS_MAX) {

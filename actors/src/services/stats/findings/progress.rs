@@ -60,7 +60,7 @@ pub(crate) fn here(engine: &EngineHandle, args: &ListFindings) -> Progress {
 pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     let mut args = ListFindings::default();
     args.namespace = scope.namespace.cloned();
-    // Other checks name a missing node. One of an earlier release does not know this call.
+    // Other checks name a missing node.
     let mut nodes = remote_calls::call_all::<Progress>(scope.engine, CALL, &args).await;
     nodes.push(here(scope.engine, &args));
     let mut page = FindingPage::default();

@@ -9,7 +9,6 @@ use crate::services::access::list_api_keys;
 use futures::future::try_join_all;
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, FindingPage, ListApiKeys, Severity};
-use leasehold_core::format::Format;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Named, RecordKind};
 use leasehold_core::schedule::Schedule;
@@ -45,9 +44,6 @@ pub(super) async fn scan<T: Named>(
 }
 
 pub(super) async fn schedules(scope: Scope<'_>) -> EngineResult<FindingPage> {
-    if scope.engine.env.format.in_force() < Format::FOUR {
-        return Ok(FindingPage::default());
-    }
     let (parts, mut page) = scan::<Schedule>(scope, RecordKind::Schedule, "schedules").await?;
     let now = scope.engine.env.time.now();
     for schedule in parts.iter().flatten().filter(|one| one.timer_at.is_some() && scope.covers(&one.address.namespace))
@@ -86,9 +82,6 @@ pub(super) async fn schedules(scope: Scope<'_>) -> EngineResult<FindingPage> {
 /// Reports keys from 14 days before their end until a day after it. Only an admin may learn their names.
 pub(super) async fn keys(scope: Scope<'_>) -> EngineResult<FindingPage> {
     let (mut page, mut args, mut ends) = (FindingPage::default(), ListApiKeys::default(), Vec::new());
-    if scope.engine.env.format.in_force() < Format::FOUR {
-        return Ok(page);
-    }
     (args.namespace, args.limit) = (scope.namespace.cloned(), Some(PAGE_MAX as u32));
     for _ in 0..RECORDS_MAX / PAGE_MAX {
         let keys = list_api_keys(scope.engine, args.clone()).await?;

@@ -346,10 +346,6 @@ impl State {
                     self.end_cooldown(held.execution_id.uuid());
                 }
             }
-            // Before format 4, the partition uses `Delay` to give back a task that did not reach its worker.
-            Tried::Decided(Err(error), _) if matches!(command, Command::Delay(_)) => {
-                tracing::debug!(partition = %self.partition, %error, "could not requeue an undelivered task");
-            }
             Tried::Decided(Err(error), _) => {
                 let op = command.name();
                 tracing::error!(partition = %self.partition, op, %error, "an internal command of a partition failed");

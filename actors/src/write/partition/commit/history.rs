@@ -7,7 +7,6 @@ use super::pending_metrics::PendingMetrics;
 use crate::env::Env;
 use crate::shared::meters::lock;
 use leasehold_core::decision::{Change, ChangeSet};
-use leasehold_core::format::Format;
 use leasehold_core::record::{Kinded, Named, Record};
 use leasehold_core::retention::EndedCounts;
 use leasehold_core::time::TimestampMs;
@@ -65,7 +64,7 @@ impl History {
         let ends = env.meters.ends.fetch_add(own, Ordering::Relaxed) + own;
         let round = ends / (ENDS_PER_ROUND * u64::from(env.options.partitions.num_flow_partitions));
 
-        if round == self.round || env.format.in_force() < Format::FIVE {
+        if round == self.round {
             return None;
         }
         if !tally.inventory.knows_ends() {

@@ -5,7 +5,6 @@ use crate::write::partition::parked::Tried;
 use crate::write::partition::state::State;
 use leasehold_core::command::{Command, GrantGrace, Operation, Subject};
 use leasehold_core::decision::Context;
-use leasehold_core::format::Format;
 use leasehold_core::record::{Holder, RecordKey};
 use leasehold_core::time::TimestampMs;
 use uuid::Uuid;
@@ -41,7 +40,7 @@ impl State {
 
         let context = Context { now, random: 0.0, promised_until: self.generation.leases.promised_until(id) };
         let is_needed = GrantGrace::is_overdue(execution, &context) || GrantGrace::saves_timeout(command, execution);
-        if !is_needed || !env.options.automatic || env.format.in_force() < Format::SIX {
+        if !is_needed || !env.options.automatic {
             return None;
         }
 

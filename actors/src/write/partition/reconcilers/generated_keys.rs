@@ -6,7 +6,6 @@
 use crate::env::Env;
 use leasehold_core::command::DismissReminders;
 use leasehold_core::decision::{Change, ChangeSet};
-use leasehold_core::format::Format;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Idempotency, Kinded, Named, Record, StoredCommand, Timer};
 use leasehold_core::retention::{CleanupMarker, Reminded};
@@ -27,7 +26,7 @@ impl GeneratedKeys {
     /// Gathers the keys of changes that are about to be staged, and adds the timers to them.
     pub fn follow(&mut self, env: &Env, partition: Partition, set: &mut ChangeSet, now: TimestampMs) {
         // `keeps_all` means that retention is turned off.
-        if env.keeps_all || env.format.in_force() < Format::FOUR {
+        if env.keeps_all {
             return;
         }
 

@@ -11,7 +11,6 @@ use super::slots::Refusal;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{AdmissionBlock, Age, BlockExecution, Command, Decide, Reply, Step, Subject, UnblockExecution};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::{ExecutionId, QuotaPolicyId};
 use crate::partition::Partition;
 use crate::record::limits::{AdmissionState, Effect, LimitId, Lingering, Slot, Waiter};
@@ -145,7 +144,7 @@ impl Step for HoldBack {
         }
 
         let mut blocked = Arc::unwrap_or_clone(view.execution(execution_id)?);
-        if self.refusal.is_by_rate() && view.format() >= Format::FIVE {
+        if self.refusal.is_by_rate() {
             queue_again(&mut blocked, &before)?;
         }
         set_gate(

@@ -30,8 +30,8 @@ fn amount_in(amounts: &Amounts, dimension: &str) -> u64 {
 impl SpendBudget {
     /// Returns the amount that this call adds to. A settlement ignores reservations, because money already spent takes
     /// precedence over money that others may spend.
-    pub(super) fn base(&self, budget: &Budget, dimension: &str, has_tags: bool) -> u64 {
-        if has_tags && self.spending == Spending::Settle { budget.used(dimension) } else { budget.taken(dimension) }
+    pub(super) fn base(&self, budget: &Budget, dimension: &str) -> u64 {
+        if self.spending == Spending::Settle { budget.used(dimension) } else { budget.taken(dimension) }
     }
 
     /// Returns the hard breach that the amounts would cause, if any.
@@ -40,15 +40,13 @@ impl SpendBudget {
     pub(super) fn find_breach(&self, records: &mut LimitRecords<'_, '_>, promised: &Amounts) -> Option<HardBreach> {
         let budget_id = self.id;
         let at = records.now;
-        let has_tags = records.has_tags();
         let budget = &*records.budget(budget_id);
         let reserves = matches!(self.spending, Spending::Reserve(_));
         let is_stopped = reserves && budget.is_stopped();
 
         let (dimension, &amount) = self.amounts.iter().find(|(dimension, amount)| {
-            let is_promised =
-                has_tags && self.spending == Spending::Settle && **amount <= amount_in(promised, dimension);
-            is_stopped || !(is_promised || budget.fits(dimension, self.base(budget, dimension, has_tags), **amount))
+            let is_promised = self.spending == Spending::Settle && **amount <= amount_in(promised, dimension);
+            is_stopped || !(is_promised || budget.fits(dimension, self.base(budget, dimension), **amount))
         })?;
         let limit = if is_stopped { 0 } else { amount_in(&budget.terms.hard_limits, dimension) };
 
@@ -57,7 +55,7 @@ impl SpendBudget {
         add(&mut needs, &self.amounts);
         let budget = &*records.budget(budget_id);
         let fits_alone = |name: &String| budget.fits(name, budget.used(name), amount_in(&needs, name));
-        let may_wait = has_tags && reserves && (is_stopped || self.amounts.keys().all(fits_alone));
+        let may_wait = reserves && (is_stopped || self.amounts.keys().all(fits_alone));
 
         let taken = budget.taken(dimension);
         let stop = self.execution_id.filter(|_| budget.terms.stop_work != StopWork::None).map(|execution_id| Stop {
@@ -79,7 +77,6 @@ impl SpendBudget {
     /// Records a hard breach.
     pub(super) fn breach(&self, records: &mut LimitRecords<'_, '_>, verdict: &HardBreach) -> Result<(), EngineError> {
         let at = records.now;
-        let has_tags = records.has_tags();
         let budget_id = self.id;
         let budget = records.budget(self.id);
         let dimension = verdict.dimension.clone();
@@ -88,13 +85,11 @@ impl SpendBudget {
         let suspends = verdict.stop.as_ref().is_some_and(|stop| !stop.fails);
 
         match self.spending {
-            // Otherwise the capacity that remains below the limit would wake the execution at once.
-            _ if !has_tags && suspends => budget.closed = Some(dimension.clone()),
             Spending::Reserve(_) if suspends && !budget.is_stopped() => {
                 budget.expect_waiter(&dimension, amount_in(&verdict.needs, &dimension))?;
             }
             // Suspending frees the execution's reservations, but its next run needs that capacity again.
-            Spending::Report | Spending::Record if has_tags => {
+            Spending::Report | Spending::Record => {
                 budget.close(if suspends { &verdict.needs } else { &self.amounts })?;
             }
             // For a settlement, `count` closes the budget with the excess amount.

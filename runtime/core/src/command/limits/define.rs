@@ -162,8 +162,6 @@ impl ResetUsage {
     pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Box<Budget>, EngineError> {
         records.view.notify(records.now, Notice::BudgetReset { budget_id: self.id });
         let now = records.now;
-        // True if the store's format supports extensions such as `Period`.
-        let has_tags = records.has_tags();
         let budget = defined_budget(records, self.id)?;
 
         // `take` zeroes every dimension. Those that were already zero and have no hard limit are dropped, so that they
@@ -175,7 +173,7 @@ impl ResetUsage {
 
         budget.reset_count += 1;
         // Only ledgers of the current period can be refunded.
-        budget.extensions.keep(has_tags.then_some(&Period(budget.reset_count)))?;
+        budget.extensions.set(&Period(budget.reset_count))?;
         budget.schedule(now)?;
         Ok(Box::new(budget.clone()))
     }

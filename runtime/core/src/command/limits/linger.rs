@@ -11,7 +11,6 @@ use crate::command::worker_calls::caller;
 use crate::command::{Command, Reply, Step, Subject, steps};
 use crate::decision::Context;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::{ExecutionId, LeaseEpoch};
 use crate::record::limits::Lingering;
 use crate::record::{Execution, Record, RecordKey, StoredCommand, Timer};
@@ -46,7 +45,7 @@ pub(in crate::command) fn keep_slots(
     }
 
     for (execution, lingering) in ended {
-        if lingering.until > context.now && view.format() >= Format::FOUR {
+        if lingering.until > context.now {
             let mut next = Arc::unwrap_or_clone(execution);
             keep_slot(view, &mut next, lingering)?;
             view.put_execution(Arc::new(next));

@@ -6,7 +6,6 @@
 use super::pool::Pool;
 use crate::decision::Context;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::{BudgetId, ExecutionId, QuotaPolicyId};
 use crate::record::limits::{Alarm, Budget, Contenders, Head, LimitId, Quota, QuotaKey, Slot, Slots, Timed, Total};
 use crate::record::{Kinded, Named, RecordKey};
@@ -83,11 +82,6 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
         }
     }
 
-    /// Returns true if the store format has tagged extensions. Without them, limits must behave as in older versions.
-    pub fn has_tags(&self) -> bool {
-        self.view.format() >= Format::FOUR
-    }
-
     pub fn budget(&mut self, id: BudgetId) -> &mut Budget {
         edit(&mut self.budgets, self.view, Budget::unused(id))
     }
@@ -133,7 +127,7 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
         quota.audit_by(slot.audit_at);
     }
 
-    /// Opens a quota together with its waiter counts by priority. Format 3 does not store those counts.
+    /// Opens a quota together with its waiter counts by priority.
     pub fn contenders(&mut self, id: QuotaPolicyId) -> Result<(&mut Quota, &mut Contenders), EngineError> {
         let quota = edit(&mut self.quotas, self.view, Quota::unused(id)).follow_clock(self.now);
         let contenders = match self.contenders.entry(id) {
@@ -166,10 +160,8 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
     /// Stages the changes. Deletes the record of a key, or of an undefined limit, once nothing depends on it.
     pub fn close(mut self) -> Result<(), EngineError> {
         // Waiter counts, totals and the list of pool pages are stored inside quota records, so write them first.
-        if self.has_tags() {
-            for (id, contenders) in std::mem::take(&mut self.contenders) {
-                contenders.store(self.quota(id))?;
-            }
+        for (id, contenders) in std::mem::take(&mut self.contenders) {
+            contenders.store(self.quota(id))?;
         }
         self.close_totals()?;
         for (id, pages) in std::mem::take(&mut self.pool).close(self.view) {
@@ -195,7 +187,7 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
             let is_key = follow_policy(view, &mut quota)?;
             quota.head.version += 1;
             let is_transient = is_key || quota.head.created_at.is_none();
-            if is_transient && view.format() >= Format::FOUR && view.get(&key).is_none() {
+            if is_transient && view.get(&key).is_none() {
                 // This record may have existed before. Derive its version from the time, so that a delayed maintenance
                 // command does not match a version that it read from the earlier record.
                 quota.head.version += now.0.unsigned_abs() << 10;

@@ -7,7 +7,6 @@ use super::define::{AdjustBudget, DefineBudget, LimitOutcome};
 use super::records::LimitRecords;
 use crate::calendar::{Calendar, names_zone};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::partition::Partition;
 use crate::record::limits::ResetCalendar;
 
@@ -33,7 +32,7 @@ pub struct SetResetCalendar {
     pub cron: Option<String>,
     /// The zone. An update that names none keeps the present zone.
     pub time_zone: Option<String>,
-    /// True lets executions that have started continue while the budget is exhausted. Needs format 6.
+    /// True lets executions that have started continue while the budget is exhausted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub finish_started: Option<bool>,
 }
@@ -74,7 +73,6 @@ impl SetResetCalendar {
     pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<bool, EngineError> {
         // At least one option is given, so without `finish_started` there is a calendar.
         let Some(finishes) = self.finish_started else { return self.set_calendar(records) };
-        records.view.format().require(Format::SIX, "finish_started")?;
 
         // Apply the wrapped command, with the calendar if there is one. Then set `finish_started`.
         let is_created = match &self.change {

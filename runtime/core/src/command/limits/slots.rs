@@ -142,7 +142,7 @@ pub struct TakeSlots {
     pub id: QuotaPolicyId,
     /// The executions, best first.
     pub asks: Vec<Ask>,
-    /// The rank of each, from format 4 on. Without ranks, a woken waiter goes first and new work goes last.
+    /// The rank of each. Without ranks, a woken waiter goes first and new work goes last.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ranks: Option<Vec<i64>>,
     /// The key of the executions.

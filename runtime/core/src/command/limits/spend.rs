@@ -163,7 +163,7 @@ impl SpendBudget {
     /// Adds a refused report to the budget's refused amounts, once per key. Subtracts it again when a retry is
     /// accepted.
     fn track_refusal(&self, records: &mut LimitRecords<'_, '_>, is_refused: bool) -> Result<(), EngineError> {
-        if !records.has_tags() || (!is_refused && records.budget(self.id).refused()?.is_empty()) {
+        if !is_refused && records.budget(self.id).refused()?.is_empty() {
             return Ok(());
         }
         // A reset clears the refused amounts, so the receipt's prefix includes the reset count.
@@ -180,7 +180,7 @@ impl SpendBudget {
     fn reserve(&self, records: &mut LimitRecords<'_, '_>, ttl_ms: Option<u64>) -> Result<(), EngineError> {
         let mut amounts = self.amounts.clone();
         amounts.retain(|_, amount| *amount > 0);
-        let owner = self.execution_id.filter(|_| records.has_tags() && !amounts.is_empty());
+        let owner = self.execution_id.filter(|_| !amounts.is_empty());
         let reservation = Reservation {
             budget_id: self.id,
             name: self.key.clone(),
@@ -219,13 +219,12 @@ impl SpendBudget {
     fn count(&self, records: &mut LimitRecords<'_, '_>) -> Result<UsageOutcome, EngineError> {
         let mut outcome = UsageOutcome::Ok;
         let mut excess = Amounts::new();
-        let has_extensions = records.has_tags();
         for (dimension, amount) in &self.amounts {
             let budget_id = self.id;
             let budget = records.budget(self.id);
             let before = budget.used(dimension);
             // `used` excludes reservations and `taken` includes them. `base` picks the one that limits this call.
-            let base = self.base(budget, dimension, has_extensions);
+            let base = self.base(budget, dimension);
             let hard_limit = budget.terms.hard_limits.get(dimension);
             let fitting = hard_limit.map_or(*amount, |limit| limit.saturating_sub(base).min(*amount));
             let usage = before.saturating_add(fitting);
@@ -252,7 +251,7 @@ impl SpendBudget {
             }
         }
 
-        if has_extensions && !excess.is_empty() {
+        if !excess.is_empty() {
             let budget = records.budget(self.id);
             budget.change_refused(&excess, u64::saturating_add)?;
             budget.close(&excess)?;

@@ -119,7 +119,7 @@ impl FinishMessages {
             }
         }
 
-        if !partitions.is_empty() && view.format() >= Format::SIX {
+        if !partitions.is_empty() {
             // Record the tells, so that an erasure of the sender can report that they may hold the same data.
             let mut next = Arc::unwrap_or_clone(view.execution(sender.id)?);
             next.note_tells(self.fence.lease_id, partitions)?;

@@ -5,7 +5,6 @@ use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Step, Subject};
 use crate::envelope::differs_only_beside;
 use crate::error::{EngineError, ValidationKind};
-use crate::format::Format;
 use crate::log::Notice;
 use crate::mailbox::{
     ActorSnapshot, ActorState, Mailbox, MailboxAddress, MailboxPolicy, STATE_BYTES_MAX, StateChangedAt,
@@ -55,7 +54,7 @@ impl Mailbox {
 
         let schema = schema.or(old.as_ref().map(|old| old.schema)).unwrap_or(1);
         let mut extensions = old.map(|old| old.extensions.clone()).unwrap_or_default();
-        extensions.keep((view.format() >= Format::SIX).then_some(&StateChangedAt(now)))?;
+        extensions.set(&StateChangedAt(now))?;
         view.put_named(ActorState { address, version: version.as_u128(), schema, json: json.clone(), extensions });
         self.has_state = true;
         Ok(())

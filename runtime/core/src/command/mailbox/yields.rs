@@ -12,7 +12,6 @@
 
 use super::open;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::mailbox::{Mailbox, OnFailure, Yields};
 use crate::record::Execution;
@@ -35,7 +34,7 @@ impl Mailbox {
 
 /// Returns true for a message whose failure would reach nobody.
 fn may_yield(view: &mut View<'_>, execution: &Execution) -> Result<bool, EngineError> {
-    let Some(message) = execution.message()?.filter(|_| view.format() >= Format::SIX) else { return Ok(false) };
+    let Some(message) = execution.message()? else { return Ok(false) };
     // `Pause` is the default for tells and one-time reminders, while an ask defaults to `Skip`.
     Ok(message.on_failure == OnFailure::Pause || open(view, &message.address).is_periodic_reminder(execution.id))
 }

@@ -15,7 +15,6 @@ use crate::command::create_execution::DEDUP_WINDOW_MS;
 use crate::command::flow::{FlowCommand, FlowView, Halt, On};
 use crate::command::step::Step;
 use crate::error::{EngineError, Entity};
-use crate::format::Format;
 use crate::ids::{ExecutionId, FlowId};
 use crate::record::flow::{Flow, FlowKey, FlowRecord, FlowSummary, PAGE_MEMBERS};
 use crate::record::{Execution, Named, Record, RecordKey};
@@ -213,7 +212,7 @@ fn reserve_id(view: &mut View<'_>, flow: &Flow, first: Option<&Arc<Execution>>, 
     let window_ms = first.and_then(|first| first.spec.policy.as_ref()?.dedup_window_ms).unwrap_or(DEDUP_WINDOW_MS);
     let &Flow { flow_id, node_count, edge_count, .. } = flow;
     let expires_at = flow.created_at.plus(window_ms);
-    if let Some(digest) = flow.digest.filter(|_| now < expires_at && view.format() >= Format::FOUR) {
+    if let Some(digest) = flow.digest.filter(|_| now < expires_at) {
         let is_cancelled = flow.cancelled.is_some();
         view.put_named(RemovedFlow { flow_id, digest, node_count, edge_count, is_cancelled, expires_at });
         set_marker(view, CleanupMarker { due_at: expires_at, of: Reminded::FlowAgain(flow_id) });

@@ -27,7 +27,7 @@ pub struct ChangeRetention {
     pub born_format: u32,
     /// The change.
     pub change: RuleChange,
-    /// The minimum time for which the changed rule keeps failed executions. Needs format 4.
+    /// The minimum time for which the changed rule keeps failed executions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_failed_ms: Option<u64>,
 }

@@ -25,7 +25,7 @@ pub struct StoreSchedule {
     pub salt: Uuid,
     /// The version number of the set that declares it. The command is ignored unless it is the highest so far.
     pub set_number: Option<u64>,
-    /// True if that set was in force before. It needs format 5.
+    /// True if that set was in force before.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_rollback: Option<bool>,
 }
@@ -239,7 +239,7 @@ impl Step for ChangeSchedule {
         };
 
         if stored.is_active() {
-            overdue::mark_inactive(view, &mut next, now)?;
+            overdue::mark_inactive(&mut next, now)?;
         }
         Ok(response(outcome, Some(save(view, next, change, now)?)))
     }

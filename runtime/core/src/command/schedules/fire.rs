@@ -10,7 +10,6 @@ use crate::command::deferred::is_fault;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Step, Subject};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::record::schedule::{Address, CatchUp, DroppedInARow, Overlap, RunCause, Schedule, ScheduleCounts};
 use crate::record::{RecordKey, StoredCommand, Timer};
 use crate::schedule::Times;
@@ -19,7 +18,7 @@ use crate::time::TimestampMs;
 use crate::view::View;
 
 /// The initial and the maximum delay before a queued time checks the previous run again.
-/// From format 5 on, the schedule also fires when that run finishes.
+/// The schedule also fires when that run finishes.
 const QUEUED_MS_MIN: u64 = 1_000;
 const QUEUED_MS_MAX: u64 = 60_000;
 
@@ -154,7 +153,7 @@ impl Due {
         let is_held_up = rule == Some(Overlap::Skip) || schedule.queued_ms > 0;
         if new.started > 0 {
             schedule.extensions.remove::<DroppedInARow>();
-        } else if is_held_up && view.format() >= Format::FIVE {
+        } else if is_held_up {
             schedule.extensions.set(&DroppedInARow(stored.dropped_in_a_row()? + new.skipped + new.missed))?;
         }
 

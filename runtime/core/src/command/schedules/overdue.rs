@@ -13,7 +13,6 @@
 use super::log_dropped;
 use crate::calendar::COUNT_MAX;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::record::schedule::{CatchUp, Holes, RestsSince, Schedule};
 use crate::schedule::Times;
 use crate::time::TimestampMs;
@@ -34,10 +33,9 @@ pub(super) fn rolled_back_to(stored: &Schedule, now: TimestampMs) -> TimestampMs
 }
 
 /// Records since when a schedule is paused or retired. Clears that time on an active schedule.
-pub(super) fn mark_inactive(view: &View<'_>, schedule: &mut Schedule, since: TimestampMs) -> Result<(), EngineError> {
-    let stores_inactivity = !schedule.is_active() && view.format() >= Format::FIVE;
+pub(super) fn mark_inactive(schedule: &mut Schedule, since: TimestampMs) -> Result<(), EngineError> {
     // `keep` stores the extension for `Some`, and removes it for `None`.
-    schedule.extensions.keep(stores_inactivity.then_some(&RestsSince(since)))
+    schedule.extensions.keep((!schedule.is_active()).then_some(&RestsSince(since)))
 }
 
 /// Moves the cursor over the holes that it has reached, and removes them.
@@ -72,7 +70,6 @@ pub(super) fn carry(
 
     // With `CatchUp::Latest`, a time skipped during the pause supersedes all earlier ones.
     let kept_max = if skipped > 0 && next.conduct.catch_up == CatchUp::Latest { 0 } else { COUNT_MAX };
-    let holes_max = if view.format() >= Format::FIVE { HOLES_MAX } else { 0 };
 
     // Move the cursor back over the owed times. A hole covers any times of the new timing between two kept ones.
     let newest_first = std::iter::successors(old.latest(owed_until), |time| old.latest(time.minus(1)));
@@ -84,7 +81,7 @@ pub(super) fn carry(
         // `latest(t)` is the last time at or before `t`. A hole is needed unless the new timing leads straight back to
         // `time`. If no hole is left, or the new timing does not have `time` at all, it is missed.
         let needs_hole = new.latest(next.cursor) != Some(time);
-        if needs_hole && (holes.len() == holes_max || new.latest(time) != Some(time)) {
+        if needs_hole && (holes.len() == HOLES_MAX || new.latest(time) != Some(time)) {
             last_missed.get_or_insert(time);
             continue;
         }
@@ -105,5 +102,5 @@ pub(super) fn carry(
         (if stored.is_paused { "paused" } else { "retired" }, skipped, from),
     ];
     log_dropped(view, &stored.address, &old, &dropped, now);
-    mark_inactive(view, next, from)
+    mark_inactive(next, from)
 }

@@ -9,7 +9,6 @@ use crate::codec::encode;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Step, Subject};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::Namespace;
 use crate::partition::Partition;
 use crate::record::schedule::{Address, EarlierSet, ScheduleSet};
@@ -98,9 +97,7 @@ impl DeclareSet {
         let mut declared = SetDeclared::new(ScheduleOutcome::Created, None);
         let old = digest_of(&set.members);
         let new = digest_of(&members);
-        let is_earlier = set.earlier.iter().any(|earlier| earlier.digest == new);
-        // Never `Some(false)`: `None` is left out of the encoding, as formats before 5 require.
-        let is_rollback = (is_earlier && view.format() >= Format::FIVE).then_some(true);
+        let is_rollback = set.earlier.iter().any(|earlier| earlier.digest == new).then_some(true);
 
         if set.number > 0 {
             let others = set.earlier.iter().map(|earlier| earlier.digest).filter(|digest| *digest != new);

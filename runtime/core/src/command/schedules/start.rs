@@ -23,7 +23,7 @@ pub struct TriggerRun {
     pub key: String,
     /// The time of a call without a key. The id then sorts among those of that time.
     pub minted_at: Option<TimestampMs>,
-    /// The span of the caller. It needs format 5.
+    /// The span of the caller.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace: Option<TraceContext>,
 }

@@ -10,7 +10,6 @@ use crate::command::{fitted, groups, occurrences, promote_delayed};
 use crate::decision::Context;
 use crate::envelope::readable;
 use crate::error::{EngineError, RefusalCause};
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::log::Notice;
 use crate::mailbox::DEADLOCK;
@@ -190,7 +189,7 @@ pub(super) fn append_end(
         yields::note_deadlock(view, &mut writer.execution)?;
     }
 
-    let keeps = role == ChildRole::Undo && end.outcome != Some(PublicState::Completed) && view.format() >= Format::FIVE;
+    let keeps = role == ChildRole::Undo && end.outcome != Some(PublicState::Completed);
     let Some((spawn, undo_id)) = end.of.zip(end.child_id).filter(|_| keeps) else { return Ok(()) };
     let spawn = writer::read(view, writer.execution.id, spawn)?.entry.clone();
     let reason = fitted(end.reason.as_deref().map_or("", readable), NOTICE_REASON_BYTES);

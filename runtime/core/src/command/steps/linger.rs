@@ -6,7 +6,6 @@
 use crate::command::{CommandSource, GiveBack};
 use crate::decision::Context;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::{ExecutionId, LeaseFence};
 use crate::record::{Execution, StoredCommand, Timer};
 use crate::state::PublicState;
@@ -80,10 +79,10 @@ pub(super) fn begin(
 
     // Linger only if something waits for the handler: the next message, a quota slot, undos or a parent.
     let is_awaited = new.is_message()
-        || (old.gate().seated && view.format() >= Format::SIX)
+        || old.gate().seated
         || new.journal()?.is_some_and(|journal| journal.last_write.is_some())
         || new.parent()?.is_some_and(|link| !link.is_reported && link.role != ChildRole::Detached);
-    if is_awaited && context.lease_is_live(lease) && view.format() >= Format::FIVE {
+    if is_awaited && context.lease_is_live(lease) {
         keep(view, &mut new.clone(), lease.fence(), context.lease_expires_at(lease))?;
     }
     Ok(())
@@ -95,7 +94,7 @@ pub(in crate::command) fn linger_after_timeout(
     context: &Context,
     old: &Execution,
 ) -> Result<(), EngineError> {
-    let is_exclusive = (old.is_message() || old.gate().seated) && view.format() >= Format::SIX;
+    let is_exclusive = old.is_message() || old.gate().seated;
     let lease = old.lease.as_ref().filter(|lease| !old.vector().is_reclaimable() && context.lease_is_live(lease));
     let Some(lease) = lease.filter(|_| is_exclusive) else { return Ok(()) };
 

@@ -17,7 +17,6 @@ use crate::command::{CreateExecution, CreateOutcome, ReplayExecution, losses, ma
 use crate::decision::{Context, Rejection};
 use crate::envelope::{Fingerprint, Form, MARK, PayloadComparison};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::full_policy::Policy;
 use crate::ids::ExecutionId;
 use crate::mailbox::{RepeatOf, digest};
@@ -71,19 +70,9 @@ impl PostedSpawn {
     }
 
     /// Builds the status that is stored with a new spawn entry. Its digests let a replay recognise the same child.
-    pub(super) fn of(
-        wanted: &CreateExecution,
-        role: ChildRole,
-        format: Format,
-        now: TimestampMs,
-    ) -> Result<Self, EngineError> {
+    pub(super) fn of(wanted: &CreateExecution, role: ChildRole, now: TimestampMs) -> Result<Self, EngineError> {
         let Fingerprint { form, digests } = Fingerprint::of(&wanted.input_payload);
-        let identity = if format >= Format::SIX || form == Form::Keyed {
-            target_bits(wanted, form)? | payload_bits(digests[0].as_bytes())
-        } else {
-            let form = if form == Form::Plain { Form::Opaque } else { form };
-            target_bits(wanted, form)? | payload_bits_in_format_5(&wanted.input_payload)
-        };
+        let identity = target_bits(wanted, form)? | payload_bits(digests[0].as_bytes());
 
         let child = wanted.preview(now)?;
         let options = Policy::of(&child)?.fixed_digest(&child.lane_id);

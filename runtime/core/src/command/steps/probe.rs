@@ -12,7 +12,6 @@ use crate::command::mailbox::yields;
 use crate::command::{REASON_BYTES_MAX, fitted, mailbox};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::log::Notice;
 use crate::mailbox::DEADLOCK;
@@ -148,12 +147,7 @@ pub(in crate::command) fn visit(
     for child in &children {
         let path = path.clone();
         let entries = entries / children.len() as u32;
-        let probe = if view.format() >= Format::SIX {
-            PostBody::RankedProbe { path, stakes: stakes.clone(), entries }
-        } else {
-            PostBody::Probe { path, entries }
-        };
-        view.post(*child, now, probe);
+        view.post(*child, now, PostBody::RankedProbe { path, stakes: stakes.clone(), entries });
     }
     Ok(())
 }

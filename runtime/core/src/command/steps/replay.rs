@@ -5,7 +5,6 @@ use super::{linger, succession};
 use crate::command::replay_choice::Selection;
 use crate::decision::Context;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::record::{Execution, PostBody, Replay};
 use crate::steps::{ChildRole, Parent, StepEntry};
@@ -23,10 +22,6 @@ pub(in crate::command) fn before_replay(
     execution: &Execution,
     selection: Selection,
 ) -> Result<(), EngineError> {
-    if view.format() < Format::FIVE {
-        return execution.check_replay();
-    }
-
     let (local_parent, is_awaited) = match execution.parent()? {
         None => (None, false),
         // The parent may be in another partition. The service has checked it with `Execution::check_replay_of`.

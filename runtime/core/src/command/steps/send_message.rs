@@ -5,7 +5,6 @@ use super::writer::JournalWriter;
 use crate::command::{DEFAULT_MAX_SIGNALS_PER_EXECUTION, Decide, fencing};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::record::RecordKey;
 use crate::steps::{EntryKind, MESSAGE_BYTES_MAX, MessageKey, MessageOutcome, MessageSent, SendMessage, StepEntry};
@@ -58,13 +57,11 @@ impl Decide for SendMessage {
             return Err(EngineError::Contextual { source, context }.into());
         }
 
-        let (held, remedy) = if view.format() >= Format::FIVE {
-            (writer.marks.untaken, "unread messages; make the workflow receive them")
-        } else {
-            (writer.journal.messages, "messages; restart the workflow")
-        };
-        if max > 0 && held >= max {
-            let detail = format!("the journal is limited to {max} {remedy}, or raise max_signals_per_execution");
+        if max > 0 && writer.marks.untaken >= max {
+            let detail = format!(
+                "the journal is limited to {max} unread messages; make the workflow receive them, or raise \
+                 max_signals_per_execution"
+            );
             return Err(EngineError::validation(ValidationKind::SignalLimitExceeded, detail).into());
         }
 

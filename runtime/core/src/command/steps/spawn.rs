@@ -7,7 +7,6 @@ use crate::command::seeds::SpawnKind;
 use crate::command::{CreateExecution, CreateOutcome, Sender, groups, seeds};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::full_policy::{Policy, Role};
 use crate::ids::{ExecutionId, LaneId};
 use crate::mailbox::{OnFailure, patient_retries};
@@ -42,9 +41,9 @@ fn policy(parent: &Policy, given: Option<Bytes>, role: ChildRole) -> Option<Byte
 }
 
 /// Returns the default retry policy of an ask. If nobody waits for the asker, the ask retries as long as a tell.
-fn retries_of_ask(view: &View<'_>, asker: &Execution) -> Result<RetryPolicy, EngineError> {
+fn retries_of_ask(asker: &Execution) -> Result<RetryPolicy, EngineError> {
     let is_told = asker.message()?.is_some_and(|message| message.on_failure == OnFailure::Pause);
-    Ok(if is_told && view.format() >= Format::SIX { patient_retries() } else { RetryPolicy::default() })
+    Ok(if is_told { patient_retries() } else { RetryPolicy::default() })
 }
 
 /// Builds the command that creates a child. Also returns true if the command must be sent in a post.
@@ -60,11 +59,8 @@ fn create(
         Some(mailbox) if mailbox.actor => {
             let default = if role == ChildRole::Attached { OnFailure::Skip } else { OnFailure::Pause };
             let mut create = CreateExecution::requested(child, Sender::Execution(parent), default, uuid, &partitions)?;
-            if create.idempotency_key.is_some() {
-                view.format().require(Format::SIX, "write_steps")?;
-            }
             if role == ChildRole::Attached {
-                create.retry_by_default(&retries_of_ask(view, parent)?)?;
+                create.retry_by_default(&retries_of_ask(parent)?)?;
             }
             if role == ChildRole::Undo {
                 // The policy so far is a message's. Apply the rules for undos too, so it cannot expire before it
@@ -186,10 +182,10 @@ impl JournalWriter {
 
         // Leave room for the address tag, which a message gets later.
         let has_room = wanted.tags.len() + usize::from(is_posted) < MAX_TAGS;
-        if role == ChildRole::Undo && view.format() >= Format::FIVE && has_room {
+        if role == ChildRole::Undo && has_room {
             wanted.tags.insert(UNDO_TAG.0.to_owned(), UNDO_TAG.1.to_owned());
         }
-        let posted = is_posted.then(|| PostedSpawn::of(&wanted, role, view.format(), context.now)).transpose()?;
+        let posted = is_posted.then(|| PostedSpawn::of(&wanted, role, context.now)).transpose()?;
 
         let mut kind = if role == ChildRole::Undo { SpawnKind::Undo } else { SpawnKind::New };
         if let Some(of) = entry.of {

@@ -5,7 +5,6 @@
 
 use crate::command::promote_delayed;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::record::{AT_ONCE, Execution, StoredCommand, Timer};
 use crate::state::{DelayReason, EligibilityState, Park, PublicState};
@@ -34,15 +33,13 @@ fn update_awaiting(
     Ok(())
 }
 
-/// Makes the successor wait until the current holder of its key or schedule has settled. Does nothing before format 5.
+/// Makes the successor wait until the current holder of its key or schedule has settled.
 pub(in crate::command) fn start_after(
     view: &mut View<'_>,
     holder_id: ExecutionId,
     successor_id: ExecutionId,
 ) -> Result<(), EngineError> {
-    let Some(mut holder) = view.find_execution(holder_id).filter(|_| view.format() >= Format::FIVE) else {
-        return Ok(());
-    };
+    let Some(mut holder) = view.find_execution(holder_id) else { return Ok(()) };
 
     // If the holder finished while it was itself waiting, wait for its predecessor instead, so no chain builds up.
     if let Some(earlier) = holder.predecessor()?.filter(|_| holder.vector().is_terminal()) {
@@ -65,7 +62,7 @@ pub(in crate::command) fn start_after(
     set_predecessor(view, &successor, Some(holder.id))
 }
 
-/// Runs a command once an execution has settled, replacing any earlier command. Does nothing before format 5.
+/// Runs a command once an execution has settled, replacing any earlier command.
 pub(in crate::command) fn when_settled(
     view: &mut View<'_>,
     id: ExecutionId,
@@ -73,7 +70,7 @@ pub(in crate::command) fn when_settled(
 ) -> Result<(), EngineError> {
     let execution = view.execution(id)?;
     let is_set = execution.extension::<Awaiting>()?.is_some_and(|awaiting| awaiting.command.as_ref() == Some(&command));
-    if is_set || view.format() < Format::FIVE {
+    if is_set {
         return Ok(());
     }
     update_awaiting(view, &execution, |awaiting| awaiting.command = Some(command))

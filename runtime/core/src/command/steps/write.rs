@@ -9,7 +9,6 @@ use crate::command::{Decide, fitted, leasing, losses, postponed_waits, retried_w
 use crate::decision::{Context, Rejection};
 use crate::envelope::readable;
 use crate::error::{EngineError, RefusalCause};
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::log::Notice;
 use crate::partition::fnv1a64;
@@ -181,9 +180,6 @@ fn append(
         new.clone();
 
     spawn::check_undo(view, &writer.execution, undo.as_deref())?;
-    if kind == EntryKind::Result && names.is_some() {
-        view.format().require(Format::SIX, "write_steps")?;
-    }
     if is_of_version_2(kind, of) {
         writer.require(STEPS_2_CAPABILITY)?;
     }

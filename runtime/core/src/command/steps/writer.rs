@@ -3,7 +3,6 @@
 use crate::capability::CapabilitySet;
 use crate::command::occurrences;
 use crate::error::{EngineError, ValidationKind};
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::record::Execution;
 use crate::steps::{EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, Journal, Marks, Parent, StepEntry, StoredStep};
@@ -42,9 +41,7 @@ impl JournalWriter {
         let entry = StepEntry { seq: self.journal.length + 1, at: now, ..entry };
         let before = self.journal.sums();
         self.journal.count(&entry);
-        if view.format() >= Format::FIVE {
-            self.marks.count(&entry);
-        }
+        self.marks.count(&entry);
 
         for record in StoredStep::records(self.execution.id, entry, before) {
             view.put_new(record);

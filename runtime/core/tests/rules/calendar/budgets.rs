@@ -90,7 +90,7 @@ fn a_calendar_ends_with_an_interval_and_with_a_deletion() {
 }
 
 #[test]
-fn a_wrong_calendar_or_format_3_creates_no_budget() {
+fn a_wrong_calendar_creates_no_budget() {
     let mut w = World::new();
     for (interval, cron, zone, words) in [
         (5000, Some("@daily"), None, "only one"),
@@ -106,7 +106,5 @@ fn a_wrong_calendar_or_format_3_creates_no_budget() {
         let error = refused(set(&mut w, BudgetChange::Define(define(interval)), cron, zone), "invalid_input");
         assert!(detail(&error).contains(words), "{error}");
     }
-    let mut w = w.in_format_3();
-    refused(set(&mut w, BudgetChange::Define(define(0)), Some("@daily"), None), "unavailable");
     assert!(!w.records.contains_key(&LIMIT.key()));
 }

@@ -6,7 +6,6 @@ use leasehold_core::command::flow::ReplayFlow;
 use leasehold_core::command::{
     ActInBulk, HoldExecution, ReleaseHold, ReleaseOutcome, ReplayExecution, RescheduleExecution, Settle,
 };
-use leasehold_core::format::Format;
 use leasehold_core::ids::{ExecutionId, FlowId};
 use leasehold_core::search::Filter;
 use leasehold_core::state::{EligibilityState as E, PublicState as P};
@@ -67,10 +66,9 @@ fn a_skipped_member_keeps_its_hold_and_its_date_through_every_replay() {
         (false, Some(DATE), E::NotEligibleUntilTime),
         (true, Some(DATE), E::BlockedByOperator),
     ];
-    for (by, format) in [(By::Flow, Format::FOUR), (By::Name, Format::THREE), (By::Bulk, Format::THREE)] {
+    for by in [By::Flow, By::Name, By::Bulk] {
         for (holds, date, state) in orders {
             let mut world = World::new();
-            world.format = format;
             let (flow_id, [build, ship]) = build_and_ship(&mut world, holds, date);
             world.fail(build);
             assert_eq!(world.state(ship), P::Skipped);
@@ -104,16 +102,14 @@ fn a_cancelled_member_keeps_its_hold_whether_its_join_fires_before_or_after() {
 
 #[test]
 fn a_single_execution_keeps_its_hold_and_only_a_replay_by_name_ends_its_date() {
-    for (by, holds, format, after) in [
-        (By::Bulk, false, Format::FOUR, (E::NotEligibleUntilTime, Some(DATE))),
-        (By::Bulk, true, Format::FOUR, (E::BlockedByOperator, Some(DATE))),
-        (By::Name, false, Format::FOUR, (E::EligibleNow, None)),
-        (By::Name, true, Format::FOUR, (E::BlockedByOperator, None)),
-        (By::Bulk, true, Format::THREE, (E::EligibleNow, None)),
+    for (by, holds, after) in [
+        (By::Bulk, false, (E::NotEligibleUntilTime, Some(DATE))),
+        (By::Bulk, true, (E::BlockedByOperator, Some(DATE))),
+        (By::Name, false, (E::EligibleNow, None)),
+        (By::Name, true, (E::BlockedByOperator, None)),
     ] {
         for expires in [false, true] {
             let mut world = World::new();
-            world.format = format;
             let execution_id = world.create_with(|create| create.execution_deadline_at = Some(START.plus(10)));
             order(&mut world, execution_id, holds, Some(DATE));
             if expires {

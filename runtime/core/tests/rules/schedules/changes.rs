@@ -4,7 +4,6 @@ use super::*;
 use ScheduleChange::{Check, Delete, Pause, Resume};
 use ScheduleOutcome::{Deleted, NotFound, Paused, Resumed, Unchanged, Updated};
 use leasehold_core::command::schedules::FireSchedule;
-use leasehold_core::format::Format;
 use leasehold_core::record::{Named, RecordKey};
 use leasehold_core::state::PublicState;
 
@@ -94,18 +93,6 @@ fn a_check_finds_and_sets_a_missing_timer() {
     assert_eq!((checks(&mut w), next_timer(&w)), ([Updated, Updated, Unchanged], Some(second(10))));
     change(&mut w, "a", Pause).unwrap();
     assert_eq!(checks(&mut w), [Unchanged; 3]);
-}
-
-#[test]
-fn format_three_has_no_schedules() {
-    let mut w = World::new();
-    w.format = Format::THREE;
-    let (definition, salt) = (define(&every(10), all(), &job()).unwrap(), w.mint());
-    crate::fixture::refused(
-        w.run(StoreSchedule { address: address("a"), definition, salt, set_number: None, is_rollback: None }),
-        "unavailable",
-    );
-    crate::fixture::refused(change(&mut w, "a", Pause), "unavailable");
 }
 
 #[test]

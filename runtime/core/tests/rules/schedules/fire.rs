@@ -65,9 +65,8 @@ fn skip_drops_a_time_while_the_last_run_is_open() {
 }
 
 #[test]
-fn under_format_four_queue_looks_again_with_doubling_pauses_and_loses_no_time() {
+fn queue_looks_again_with_doubling_pauses_and_loses_no_time() {
     let mut w = world(&every(100), conduct(Overlap::Queue, CatchUp::All), &job());
-    w.format = leasehold_core::format::Format::FOUR;
     pass_until(&mut w, second(200));
     for pause in [1, 2, 4, 8, 16, 32, 60, 60] {
         let next = w.now.plus(pause * 1000);
@@ -75,11 +74,10 @@ fn under_format_four_queue_looks_again_with_doubling_pauses_and_loses_no_time() 
         leap(&mut w, next);
     }
     w.cancel(last_run(&w));
-    pass_until(&mut w, second(443));
-    assert_eq!((seconds(&w), next_timer(&w)), (vec![100, 200], Some(second(444))), "the pause begins again");
-    w.cancel(last_run(&w));
-    pass_until(&mut w, second(444));
-    assert_eq!((seconds(&w), counts(&w)), (vec![100, 200, 300], [3, 0, 0, 0]));
+    let now = w.now;
+    leap(&mut w, now);
+    assert_eq!((seconds(&w), counts(&w)), (vec![100, 200], [2, 0, 0, 0]));
+    assert_eq!(next_timer(&w), Some(now.plus(1000)), "the pause begins again");
 }
 
 #[test]

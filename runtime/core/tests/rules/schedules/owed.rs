@@ -2,7 +2,6 @@
 
 use super::*;
 use ScheduleChange::{Pause, Resume};
-use leasehold_core::format::Format;
 use leasehold_programs::Dice;
 use std::collections::BTreeSet;
 
@@ -82,7 +81,6 @@ fn the_counts_equal_a_naive_calendar_over_any_edits_and_pauses() {
         let dice = Dice::new(seed);
         let rules = RunPolicy { jitter_ms: dice.pick(&[0, 4000]), ..conduct(Overlap::Allow, dice.pick(CatchUp::ALL)) };
         let mut w = world(&every(10), rules, &job());
-        w.format = dice.pick(&[Format::FOUR, Format::FIVE, Format::FIVE]);
         let (mut period, mut now, mut times, mut may_run) = (10, 0, 0, BTreeSet::new());
         for _ in 0..25 {
             for _ in 0..dice.below(12) {

@@ -3,7 +3,6 @@
 use super::fixture::{running_with, spawn, undoable};
 use crate::fixture::{World, refused};
 use leasehold_core::command::{Command, CreateExecution, RunDeferred};
-use leasehold_core::format::Format;
 use leasehold_core::hook::{Failure, HOOK_TAG};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::{BlobKey, BlobKind, Record, Timer};
@@ -117,7 +116,4 @@ fn a_hook_that_could_not_start_is_refused_with_the_create() {
         let error = refused(world.run(create), "invalid_policy_json").to_string();
         assert!(error.contains(cause), "{error}");
     }
-    world.format = Format::FOUR;
-    let create = CreateExecution { policy_json: Some(HOOKED.into()), ..world.create_args() };
-    refused(world.run(create), "unavailable");
 }

@@ -3,14 +3,12 @@
 use super::fixture::{running, undoable};
 use crate::fixture::{World, detail, refused};
 use leasehold_core::command::ReplaySteps;
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::steps::{KEPT_MAX, StoredStep};
 
 /// Returns an order whose refund has failed, and that refund.
-fn unrefunded(format: Format) -> (World, ExecutionId, ExecutionId) {
+fn unrefunded() -> (World, ExecutionId, ExecutionId) {
     let (mut world, id) = running();
-    world.format = format;
     world.write(id, [undoable("charge")]);
     world.give_up(id);
     let undo = world.open_undo(id).unwrap();
@@ -21,19 +19,17 @@ fn unrefunded(format: Format) -> (World, ExecutionId, ExecutionId) {
 }
 
 #[test]
-fn a_failed_undo_keeps_its_step_from_format_5_on() {
-    let (world, id, undo) = unrefunded(Format::FIVE);
+fn a_failed_undo_keeps_its_step() {
+    let (world, id, undo) = unrefunded();
     let kept = world.entries(id).pop().unwrap();
     assert_eq!((kept.kind.as_str(), kept.undoes, kept.child_id), ("kept", Some(1), Some(undo)));
     assert!(world.bars_older_workers(id));
-    let (world, id, _) = unrefunded(Format::FOUR);
-    assert_eq!((world.kinds(id).as_str(), world.bars_older_workers(id)), ("result spawn ended", false));
 }
 
 #[test]
 fn a_later_unwinding_runs_the_same_undo_again_after_newer_ones() {
     for is_removed in [false, true] {
-        let (mut world, id, undo) = unrefunded(Format::FIVE);
+        let (mut world, id, undo) = unrefunded();
         assert!(!is_removed || world.hide(undo));
         world.take_again(id);
         world.write(id, [undoable("pack")]);
@@ -48,7 +44,7 @@ fn a_later_unwinding_runs_the_same_undo_again_after_newer_ones() {
 
 #[test]
 fn an_undo_that_completes_on_its_own_replay_forgets_its_step() {
-    let (mut world, id, undo) = unrefunded(Format::FIVE);
+    let (mut world, id, undo) = unrefunded();
     world.rerun(undo).unwrap();
     refused(world.rerun(id), "execution_not_terminal");
     world.cancel(undo);
@@ -60,7 +56,7 @@ fn an_undo_that_completes_on_its_own_replay_forgets_its_step() {
 
 #[test]
 fn the_undo_of_a_step_that_a_replay_relies_on_is_refused() {
-    let (mut world, id, undo) = unrefunded(Format::FIVE);
+    let (mut world, id, undo) = unrefunded();
     world.take_again(id);
     refused(world.rerun(undo), "invalid_input");
     world.succeed(id);

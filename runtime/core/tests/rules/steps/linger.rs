@@ -4,7 +4,6 @@ use super::fixture::{result, running, running_with, spawn, undoable};
 use crate::fixture::{TTL_MS, World, refused};
 use leasehold_core::command::RunDeferred;
 use leasehold_core::explain::{Facts, explain};
-use leasehold_core::format::Format;
 use leasehold_core::record::{Record, Timer};
 use leasehold_core::wire::decode_request;
 use serde_json::json;
@@ -68,10 +67,9 @@ fn an_undo_waits_for_the_worker_of_a_child_without_steps() {
 }
 
 #[test]
-fn nothing_lingers_without_a_journal_after_a_lapse_or_before_format_5() {
-    for (writes, passed, format) in [(false, 0, Format::FIVE), (true, TTL_MS, Format::FIVE), (true, 0, Format::FOUR)] {
+fn nothing_lingers_without_a_journal_or_after_a_lapse() {
+    for (writes, passed) in [(false, 0), (true, TTL_MS)] {
         let (mut world, id) = running();
-        world.format = format;
         if writes {
             world.write(id, [result("a")]);
         }

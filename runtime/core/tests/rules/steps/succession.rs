@@ -5,7 +5,6 @@ use crate::fixture::{World, detail, refused};
 use leasehold_core::command::flow::{AddExecutionToFlow, ReplayFlow};
 use leasehold_core::command::{CreateExecution, CreateOutcome, HoldExecution, ReleaseHold, RescheduleExecution};
 use leasehold_core::error::EngineError;
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::bulk::BulkAction;
 use leasehold_core::state::PublicState::{Cancelled, Delayed, Waiting};
@@ -138,12 +137,10 @@ fn a_kept_key_lasts_as_long_as_its_execution_is_stored() {
 }
 
 #[test]
-fn the_new_members_need_a_key_and_format_5() {
+fn the_new_members_need_a_key() {
     for member in [r#""keep_key":true"#, r#""submit_token":"t""#, r#""debounce_waits":true"#] {
         let mut world = World::new();
         refused(try_submit(&mut world, &format!(r#"{member},"dedup_window_ms":0"#)), "invalid_input");
-        world.format = Format::FOUR;
-        refused(try_submit(&mut world, member), "unavailable");
     }
 }
 

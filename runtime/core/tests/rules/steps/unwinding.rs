@@ -4,7 +4,6 @@ use super::fixture::{detached, result, running, spawn, undoable};
 use crate::fixture::{World, refused};
 use leasehold_core::command::ActInBulk;
 use leasehold_core::error::EngineError;
-use leasehold_core::format::Format;
 use leasehold_core::ids::{BulkId, ExecutionId};
 use leasehold_core::policy::RetryPolicy;
 use leasehold_core::record::bulk::{BulkAction, BulkJob, Order};
@@ -210,12 +209,9 @@ fn children_that_joined_a_flow_are_cancelled_with_its_cascade() {
 }
 
 #[test]
-fn a_step_that_was_given_up_is_still_undone_and_needs_format_5() {
+fn a_step_that_was_given_up_is_still_undone() {
     let (mut world, id) = running();
     let entries = [json!({"kind": "gave_up", "name": "a"}), undoable("a")];
-    world.format = Format::FOUR;
-    refused(world.try_write(id, json!({"entries": entries})), "unavailable");
-    world.format = Format::FIVE;
     world.write(id, entries);
     assert!(world.bars_older_workers(id));
     world.write(id, [json!({"kind": "forget", "of": 1})]);

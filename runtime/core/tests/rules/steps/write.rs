@@ -5,11 +5,10 @@ use crate::fixture::{START, TTL_MS, World, detail, grant_args, refused};
 use crate::situation::fail_args;
 use leasehold_core::codec::{decode, encode};
 use leasehold_core::command::{GiveBack, Operation};
-use leasehold_core::format::Format;
 use leasehold_core::invariant::check_journal;
 use leasehold_core::log::{LogEntry, Notice};
 use leasehold_core::steps::{
-    EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, NewEntry, ReplaySteps, STEPS_CAPABILITY, StepEntry, StoredStep,
+    EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, NewEntry, STEPS_CAPABILITY, StepEntry, StoredStep,
     VALUE_BYTES_MAX, WriteOutcome, task_steps,
 };
 use serde_json::{Value, json};
@@ -295,15 +294,6 @@ fn only_a_spawn_counts_as_growth() {
     let (mut world, id) = running();
     let mut grows = |entry| world.write_args(id, json!({"entries": [entry]})).into_command().grows();
     assert_eq!([grows(result("a")), grows(spawn("a"))], [false, true]);
-}
-
-#[test]
-fn format_3_has_no_journal() {
-    let (mut world, id) = running();
-    world.format = Format::THREE;
-    refused(world.try_write(id, json!({})), "unavailable");
-    refused(world.message(id, None), "unavailable");
-    refused(world.run(ReplaySteps::new(id, 1)), "unavailable");
 }
 
 #[test]

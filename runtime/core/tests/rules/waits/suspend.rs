@@ -300,15 +300,12 @@ fn open_waitpoints_are_bounded() {
 }
 
 #[test]
-fn a_subject_is_stored_only_once_no_older_node_can_take_it_for_a_part_of_the_pointer() {
-    use leasehold_core::format::Format;
+fn a_subject_is_stored_beside_the_pointer() {
     use leasehold_core::suspension::note::Note;
-    for (format, subject) in [(Format::FOUR, None), (Format::FIVE, Some("Refund"))] {
-        let (mut w, id, _) = World::leased();
-        let mut args = w.suspend_args(id);
-        (w.format, args.continuation_metadata_pointer) = (format, Note::join(Some("step-3"), Some("Refund")));
-        w.run(args).unwrap();
-        let stored = w.suspension(id);
-        assert_eq!((stored.note().pointer, stored.note().subject), (Some("step-3"), subject));
-    }
+    let (mut w, id, _) = World::leased();
+    let mut args = w.suspend_args(id);
+    args.continuation_metadata_pointer = Note::join(Some("step-3"), Some("Refund"));
+    w.run(args).unwrap();
+    let stored = w.suspension(id);
+    assert_eq!((stored.note().pointer, stored.note().subject), (Some("step-3"), Some("Refund")));
 }

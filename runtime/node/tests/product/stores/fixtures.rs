@@ -15,6 +15,12 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures");
 
+/// The newest format that is released. Its fixture, like all earlier ones, must never change.
+const RELEASED_FORMAT: u32 = 7;
+
+/// The root key of `fixture.py`.
+const ROOT_KEY: &str = "the-root-key-of-a-fixture";
+
 /// A place for one store at a time.
 pub enum Site {
     Sqlite(TempDir),
@@ -125,7 +131,13 @@ impl Site {
 
     /// Starts a server with the root key of `fixture.py`, so that API keys count.
     pub async fn serve_with_keys(&self) -> (tokio::process::Child, String) {
-        Self::start(&self.configured().with("HTTP__TOKEN", "the-root-key-of-a-fixture")).await
+        Self::start(&self.configured().with("HTTP__TOKEN", ROOT_KEY)).await
+    }
+
+    /// Like [`Self::serve_with_keys`], as the only node of a cluster.
+    pub async fn serve_in_cluster(&self) -> (tokio::process::Child, String) {
+        let member = self.configured().with("CLUSTER__LISTEN", "127.0.0.1:0").with("HTTP__TOKEN", ROOT_KEY);
+        Self::start(&member.with("CLUSTER__SETTLE_MS", "0").with("CLUSTER__LINGER_MS", "0")).await
     }
 
     async fn start(configured: &Configured) -> (tokio::process::Child, String) {
@@ -172,11 +184,12 @@ impl Site {
     }
 }
 
-/// With `LEASEHOLD_RENEW_FIXTURE` set, the result replaces the fixture of the newest format.
+/// With `LEASEHOLD_RENEW_FIXTURE` set, the result replaces the fixture of the newest format, unless it is released.
 #[tokio::test]
 async fn a_fixture_of_this_program_opens_whole() {
     let scratch = tempfile::tempdir().unwrap();
     let fixture = match std::env::var_os("LEASEHOLD_RENEW_FIXTURE") {
+        Some(_) if FORMAT == RELEASED_FORMAT => panic!("format {FORMAT} is released, so its fixture must not change"),
         Some(_) => format!("format-{FORMAT}"),
         None => scratch.path().to_str().unwrap().to_owned(),
     };

@@ -151,6 +151,22 @@ on_each! {
     cluster: [SIGNALS];
 }
 
+/// Opens a sample of the fixtures, or all of them with `LEASEHOLD_TEST_FULL_SIZE`.
+async fn open_in_cluster(site: &Site, sample: &[&str]) {
+    let fixtures = if std::env::var_os("LEASEHOLD_TEST_FULL_SIZE").is_some() { ALL } else { sample };
+    for &fixture in fixtures {
+        site.restore(fixture);
+        site.check(fixture, site.serve_in_cluster().await).await;
+        assert_eq!(remaining(site).await.is_null(), fixture != "format-6", "{fixture}: only format 6 awaits `migrate`");
+    }
+}
+
+#[tokio::test]
+async fn every_format_opens_whole_in_cluster_mode() {
+    open_in_cluster(&Site::postgres(), &["format-1", "format-4", "format-6"]).await;
+    open_in_cluster(&Site::valkey(), &["format-3", "format-5", "format-7"]).await;
+}
+
 /// `register` and `bury` send what an older program sends.
 async fn older_nodes(site: &Site, register: impl Fn(&str) -> bool, bury: impl Fn()) {
     assert!(register(OLD_NODE));

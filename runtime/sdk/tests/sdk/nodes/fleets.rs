@@ -94,16 +94,3 @@ async fn a_single_fleet_on_a_frozen_node_stands_by_before_the_next_claims() {
     until("the other claims", || claims(1 - first)).await;
     assert!(!claims(first));
 }
-
-#[tokio::test(start_paused = true)]
-async fn a_handler_with_steps_never_starts_on_an_engine_that_serves_none() {
-    let rig = Rig::on(leasehold_memory::MemoryStore::new().before_switch(), 2).await;
-    let node = &rig.nodes[0];
-    WorkerRuntime::builder(node.engine.clone()).on("job", |_: leasehold_sdk::Steps| async {}).start().await.unwrap();
-    let id = node.client.submit("job", "").await.unwrap().execution_id;
-    assert_eq!(node.client.wait(id, Duration::from_secs(12)).await.unwrap_err().code(), "timeout");
-    assert_eq!(
-        node.client.inspect(id).await.unwrap().unwrap().public_state,
-        leasehold_sdk::state::PublicState::Delayed
-    );
-}

@@ -2,7 +2,7 @@
 
 use leasehold_actors::cluster::ClusterOptions;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
-use leasehold_backend::{Clock, Membership, SeededEntropy};
+use leasehold_backend::{Clock, SeededEntropy};
 use leasehold_core::partition::{Partition, PartitionConfig, PartitionFamily};
 use leasehold_core::time::TimestampMs;
 use leasehold_link::Pipes;
@@ -48,14 +48,6 @@ impl Node {
         self.engine.router().routes().get(partition_of(name)).is_some()
     }
 
-    /// Makes nodes that join later treat this one as a 0.4.0 node. It must be the only member.
-    pub async fn publish_older_card(&self) {
-        let member = self.backend.roster().await.unwrap().members.remove(0);
-        let mut card: serde_json::Map<_, _> = serde_json::from_slice(&member.card.unwrap()).unwrap();
-        card.remove("awaits_actors");
-        self.backend.publish_card(member.row.node, &serde_json::to_vec(&card).unwrap()).await.unwrap();
-    }
-
     /// Returns a key whose partition is on this node.
     pub fn key(&self) -> String {
         (0..1000).map(|number| number.to_string()).find(|key| self.owns(key)).expect("it has a partition")
@@ -69,8 +61,6 @@ pub fn partition_of(name: &str) -> Partition {
 pub struct Rig {
     pub nodes: Vec<Node>,
     pub pipes: Pipes,
-    /// [`partition_of`] knows only the default.
-    pub partitions: PartitionConfig,
     store: MemoryStore,
     clock: Arc<PausedClock>,
 }
@@ -78,13 +68,9 @@ pub struct Rig {
 impl Rig {
     /// Starts a balanced cluster. One node alone has no cluster.
     pub async fn start(count: u64) -> Self {
-        Self::on(MemoryStore::new(), count).await
-    }
-
-    pub async fn on(store: MemoryStore, count: u64) -> Self {
+        let store = MemoryStore::new();
         let clock = Arc::new(PausedClock(Instant::now()));
-        let mut rig =
-            Self { nodes: Vec::new(), pipes: Pipes::new(clock.clone()), partitions: PARTITIONS, store, clock };
+        let mut rig = Self { nodes: Vec::new(), pipes: Pipes::new(clock.clone()), store, clock };
         for _ in 0..count {
             rig.add_node(count > 1).await;
         }
@@ -102,7 +88,7 @@ impl Rig {
         let number = self.nodes.len() as u64;
         let backend = Arc::new(MemoryBackend::new(self.store.clone(), self.clock.clone()));
         let options = EngineOptions {
-            partitions: self.partitions,
+            partitions: PARTITIONS,
             node_lease: LEASE,
             heartbeat_every: LEASE / 3,
             ..EngineOptions::default()

@@ -2,7 +2,6 @@
 
 use super::PATIENCE;
 use super::proxy::port;
-use leasehold_actors::cluster::ClusterOptions;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{SystemClock, SystemEntropy};
 use leasehold_client::wire::exchange::{PATH, split};
@@ -11,7 +10,6 @@ use leasehold_contract::{PollTasks, Reads, Work};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_http::{Extras, HttpOptions, Secret, router_with, serve};
-use leasehold_link::Pipes;
 use leasehold_memory::{MemoryBackend, MemoryStore};
 use leasehold_sdk::{FleetOptions, RemoteWorker};
 use leasehold_services::TcpProxy;
@@ -30,20 +28,13 @@ struct Site {
 
 impl Site {
     async fn start(store: MemoryStore) -> Self {
-        Self::start_as(store, |env| env).await
-    }
-
-    async fn start_as(store: MemoryStore, change: fn(Env) -> Env) -> Self {
         let (clock, entropy) = (Arc::new(SystemClock::default()), Arc::new(SystemEntropy::default()));
         let backend = MemoryBackend::new(store, clock.clone());
         let partitions = PartitionConfig { num_flow_partitions: 2, ..PartitionConfig::default() };
         let options =
             EngineOptions { partitions, permits_holders: 1, permit_wait: PATIENCE, ..EngineOptions::default() };
-        let env = change(Env::new(Arc::new(backend), clock, entropy.clone(), options));
+        let env = Env::new(Arc::new(backend), clock, entropy.clone(), options);
         let engine = EngineHandle::start(env).await.unwrap();
-        while engine.cluster_report().is_some_and(|report| !report.is_balanced || report.served != report.share) {
-            tokio::task::yield_now().await;
-        }
         let (mut options, mut extras) = (HttpOptions::new(partitions, entropy), Extras::default());
         options.token = Some(Secret::try_new(ROOT).unwrap());
         extras.access.keystore = Some(Arc::new(engine.clone()));
@@ -141,22 +132,13 @@ async fn tasks_arrive_as_on_the_older_route() {
 }
 
 #[tokio::test]
-async fn a_handle_is_short_only_where_no_older_node_can_get_it() {
-    // Outside a cluster a node would switch the format.
-    let in_cluster = |env: Env| {
-        let mut cluster = ClusterOptions::new(Pipes::new(env.clock.clone()).at("node"), "node");
-        cluster.settle = std::time::Duration::from_millis(1);
-        env.clustered(cluster)
-    };
-    for (format, is_short) in [(6, true), (5, true), (4, false)] {
-        let site = Site::start_as(MemoryStore::new().of_format(format), in_cluster).await;
-        let row = site.claimed("a", 1).await.remove(0);
-        assert_eq!(row[1].as_str().unwrap().len() == 100, is_short);
-        let renewed =
-            site.post(&format!("/v1/executions/{}/renew", id(&row[0]).plain()), json!({"handle": row[1]})).await;
-        assert_eq!(renewed["Renewed"]["lease_epoch"], 1, "{renewed}");
-        assert_eq!(site.post(PATH, json!({"completions": [[row[1], null, null]]})).await["items"], json!([0]));
-    }
+async fn a_handle_is_short_and_works_on_other_routes() {
+    let site = Site::start(MemoryStore::new()).await;
+    let row = site.claimed("a", 1).await.remove(0);
+    assert_eq!(row[1].as_str().unwrap().len(), 100);
+    let renewed = site.post(&format!("/v1/executions/{}/renew", id(&row[0]).plain()), json!({"handle": row[1]})).await;
+    assert_eq!(renewed["Renewed"]["lease_epoch"], 1, "{renewed}");
+    assert_eq!(site.post(PATH, json!({"completions": [[row[1], null, null]]})).await["items"], json!([0]));
 }
 
 #[tokio::test]

@@ -5,7 +5,6 @@ use crate::fixture::{World, detail, refused};
 use crate::situation::complete_args;
 use crate::steps::fixture::{result, running, running_with, spawn};
 use leasehold_core::command::CompleteExecution;
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::mailbox::{MESSAGE_BYTES_MAX, OnFailure};
 use leasehold_core::record::RecordKey;
@@ -64,20 +63,6 @@ fn a_child_and_its_undo_are_checked_when_they_are_stored() {
         assert!(detail(&error).contains(says), "{error}");
     }
     assert!(world.posts.is_empty());
-}
-
-#[test]
-fn format_4_refuses_the_new_members_in_a_child_and_in_an_undo() {
-    let (mut world, id) = running();
-    world.format = Format::FOUR;
-    let hook = json!({"after_failure": {"kind": "a"}});
-    for policy in [json!({"spread": true}), json!({"mailbox": {"key": "a"}}), json!({"fair_key": "a"}), hook] {
-        for (kind, field) in [("spawn", "child"), ("result", "undo")] {
-            let entry = json!({"kind": kind, "name": "a", field: {"kind": "a", "policy": policy}});
-            refused(world.try_write(id, json!({"entries": [entry]})), "unavailable");
-        }
-    }
-    world.write(id, [json!({"kind": "spawn", "name": "a", "child": {"kind": "a", "policy": {"spread": false}}})]);
 }
 
 #[test]

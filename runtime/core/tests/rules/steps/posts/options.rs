@@ -1,7 +1,7 @@
 //! Takes every option of a policy through a repeat, a copy, inheritance, adoption and the format gate.
 
 use super::{adopting, call, spread};
-use crate::fixture::{World, refused};
+use crate::fixture::World;
 use crate::steps::fixture::{result, running, spawn, undoable};
 use leasehold_core::command::limits::Admitted;
 use leasehold_core::command::{Command, CreateExecution, CreateOutcome, Operation, RunDeferred};
@@ -290,5 +290,5 @@ fn a_child_without_a_policy_is_adopted_when_it_gains_a_fair_key() {
 #[test]
 fn a_mailbox_does_not_hide_a_newer_option_from_the_format_gate() {
     let create = request(&mut World::new(), &json!({"mailbox": {"key": "k"}, "group": "g"}));
-    refused(create.into_command().check_format(Format::FIVE), "unavailable");
+    assert_eq!(create.first_format(), Format::SIX);
 }

@@ -3,7 +3,6 @@
 use super::{adopting, ask, call};
 use crate::fixture::{World, code};
 use crate::steps::fixture::{result, running, spawn};
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::mailbox::PoisonChoice;
 use leasehold_core::record::bulk::BulkAction;
@@ -159,18 +158,6 @@ fn a_caught_deadlock_yields_nothing() {
     world.succeed(bob);
     world.land_all();
     assert_eq!([bob, backlog[1]].map(|id| world.public_state(id)), [Completed, Waiting]);
-}
-
-#[test]
-fn format_5_pauses_the_mailbox_rather_than_drop_the_message() {
-    let mut world = World::new();
-    world.format = Format::FIVE;
-    let id = world.send_call("ann", "pay", "pause");
-    world.take_call(id);
-    world.landed(id, ask("ann"));
-    world.reject(id, "deadlock");
-    world.land_all();
-    assert_eq!(world.mailbox_of("ann").poison(), Some(id));
 }
 
 #[test]

@@ -43,18 +43,38 @@ fn postgres() -> (Postgres, Configured) {
     (server, store)
 }
 
+type Log = Lines<BufReader<ChildStderr>>;
+
+/// Returns the next line of a log that has these words.
+async fn logged(log: &mut Log, words: &str) -> String {
+    loop {
+        let line = timeout(PATIENCE, log.next_line()).await.expect(words).unwrap().expect(words);
+        if line.contains(words) {
+            return line;
+        }
+    }
+}
+
 /// A node as a process.
 struct Member {
     child: Child,
     client: HttpClient,
     address: String,
-    log: Lines<BufReader<ChildStderr>>,
+    log: Log,
 }
 
 impl Member {
     async fn start(store: &Configured, label: &str) -> Self {
+        Self::listening(Self::spawn(store, label)).await
+    }
+
+    fn spawn(store: &Configured, label: &str) -> (Child, Log) {
         let mut child = store.with("CLUSTER__LABEL", label).command(&["serve", "--json"]).spawn().unwrap();
-        let mut log = BufReader::new(child.stderr.take().unwrap()).lines();
+        let log = BufReader::new(child.stderr.take().unwrap()).lines();
+        (child, log)
+    }
+
+    async fn listening((mut child, mut log): (Child, Log)) -> Self {
         let mut data = BufReader::new(child.stdout.take().unwrap()).lines();
         let Some(line) = timeout(PATIENCE, data.next_line()).await.unwrap().unwrap() else {
             panic!("{:?}", log.next_line().await)
@@ -64,14 +84,8 @@ impl Member {
         Self { child, client, address: told["cluster"].as_str().unwrap().to_owned(), log }
     }
 
-    /// Returns the next line of the log that has these words.
     async fn logged(&mut self, words: &str) -> String {
-        loop {
-            let line = timeout(PATIENCE, self.log.next_line()).await.expect(words).unwrap().expect(words);
-            if line.contains(words) {
-                return line;
-            }
-        }
+        logged(&mut self.log, words).await
     }
 
     async fn status(&self, path: &str) -> u16 {

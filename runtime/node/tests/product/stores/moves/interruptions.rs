@@ -74,7 +74,7 @@ async fn assert_closed(site: &Site, reason: &str) {
     serve.arg("serve").env_clear().envs(site.configured().variables).current_dir("/").kill_on_drop(true);
     let output = tokio::time::timeout(PATIENCE, serve.output()).await.unwrap().unwrap();
     let error = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.code() == Some(1) && error.contains("does not admit this one"), "{error}");
+    assert!(output.status.code() == Some(1) && error.contains(reason), "{error}");
 }
 
 /// Checks the target against the responses that the fixture has recorded for the source.
