@@ -100,7 +100,7 @@ impl EngineHandle {
         let partition = self.flow_home(spec.flow_id).index;
         let (shape, _) = spec.check(partition)?;
         let flow_id = spec.flow_id;
-        let mut digests = spec.digests();
+        let mut digests = spec.digests(self.env.format.in_force());
         let (flow_kind, namespace) = (spec.flow_kind.clone(), spec.namespace.clone());
         let parts = parts(spec, &shape);
         let last = parts.len() - 1;
