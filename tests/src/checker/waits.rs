@@ -30,6 +30,8 @@ struct Told {
     /// True from a claim until the execution suspends or ends. Its worker may open a suspension without an event.
     may_be_notifying: bool,
     delivered: Vec<(SignalKey, SignalEffect)>,
+    /// The signals that arrived while it was not suspended. Only their waitpoints can show that a wait was open.
+    while_notifying: Vec<(SignalKey, TimestampMs)>,
 }
 
 /// Checks everything that executions of a partition wait for.
@@ -141,6 +143,11 @@ async fn of_execution(
             continue;
         };
         of_waitpoint(waits, postponed, &waitpoint, ring, assumptions, report);
+        for (key, at) in told.while_notifying.iter().filter(|(key, _)| key.waitpoint_id == *waitpoint_id) {
+            report.ensure(was_active(&waitpoint, *at, assumptions), id, Rule::SignalHistory, || {
+                format!("{} was delivered at {at}, when no wait was open on {waitpoint:?}", key.signal_id)
+            });
+        }
         let here = told.delivered.iter().filter(|(key, _)| key.waitpoint_id == *waitpoint_id).count() as u64;
         report.ensure(here <= waitpoint.signal_count, id, Rule::SignalRecord, || {
             format!("{here} signals to {waitpoint_id} are told, {} are counted", waitpoint.signal_count)
@@ -152,6 +159,13 @@ async fn of_execution(
         format!("{counted} signals are told or kept, {} are counted", waits.signal_count)
     });
     signals(store, waits, told, &kept, report).await;
+}
+
+/// Returns true if a waitpoint belonged to an open suspension at the given time.
+fn was_active(waitpoint: &Waitpoint, at: TimestampMs, assumptions: Assumptions) -> bool {
+    let Some(activated_at) = waitpoint.activated_at else { return false };
+    let is_in_time = activated_at <= at && waitpoint.closed_at.is_none_or(|closed_at| at <= closed_at);
+    is_in_time || assumptions.clock_stepped_back
 }
 
 /// A waitpoint against its execution and its token.
@@ -263,7 +277,7 @@ fn told(contents: &Contents, report: &mut Report) -> BTreeMap<Uuid, Told> {
         let id = event.execution_id;
         // A trimmed log may begin within a suspension.
         let is_trimmed = contents.log_start.is_some();
-        let first = || Told { suspended: is_trimmed, may_be_notifying: is_trimmed, delivered: Vec::new() };
+        let first = || Told { suspended: is_trimmed, may_be_notifying: is_trimmed, ..Told::default() };
         let told = all.entry(id.uuid()).or_insert_with(first);
         for fact in &event.facts {
             match fact {
@@ -283,8 +297,12 @@ fn told(contents: &Contents, report: &mut Report) -> BTreeMap<Uuid, Told> {
                     report.ensure(is_open, id, Rule::SignalHistory, || {
                         format!("{signal_id} ({}) while it was not suspended", effect.as_str())
                     });
-                    told.suspended &= *effect != SignalEffect::ResumeConditionSatisfied;
+
                     let key = SignalKey { waitpoint_id: *waitpoint_id, signal_id: *signal_id };
+                    if !told.suspended {
+                        told.while_notifying.push((key, event.at));
+                    }
+                    told.suspended &= *effect != SignalEffect::ResumeConditionSatisfied;
                     told.delivered.push((key, *effect));
                 }
                 _ => {}

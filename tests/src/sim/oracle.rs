@@ -14,7 +14,9 @@ use leasehold_backend::{Backend, LoggedEvent, PAGE_MAX};
 use leasehold_contract::{CreateExecution, FenceTriple};
 use leasehold_core::event::{Fact, LeaseFact};
 use leasehold_core::ids::{ExecutionId, LeaseId, SuspensionId};
+use leasehold_core::log::Notice;
 use leasehold_core::partition::Partition;
+use leasehold_core::record::Execution;
 use leasehold_core::state::TerminalOutcome;
 use leasehold_core::time::TimestampMs;
 use leasehold_programs::{KnownWaitpoint, arguments::LASTING_KEY};
@@ -31,6 +33,8 @@ pub struct Oracle {
     promised: BTreeMap<LeaseId, TimestampMs>,
     released: BTreeMap<LeaseId, &'static str>,
     cancelled: BTreeSet<ExecutionId>,
+    /// The groups for which a cancel was sent. It may have taken effect even if its response was lost.
+    cancelled_groups: BTreeSet<String>,
     replayed: BTreeMap<ExecutionId, u32>,
     tokens: Vec<KnownWaitpoint>,
     /// Suspensions for which an idempotency key stands.
@@ -117,6 +121,7 @@ impl Oracle {
         }
         let mut opened = BTreeSet::new();
         let mut ended: BTreeMap<LeaseId, Vec<String>> = BTreeMap::new();
+        let mut ended_by_group = BTreeSet::new();
         let mut cancelled = BTreeSet::new();
         let mut of_first_attempts = BTreeSet::new();
         let mut replays: BTreeMap<ExecutionId, u32> = BTreeMap::new();
@@ -135,6 +140,9 @@ impl Oracle {
                         }
                         LeaseFact::Released { reason } => {
                             ended.entry(*lease_id).or_default().push(reason.clone());
+                            if event.notices.iter().any(is_cancel_by_group) {
+                                ended_by_group.insert(*lease_id);
+                            }
                         }
                         LeaseFact::Expired if !self.stepped_back => {
                             if let Some(until) = self.promised.get(lease_id).filter(|until| event.at < **until) {
@@ -184,9 +192,10 @@ impl Oracle {
             // by the deadline of a suspension nobody had heard of.
             // The failure of a task whose group is being cancelled gets the same response, and is stored as that cancel.
             let execution = self.claimed.get(lease).and_then(|(id, _)| executions.get(id));
-            let has_group = execution.is_some_and(|one| matches!(one.group(), Ok(Some(_))));
+            let is_group_cancel =
+                ended_by_group.contains(lease) && execution.is_some_and(|one| self.has_cancelled_group_of(one));
             let failed_otherwise = |reason: &String| {
-                matches!(&**reason, "max_reclaims_exceeded" | "suspend") || (has_group && reason == "cancelled")
+                matches!(&**reason, "max_reclaims_exceeded" | "suspend") || (is_group_cancel && reason == "cancelled")
             };
             let fits = |reason: &String| reason == how || (*how == "failed_terminal" && failed_otherwise(reason));
             if !ended.get(lease).is_some_and(|reasons| reasons.iter().any(fits)) {
@@ -204,6 +213,15 @@ impl Oracle {
         }
         found
     }
+
+    fn has_cancelled_group_of(&self, execution: &Execution) -> bool {
+        let group = execution.group().expect("the group can be read");
+        group.is_some_and(|(name, _)| self.cancelled_groups.contains(&name))
+    }
+}
+
+fn is_cancel_by_group(notice: &Notice) -> bool {
+    matches!(notice, Notice::CancelRequested { source, .. } if source == "group")
 }
 
 /// Returns the namespace and idempotency key of a create, if the key lasts throughout the program.

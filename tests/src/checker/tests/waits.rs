@@ -4,17 +4,19 @@ use super::broken_by;
 use super::workbench::{Workbench, alter, tell_twice};
 use crate::checker::waits::hides;
 use crate::checker::{Report, Rule};
+use leasehold_backend::prelude::*;
 use leasehold_core::command::{
     ClaimedExecution, CreateWaitpoint, DeliverSignal, ExpireSuspension, PendingWaitpoint, SeedWaitpointHmacSecret,
     Suspend,
 };
 use leasehold_core::decision::ChangeSet;
+use leasehold_core::event::{Event, Fact};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::{
     IssuedWaitpoint, Record, RecordKey, Requester, ResumePolicy, SuspensionReason, TimeoutBehavior, WaitKey,
     WaitRecord, Waitpoint,
 };
-use leasehold_core::suspension::{ResumeCondition, SignalMatcher, WaitpointBinding};
+use leasehold_core::suspension::{ResumeCondition, SignalEffect, SignalMatcher, WaitpointBinding};
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::{SecretHex, WaitpointToken};
 use std::sync::Arc;
@@ -189,6 +191,25 @@ broken_by! {
         let (id, to) = suspended(bench).await;
         let go = signal(bench, id, &to, "go");
         bench.run_but(go, tell_twice).await;
+    };
+    a_signal_to_a_running_execution_without_a_wait_is_found: SignalHistory, async |bench: &mut Workbench| {
+        bench.run(key()).await;
+        let held = bench.running().await;
+        let create = creation(bench, &held);
+        let PendingWaitpoint { waitpoint_id, hmac_token } = bench.run(create).await;
+        let to = IssuedWaitpoint { waitpoint_id, waitpoint_key: "b".into(), waitpoint_token: hmac_token };
+
+        // The engine only buffers this signal, but the log says that it was delivered.
+        let early = signal(bench, held.execution_id, &to, "go");
+        let delivered = Fact::SignalDelivered {
+            signal_id: early.signal_id,
+            waitpoint_id,
+            source_identity: early.source_identity.clone(),
+            effect: SignalEffect::ResumeConditionSatisfied,
+        };
+        let at = bench.backend.now().await.unwrap();
+        let event = Event { execution_id: held.execution_id, at, facts: vec![delivered] };
+        bench.run_but(early, |set| set.events.push(event.into())).await;
     };
 }
 

@@ -24,6 +24,7 @@ impl Oracle {
         match call {
             Call::DrainSiblingCancelGroup(flow, _) => self.flows.interfered(*flow),
             Call::ResolveDependency(args) => self.flows.interfered(args.flow_id),
+            Call::CancelGroup(args) => _ = self.cancelled_groups.insert(args.group.clone()),
             Call::Suspend(_, args) => {
                 return self.keyed.contains(&args.suspension_id) && now.since(args.now) < REPEATED_WITHIN_MS;
             }
