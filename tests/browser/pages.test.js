@@ -12,10 +12,15 @@ after(browser.stop);
 const LISTS = "executions tasks flows actors schedules approvals errors lanes workers limits bulk system access submit";
 const ALWAYS = { overview: "", ...Object.fromEntries(LISTS.split(" ").map((name) => [name, `/${name}`])) };
 
-/** Returns the faults of the open page at both widths. */
-async function atBothWidths(page, name) {
+// Colours and layout are independent, so only `cargo xtask browser pages.test.js` tries all four combinations.
+const SIZES = process.env.LEASEHOLD_TEST_FULL_SIZE
+  ? { light: [DESK, PHONE], dark: [DESK, PHONE] }
+  : { light: [DESK], dark: [PHONE] };
+
+/** Returns the faults of the open page at the given sizes. */
+async function faultsAt(page, name, sizes = [DESK, PHONE]) {
   const faults = [];
-  for (const size of [DESK, PHONE]) {
+  for (const size of sizes) {
     await page.setViewportSize(size);
     const found = await inspect(page, join(process.env.PICTURES, `${name}-${size.width}.png`));
     faults.push(...found.map((fault) => `${name} at ${size.width} px: ${fault}`));
@@ -37,7 +42,7 @@ async function show(t, { url }, store, pages) {
       assert.equal((await page.goto(base + path)).status(), 200, base + path);
       if (name === "executions" && store === "full") await page.getByRole("checkbox").nth(1).check();
       if (name === "flows") await page.locator(".switch summary").click();
-      faults.push(...(await atBothWidths(page, `${name}-${store}-${colorScheme}`)));
+      faults.push(...(await faultsAt(page, `${name}-${store}-${colorScheme}`, SIZES[colorScheme])));
     }
     // A live page would go on asking.
     await page.goto("about:blank");
@@ -78,7 +83,7 @@ test("the login has no fault", async (t) => {
     const page = await tab(t, browser, { colorScheme });
     await page.goto(`${url}/ui`);
     await page.locator("input[type=password]").waitFor();
-    assert.deepEqual(await atBothWidths(page, `login-${colorScheme}`), []);
+    assert.deepEqual(await faultsAt(page, `login-${colorScheme}`), []);
   }
 });
 
@@ -88,5 +93,5 @@ test("a program's own application serves the pages under its prefix", async (t) 
   await page.goto(base);
   await page.getByRole("link", { name: "Executions" }).first().click();
   await page.waitForURL(`${base}/executions*`);
-  assert.deepEqual(await atBothWidths(page, "embedded"), []);
+  assert.deepEqual(await faultsAt(page, "embedded"), []);
 });

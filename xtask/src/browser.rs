@@ -17,7 +17,7 @@ const USAGE: &str = "browser [--programs FOLDER] [readme | FILE]";
 /// The folder of the tests.
 pub const FOLDER: &str = "tests/browser";
 
-/// Installs Chromium and the tools. Runs all tests or one file, or renews the picture of the README.
+/// Installs Chromium and the tools. Runs all tests, or one file at its full size, or renews the picture of the README.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let words: Vec<_> = args.iter().map(String::as_str).collect();
     let (programs, part) = match words.as_slice() {
@@ -41,7 +41,12 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     if part.is_empty() {
         steps.push(Step::new("linter", || shown(&mut tools.command(FOLDER, "npm run lint"))));
     }
-    steps.push(Step::new("Chromium", || with_chromium(workspace, &mut tools.command(FOLDER, &line))));
+
+    let mut tests = tools.command(FOLDER, &line);
+    if !part.is_empty() {
+        tests.env("LEASEHOLD_TEST_FULL_SIZE", "1");
+    }
+    steps.push(Step::new("Chromium", move || with_chromium(workspace, &mut tests)));
     steps::run("browser", steps, OnFailure::Stop)
 }
 

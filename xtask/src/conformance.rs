@@ -14,7 +14,9 @@ mod listing;
 pub mod page;
 mod records;
 mod report;
+mod sample;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -24,15 +26,10 @@ use crate::failure::{During, Failure, Outcome};
 use crate::services;
 use crate::workspace::{Workspace, execute, output, quietly};
 
+use records::Records;
 use report::Report;
 
 const DIRECTORY_VARIABLE: &str = "LEASEHOLD_CONFORMANCE_DIR";
-
-/// The targets that `cargo xtask test --all` leaves out.
-///
-/// Redis and Valkey Cluster run the same code as Valkey, and HTTP has the key of `root` too.
-/// The simulation and the round of `cluster` forward commands too.
-const NIGHTLY: &[&str] = &["redis", "valkey_cluster", "root", "forwarded"];
 
 /// One conformance case on one target.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,31 +57,45 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     workspace.services().start()?;
     clear_records(workspace)?;
     // A failed case has no record: the report names it, so it is printed before the failure.
-    let tests = execute(cases(workspace, &[]).stdout(std::io::stderr()));
-    let report = report(workspace, &[])?;
+    let tests = execute(cases(workspace).stdout(std::io::stderr()));
+    let listed = list(workspace)?.into_keys().collect();
+    let report = Report::new(&listed, &records::read(&directory(workspace))?, &codes::read(workspace.root())?);
     report.print(json);
     tests.and(report.verdict())?;
     if write { page::write(workspace, &[]) } else { Ok(()) }
 }
 
-/// Runs the cases on memory, SQLite, PostgreSQL, Valkey and HTTP, and checks their report.
-pub fn prove(workspace: &Workspace) -> Outcome {
-    workspace.services().start()?;
+/// Runs all cases on the memory store and checks their report. Then runs the [`sample`] on the other targets.
+pub fn run_sample(workspace: &Workspace) -> Outcome {
+    let tests = list(workspace)?;
+    let run_only = |chosen: &BTreeSet<Case>| -> Outcome<Records> {
+        quietly(cases(workspace).arg("--exact").args(chosen.iter().map(|case| &tests[case])))?;
+        records::read(&directory(workspace))
+    };
     clear_records(workspace)?;
-    quietly(&mut cases(workspace, NIGHTLY))?;
-    report(workspace, NIGHTLY)?.verdict()
+
+    let (on_memory, elsewhere) = tests.keys().cloned().partition(|case| case.target == sample::MEMORY);
+    let passed = run_only(&on_memory)?;
+    Report::new(&on_memory, &passed, &codes::read(workspace.root())?).verdict()?;
+
+    workspace.services().start()?;
+    let chosen = sample::choose(&elsewhere, &passed)?;
+    let passed = run_only(&chosen)?;
+    match chosen.iter().find(|case| !passed.contains_key(case)) {
+        Some(skipped) => Err(Failure::new(format!("the conformance test {} did not run", tests[skipped]))),
+        None => Ok(()),
+    }
 }
 
-fn report(workspace: &Workspace, skipped: &[&str]) -> Outcome<Report> {
-    let listed = listing::parse(&output(cases(workspace, skipped).arg("--list"))?)?;
-    Ok(Report::new(&listed, &records::read(&directory(workspace))?, &codes::read(workspace.root())?))
+/// Returns the name of each case's test.
+fn list(workspace: &Workspace) -> Outcome<BTreeMap<Case, String>> {
+    listing::parse(&output(cases(workspace).arg("--list"))?)
 }
 
 /// Selects the whole workspace, as the other tests do. Another selection unifies features differently and builds anew.
-fn cases(workspace: &Workspace, skipped: &[&str]) -> Command {
+fn cases(workspace: &Workspace) -> Command {
     let mut command =
         workspace.cargo(&["test", "--quiet", "--workspace", "--test", "conformance", "--", "--format=terse"]);
-    command.args(skipped.iter().map(|target| format!("--skip=::{target}")));
     command.env(DIRECTORY_VARIABLE, directory(workspace));
     command
 }

@@ -114,16 +114,23 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         tests.env("LEASEHOLD_TEST_WEED", conda::install(workspace, "seaweedfs", &["seaweedfs=4.18"])?.join("bin/weed"));
         steps.push(Step::new("s3", move || execute(&mut tests)));
     }
+
+    // A part that is named runs at its full size.
+    let runner = |line| {
+        let mut command = tools.command("", line);
+        command.args(part.is_empty().then_some("--sample"));
+        command
+    };
     if let Some(args) = scenarios {
-        let mut runner = tools.command("", "sdks");
+        let mut runner = runner("sdks");
         steps.push(Step::new("scenarios", move || execute(runner.args(args))));
     }
     if let ["matrix", args @ ..] | args @ [] = part {
-        let mut runner = tools.command("", if part.is_empty() { "sdks matrix --sample" } else { "sdks matrix" });
+        let mut runner = runner("sdks matrix");
         steps.push(Step::new("matrix", move || execute(runner.args(args))));
     }
     if let ["programs", args @ ..] | args @ [] = part {
-        let mut runner = tools.command("", "sdks programs");
+        let mut runner = runner("sdks programs");
         steps.push(Step::new("programs", move || execute(runner.args(args))));
     }
     steps::run("sdks", steps, OnFailure::GoOn)

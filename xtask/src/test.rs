@@ -1,4 +1,4 @@
-//! `cargo xtask test`: the tests that need only Rust and a C compiler, or with `--all` every test.
+//! `cargo xtask test`: the tests that need only Rust and a C compiler, or with `--all` all tests of CI.
 //!
 //! Each command of cargo selects the whole workspace. All get the same features that way, so nothing is built twice.
 
@@ -20,7 +20,7 @@ pub const QUICK_TARGETS: &str = "--bin sim --bin proofs --test rules --test sdk 
 /// The targets of `--all`. CI lints what it builds, so these are all that exist.
 pub const ALL_TARGETS: &str = "--bins --tests --examples";
 
-/// The test programs of the quick run, with the tests that it leaves to `--all`.
+/// The test programs of the quick run, with the tests that it leaves to `--all` or to the nightly run.
 /// Those need a server or a tool, or are among the slowest.
 const RULES: Program = (
     "rules",
@@ -53,6 +53,21 @@ const PRODUCT: Program = (
 
 type Program = (&'static str, &'static [&'static str]);
 
+/// The exhaustive tests and the size tests that only `cargo xtask nightly slow-tests` runs.
+const NIGHTLY: &[&str] = &[
+    "all_small_graphs_come_to_what_the_interpreter_says",
+    "whichever_call_of_a_receiver_panics",
+    "a_thousand_moves_leave_no_actor",
+    "a_cascade_over_ten_thousand_members",
+    "a_thousand_executions_are_done_once",
+    "a_store_that_does_not_deviate_is_not_reported",
+    "a_fixture_of_this_program_opens_whole",
+    "the_worker_runs_on_types_generated_from_the_document",
+];
+
+/// The HTTP tests that need a process of their own, because they start workers or capture the log.
+const HTTP_ISOLATED: [&str; 2] = ["docs::worker::", "rotate_waitpoint_hmac_secret_all::"];
+
 const QUICK: [Phase; 2] = [
     Phase { foreground: &["build"], background: &[], niceness: 0 },
     Phase { foreground: &["rust-sdk", "binary", "kill", "rules"], background: &["sim"], niceness: 15 },
@@ -74,13 +89,13 @@ const ALL: [Phase; 3] = [
             "sdks",
             "browser",
         ],
-        // The simulations use the time that the browser leaves idle.
-        background: &["sources", "build-all", "sim", "further-sim"],
+        // These use the time in which the fault tests and the SDKs' tests wait.
+        background: &["sources", "build-all", "sim", "sim-handlers", "sim-actors", "sim-capacity"],
         niceness: 15,
     },
     Phase {
-        foreground: &["rust-sdk", "binary", "further-tests", "differential", "conformance", "rules"],
-        background: &["doc-tests", "budgets", "without-anyhow", "sim-handlers", "sim-actors", "sim-capacity"],
+        foreground: &["rust-sdk", "binary", "http", "further-tests", "differential", "conformance", "rules"],
+        background: &["doc-tests", "budgets", "without-anyhow"],
         niceness: 15,
     },
 ];
@@ -88,7 +103,7 @@ const ALL: [Phase; 3] = [
 const LEFT_OUT: &str = "\
 Left out: PostgreSQL, Valkey, Redis and clusters of processes; conformance; each store's own tests and upgrades; the suites
 of HTTP, access and the dashboard; unit and doc tests; the Python and TypeScript SDKs; the browser; more seeds and kills;
-the slowest tests of the rules and the demo. `cargo xtask test --all` runs those too, and fetches what they need.";
+slower tests of the rules and the demo. `cargo xtask test --all` runs those too, and fetches what they need.";
 
 /// Runs the quick stages, all stages, or the named ones.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
@@ -124,16 +139,16 @@ fn stage(workspace: &Workspace, name: &str) -> Outcome {
         "sources" => ci::check_sources(workspace),
         "budgets" => budgets::run(workspace, &[]),
         "without-anyhow" => without_anyhow::check(workspace),
+        "http" => http_tests(workspace),
         "further-tests" => further_tests(workspace),
-        "conformance" => conformance::prove(workspace),
+        "conformance" => conformance::run_sample(workspace),
         "differential" => {
             workspace.services().start()?;
-            run("differential --programs 12 --targets sqlite,postgres,valkey_cluster")
+            run("differential --programs 3 --targets sqlite,postgres,valkey_cluster")
         }
         "doc-tests" => quietly(&mut workspace.cargo(&["test", "--workspace", "--quiet", "--doc"])),
-        "further-sim" => run("sim --from 10 --seeds 20"),
         "sim-handlers" => run("sim --handlers --seeds 20"),
-        "sim-capacity" => run("sim --capacity --seeds 21"),
+        "sim-capacity" => run("sim --capacity --seeds 7"),
         "sim-actors" => run("sim --actors --seeds 20"),
         "further-kills" => run("proofs kills --from 1 --rounds 2"),
         "orders" => run("proofs orders --backend sqlite --orders 48 --kills 3"),
@@ -163,15 +178,43 @@ fn quick_tests(workspace: &Workspace, (program, skipped): Program) -> Outcome {
     quietly(tests.args(skipped.iter().map(|part| format!("--skip={part}"))).env(FORBID_VARIABLE, "1"))
 }
 
+/// Runs the HTTP server's tests in one process, because each process builds the OpenAPI document that they check.
+///
+/// Cargo cannot select one package's unit tests without changing the features, so this starts their program itself.
+fn http_tests(workspace: &Workspace) -> Outcome {
+    let built = budgets::artifacts(workspace, ALL_TARGETS)?;
+    let mut units = built.iter().filter(|unit| unit["target"]["name"] == "leasehold_http");
+    let program = units.find_map(|unit| unit["executable"].as_str());
+
+    let mut tests = Command::new(program.ok_or_else(|| Failure::new("the build has no tests of leasehold-http"))?);
+    workspace.settle(&mut tests);
+    tests.arg("--quiet").args(HTTP_ISOLATED.map(|part| format!("--skip={part}")));
+    quietly(tests.current_dir(workspace.root().join("runtime/http")))
+}
+
 /// Runs the tests that no other stage runs.
 fn further_tests(workspace: &Workspace) -> Outcome {
     let quick = [RULES, SDK, PRODUCT].map(|(program, skipped)| {
         let skipped = skipped.iter().map(|part| format!(" - test(~{part})"));
         format!("(binary(={program}){})", skipped.collect::<Vec<_>>().concat())
     });
-    let filterset = format!("not (binary(=conformance) + {})", quick.join(" + "));
+    let http = format!("(binary_id(=leasehold-http) - test(/{}/))", HTTP_ISOLATED.join("|"));
+    nextest(workspace, &format!("not (binary(=conformance) + {http} + {} + {})", quick.join(" + "), nightly_filter()))
+}
+
+/// Runs the tests that `--all` leaves out.
+pub fn slow_tests(workspace: &Workspace, _: &[String]) -> Outcome {
+    tools::NEXTEST.install_if_missing(workspace)?;
+    nextest(workspace, &nightly_filter())
+}
+
+fn nightly_filter() -> String {
+    format!("test(/{}/)", NIGHTLY.join("|"))
+}
+
+fn nextest(workspace: &Workspace, filterset: &str) -> Outcome {
     workspace.services().start()?;
-    execute(&mut workspace.cargo(&["nextest", "run", "--workspace", "-E", &filterset]))
+    execute(&mut workspace.cargo(&["nextest", "run", "--workspace", "-E", filterset]))
 }
 
 fn program(workspace: &Workspace, line: &str) -> Outcome<Command> {

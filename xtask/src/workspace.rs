@@ -14,6 +14,9 @@ use crate::services::Lent;
 /// The profiles that a command can be asked for. Each is the name of its flag and of its folder.
 const PROFILES: [&str; 3] = ["debug", "release", "dist"];
 
+/// Keeps a message readable if a command lists thousands of tests.
+const SHOWN_ARGS_MAX: usize = 30;
+
 /// Returns the arguments of cargo that build targets such as `--bin sim`.
 ///
 /// Cargo unites the features of what is selected, and adds those of the tests' dependencies only if a test is.
@@ -184,7 +187,8 @@ pub fn show(command: &Command) -> String {
     let program = Path::new(command.get_program());
     let name = program.file_name().unwrap_or(command.get_program());
     std::iter::once(name)
-        .chain(command.get_args())
+        .chain(command.get_args().take(SHOWN_ARGS_MAX))
+        .chain((command.get_args().len() > SHOWN_ARGS_MAX).then_some(OsStr::new("...")))
         .map(|word| word.to_string_lossy().into_owned())
         .collect::<Vec<_>>()
         .join(" ")

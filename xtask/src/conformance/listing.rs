@@ -1,20 +1,20 @@
 //! Reads the list that the program of the conformance tests prints.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use super::Case;
 use crate::failure::{Failure, Outcome};
 
-/// Reads the cases out of the answer to `--list --format=terse`.
+/// Reads the cases, and the names of their tests, from the output of `--list --format=terse`.
 ///
 /// An ignored test is listed like any other; as it leaves no record it counts as skipped.
-pub fn parse(list: &str) -> Outcome<BTreeSet<Case>> {
+pub fn parse(list: &str) -> Outcome<BTreeMap<Case, String>> {
     if list.trim().is_empty() {
         return Err(Failure::new("the conformance tests list no cases"));
     }
-    let mut cases = BTreeSet::new();
+    let mut cases = BTreeMap::new();
     for test in list.lines().map(|line| line.trim_end_matches(": test")) {
-        if !cases.insert(case(test)?) {
+        if cases.insert(case(test)?, test.to_owned()).is_some() {
             return Err(Failure::new(format!(
                 "conformance test `{test}` has target, operation and case of another test"
             )));
@@ -45,7 +45,7 @@ mod tests {
             target: "sqlite".into(),
             name: "stale_fence_is_refused".into(),
         };
-        assert_eq!(parse(list), Ok(BTreeSet::from([expected])));
+        assert_eq!(parse(list), Ok(BTreeMap::from([(expected, list.replace(": test\n", ""))])));
     }
 
     #[test]

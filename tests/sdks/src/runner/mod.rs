@@ -56,6 +56,9 @@ pub struct Options {
     /// The source tree of an earlier release. Runs only the cases that mix its workers with ours.
     #[arg(long, global = true)]
     older: Option<PathBuf>,
+    /// Runs a fixed sample of the scenarios, the matrix or the random programs, as CI does.
+    #[arg(long, global = true, conflicts_with = "older")]
+    sample: bool,
     /// The scenarios that run at once.
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u16).range(1..))]
     jobs: u16,
@@ -95,12 +98,20 @@ fn cases<'a>(scenarios: &'a [Scenario], options: &Options) -> Vec<Case<'a>> {
     }
 
     let mut cases = Vec::new();
-    for &first in &drivers {
-        for scenario in scenarios {
+    for (position, &first) in drivers.iter().enumerate() {
+        let others = [&drivers[position + 1..], &drivers[..position]].concat();
+        // In the sample, each driver starts and finishes each mixed scenario once, and the pairs vary between scenarios.
+        let pairs = if options.sample { 1 } else { others.len() };
+        let mut partners = others.iter().cycle();
+
+        // Python's two drivers share one SDK, and `asyncio` runs every scenario on it.
+        let is_sampled = options.sample && first.language == Language::Python;
+
+        for (index, scenario) in scenarios.iter().enumerate() {
             if scenario.is_mixed() {
-                let others = drivers.iter().filter(|second| **second != first);
-                cases.extend(others.map(|&second| Case { scenario, drivers: vec![first, second] }));
-            } else {
+                let seconds = partners.by_ref().take(pairs);
+                cases.extend(seconds.map(|&second| Case { scenario, drivers: vec![first, second] }));
+            } else if !is_sampled || index.is_multiple_of(3) {
                 cases.push(Case { scenario, drivers: vec![first] });
             }
         }

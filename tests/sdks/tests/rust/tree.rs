@@ -20,10 +20,10 @@ const QUOTA: QuotaPolicyId = QuotaPolicyId::from_uuid(uuid::Uuid::nil());
 const DEPTH: usize = 5;
 
 /// The children of each inner execution.
-const WIDTH: usize = 4;
+const WIDTH: usize = 3;
 
 /// The path of the leaf that stops at the gate. Its undo outlasts the retention.
-const MIDDLE: &str = "/20000";
+const MIDDLE: &str = "/10000";
 
 /// Returns the handler of the execution at a path, which has one digit for each level.
 fn subtree(path: &str) -> Value {

@@ -33,7 +33,8 @@ async fn difference(wrap: fn(Arc<dyn Backend>) -> Arc<dyn Backend>) -> Option<Di
 
 #[tokio::test]
 async fn the_same_seed_gives_the_same_program_and_transcript() {
-    for seed in 0..PROGRAMS {
+    // `a_store_that_does_not_deviate_is_not_reported` compares two runs of all the programs.
+    for seed in 0..2 {
         assert_eq!(Program::new(seed), Program::new(seed));
         assert_ne!(Program::new(seed).steps, Program::new(seed + 1).steps);
         let (one, two) = (on_memory(seed).await, on_memory(seed).await);

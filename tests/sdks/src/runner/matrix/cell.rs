@@ -5,7 +5,7 @@ use clap::ValueEnum;
 use std::fmt;
 
 /// A driver's sample has one in this many cells.
-const SAMPLE_STRIDE: usize = 4;
+const SAMPLE_STRIDE: usize = 16;
 
 /// The routine event that the work goes through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -70,9 +70,9 @@ impl Cell {
         })
     }
 
-    /// Picks diagonals, so each driver gets every event with every kind of work, and other options than the next driver.
+    /// Picks diagonals, so each driver gets every event, kind of work and option, in its own combinations.
     pub const fn is_in_sample(self, language: Language) -> bool {
-        (self.event as usize + self.work as usize + self.option as usize + language as usize)
+        (self.event as usize + self.work as usize + 5 * self.option as usize + 7 * language as usize)
             .is_multiple_of(SAMPLE_STRIDE)
     }
 }

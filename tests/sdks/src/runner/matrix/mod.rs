@@ -21,9 +21,6 @@ const REAL_TIME_JOBS: usize = 5;
 /// The choices of `sdks matrix`.
 #[derive(Debug, clap::Args)]
 pub struct Selection {
-    /// Runs a fixed sample of the cells, with every event on every driver, and all real-time cases.
-    #[arg(long)]
-    sample: bool,
     /// Prints the selected cells and the table of exceptions, and runs nothing.
     #[arg(long)]
     list: bool,
@@ -49,11 +46,15 @@ pub async fn matrix(options: Options, selection: Selection) -> Verdict {
         let mut drivers = vec![language.into()];
         drivers.extend(is_mixed.then_some(Driver::older(language)));
         for (cell, scenario) in &scenarios {
-            if !exceptions::omits(*cell) && (!selection.sample || cell.is_in_sample(language)) {
+            if !exceptions::omits(*cell) && (!options.sample || cell.is_in_sample(language)) {
                 cells.push(Case { scenario, drivers: drivers.clone() });
             }
         }
-        let cases = real_time::CASES.iter().filter(|(name, _)| !is_mixed && is_selected(name, &selection.filters));
+
+        // The sample gives each driver every second real-time case.
+        let stride = if options.sample { 2 } else { 1 };
+        let cases = real_time::CASES.iter().skip(language as usize % stride).step_by(stride);
+        let cases = cases.filter(|(name, _)| !is_mixed && is_selected(name, &selection.filters));
         real_time.extend(cases.map(|&(name, case)| (format!("{}: {name}", language.name()), case, language)));
     }
     if cells.is_empty() && real_time.is_empty() {

@@ -12,7 +12,6 @@ use courier::Courier;
 use futures::stream::{self, StreamExt};
 use site::Site;
 use std::collections::BTreeMap;
-use std::ops::Range;
 use tokio::time::Instant;
 use trial::Trial;
 
@@ -26,7 +25,7 @@ const FAULTS: [&str; 11] = [
 /// The choices of `sdks programs`.
 #[derive(Debug, clap::Args)]
 pub struct Plan {
-    /// The programs for each driver.
+    /// The programs for each driver. With `--sample`, the drivers share them.
     #[arg(long, default_value_t = 150)]
     count: u64,
     /// The seed of the first program. The others follow it.
@@ -49,6 +48,7 @@ pub struct Plan {
 /// The counts of one driver's programs.
 #[derive(Default)]
 struct Tally {
+    passed: u64,
     failed: u64,
     violations: BTreeMap<&'static str, u64>,
     seen: BTreeMap<&'static str, u64>,
@@ -59,37 +59,49 @@ pub async fn programs(options: Options, plan: Plan) -> Verdict {
     let end = plan.first.checked_add(plan.count).ok_or("--first is too large")?;
     let split = plan.first + plan.count.checked_sub(plan.on_cluster).ok_or("--on-cluster exceeds --count")?;
     let mut faults = Vec::new();
-    for &language in &options.driver {
+    let mut seen_by_any = BTreeMap::new();
+    let stride = if options.sample { options.driver.len() } else { 1 };
+
+    for (position, &language) in options.driver.iter().enumerate() {
         let (begun, name, mut tally) = (Instant::now(), language.name(), Tally::default());
         for (numbers, is_cluster) in [(plan.first..split, false), (split..end, true)] {
+            let numbers: Vec<_> = numbers.skip(position % stride).step_by(stride).collect();
             if !numbers.is_empty() {
                 run(&options, &plan, (language, is_cluster), numbers, &mut tally).await?;
             }
         }
-        let Tally { failed, violations, seen } = tally;
-        println!(
-            "{name}: {} programs hold, {failed} fail, in {:.0?}\n  {seen:?}",
-            plan.count - failed,
-            begun.elapsed()
-        );
+
+        let Tally { passed, failed, violations, seen } = tally;
+        println!("{name}: {passed} programs hold, {failed} fail, in {:.0?}\n  {seen:?}", begun.elapsed());
         if failed > 0 {
             faults.push(format!("{name}: {violations:?}"));
         }
-        let of_handlers = KINDS.into_iter().chain(FAULTS).filter(|kind| !(plan.released && NEW_KINDS.contains(kind)));
-        let of_errands = errands::KINDS.into_iter().chain(errands::kinds_of_sizes()).filter(|_| !plan.released);
-        let missing: Vec<_> = of_handlers.chain(of_errands).filter(|kind| !seen.contains_key(kind)).collect();
-        if !missing.is_empty() && plan.repeat.is_none() {
-            faults.push(format!("{name}: these never occurred: {missing:?}"));
+        if !options.sample {
+            faults.extend(check_coverage(&plan, name, &seen).err());
         }
+        seen_by_any.extend(seen);
     }
+
+    faults.extend(check_coverage(&plan, "all drivers", &seen_by_any).err());
     if faults.is_empty() { Ok(()) } else { Err(faults.join("\n")) }
+}
+
+/// Fails if a kind of line, fault or errand never occurred.
+fn check_coverage(plan: &Plan, drivers: &str, seen: &BTreeMap<&'static str, u64>) -> Verdict {
+    let of_handlers = KINDS.into_iter().chain(FAULTS).filter(|kind| !(plan.released && NEW_KINDS.contains(kind)));
+    let of_errands = errands::KINDS.into_iter().chain(errands::kinds_of_sizes()).filter(|_| !plan.released);
+    let missing: Vec<_> = of_handlers.chain(of_errands).filter(|kind| !seen.contains_key(kind)).collect();
+    if missing.is_empty() || plan.repeat.is_some() {
+        return Ok(());
+    }
+    Err(format!("{drivers}: these never occurred: {missing:?}"))
 }
 
 async fn run(
     options: &Options,
     plan: &Plan,
     (language, is_cluster): (Language, bool),
-    numbers: Range<u64>,
+    numbers: Vec<u64>,
     tally: &mut Tally,
 ) -> Verdict {
     let site = &Site::start(options, language, is_cluster, plan).await?;
@@ -128,6 +140,7 @@ async fn run(
     });
     let mut trials = trials.buffer_unordered(plan.jobs.into());
     while let Some(findings) = trials.next().await {
+        tally.passed += u64::from(findings.violations.is_empty());
         tally.failed += u64::from(!findings.violations.is_empty());
         findings.violations.into_keys().for_each(|kind| *tally.violations.entry(kind).or_default() += 1);
         findings.seen.into_iter().for_each(|kind| *tally.seen.entry(kind).or_default() += 1);
