@@ -144,7 +144,7 @@ fn stage(workspace: &Workspace, name: &str) -> Outcome {
         "conformance" => conformance::run_sample(workspace),
         "differential" => {
             workspace.services().start()?;
-            run("differential --programs 3 --targets sqlite,postgres,valkey_cluster")
+            run("differential --programs 12 --targets sqlite,postgres,valkey_cluster")
         }
         "doc-tests" => quietly(&mut workspace.cargo(&["test", "--workspace", "--quiet", "--doc"])),
         "sim-handlers" => run("sim --handlers --seeds 20"),
