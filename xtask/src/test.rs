@@ -156,8 +156,10 @@ fn stage(workspace: &Workspace, name: &str) -> Outcome {
         "wallets" => run("proofs wallets --backend sqlite --wallets 20 --transfers 200 --faults 4 --partitions 16"),
         "killed-postgres" => run("proofs faults --rounds 1 --seed 0 --only store-killed-on-postgres"),
         "stalled-postgres" => run("proofs faults --overload --only reads-over-a-stall"),
-        "cluster" => run("proofs cluster --backend postgres,redis,valkey-cluster --minutes 0 --partitions 16 \
-                          --lease-ms 3000 --rate 10"),
+        // One store at a time, because nine unoptimised nodes can starve each other past the limit for a takeover.
+        "cluster" => ["postgres", "redis", "valkey-cluster"].iter().try_for_each(|store| {
+            run(&format!("proofs cluster --backend {store} --minutes 0 --partitions 16 --lease-ms 3000 --rate 10"))
+        }),
         "sdks" => sdks::run(workspace, &built),
         "browser" => browser::run(workspace, &built),
         _ => Err(Failure::new(format!("no stage is named `{name}`"))),
