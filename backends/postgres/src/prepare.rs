@@ -110,8 +110,9 @@ pub(crate) async fn apply(
 fn not_allowed(error: StoreError, schema: &str) -> StoreError {
     match error {
         StoreError::Permanent { message } => StoreError::refused(format!(
-            "The schema {schema} cannot be set up: {message}. Let the role create it (CREATE on the database), or \
-             create it beforehand and make the role its owner."
+            "The schema {schema} cannot be set up or upgraded: {message}. To upgrade a store, run `leasehold migrate` \
+             with a role that owns the schema and its tables. For a new store, let the role create the schema (CREATE \
+             on the database), or create it beforehand and make the role its owner."
         )),
         other => other,
     }

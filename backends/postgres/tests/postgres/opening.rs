@@ -217,6 +217,7 @@ async fn a_role_that_may_not_create_a_schema_is_told_how_to_mend_it() {
     let store = PostgresBackend::open(options).await.unwrap();
     let message = refusal(store.prepare(&PartitionConfig::default()).await);
     assert!(message.contains("CREATE on the database"), "{message}");
+    assert!(message.contains("`leasehold migrate` with a role that owns the schema"), "{message}");
 }
 
 #[tokio::test]
