@@ -136,6 +136,24 @@ def test_four_requests_overlap_and_an_outage_fails_the_waiting_submits_unsent(mo
     assert [type(result) for result in results] == [OutcomeUnknown] * 2000 + [Unreachable] * 2000
 
 
+def test_unconfirmed_submits_do_not_fail_those_that_wait_behind_them(mock_server, pauses):
+    together = threading.Barrier(4)
+    seen = set()
+
+    def respond(_, body):
+        numbers = payloads(body)
+        if numbers[0] >= 2000:
+            return 200, list(map(created, numbers))
+        if numbers[0] not in seen:
+            seen.add(numbers[0])
+            together.wait(PATIENCE)
+        return 503, {"code": "outcome_unknown", "error": "the store is silent"}
+
+    results = burst(mock_server(respond), 2500, lambda client, number: client.submit("t", number))
+    assert [type(result) for result in results[:2000]] == [OutcomeUnknown] * 2000
+    assert [result.id for result in results[2000:]] == list(map(str, range(2000, 2500)))
+
+
 def test_a_long_retry_after_does_not_hold_a_report(leasehold, mock_server, pauses):
     refusals = [(429, b"", {"Retry-After": "25"})]
     reported = threading.Event()
@@ -161,6 +179,28 @@ def test_a_refused_message_after_a_lost_response_has_an_unknown_outcome(mock_ser
     url = mock_server(lambda *_: replies.pop() if replies else (200, {"items": [{"error": BUSY}] * 2}))
     results = burst(url, 2, lambda client, n: client.actor("log", keys[n]).tell("add", n))
     assert [type(result) for result in results] == [OutcomeUnknown] * 2
+
+
+@pytest.mark.parametrize("code", ["outcome_unknown", "transport", "timeout"])
+def test_a_write_that_the_server_cannot_confirm_is_treated_as_a_lost_response(mock_server, pauses, code):
+    unconfirmed = 503, {"code": code, "error": "broken pipe"}
+    replies = [(200, created(7)), unconfirmed]
+    client = Client(mock_server(lambda *_: replies.pop() if replies else unconfirmed))
+    assert client.submit("t", idempotency_key="k").id == "7"
+    with pytest.raises(OutcomeUnknown, match="broken pipe"):
+        client.submit("t", idempotency_key="k")
+
+    # A call that is not safe to repeat is sent once.
+    replies += [(200, {}), unconfirmed]
+    with pytest.raises(OutcomeUnknown, match="broken pipe"):
+        client.execution("e").replay()
+    assert len(replies) == 1
+
+
+def test_a_message_that_the_server_cannot_confirm_has_an_unknown_outcome(mock_server, pauses):
+    url = mock_server(lambda *_: (200, {"items": [{"error": {"status": 503, "code": "outcome_unknown"}}]}))
+    with pytest.raises(OutcomeUnknown):
+        Client(url).actor("log", "k").tell("add", 1)
 
 
 def test_a_refused_retry_of_an_unconfirmed_item_has_an_unknown_outcome(mock_server, pauses):

@@ -13,7 +13,7 @@ from itertools import groupby
 from ._io import Event
 from ._overload import OVERLOAD_MAX, is_busy, send_batch
 from ._placement import Placement
-from ._transport import Transport, is_outage
+from ._transport import Transport, is_outage, is_unconfirmed
 from ._values import Json
 from .errors import LeaseholdError, OutcomeUnknown, Refused, Unreachable
 
@@ -94,7 +94,8 @@ class Outbox:
                     elif work:
                         await io.shield(self._send(work))
                 if isinstance(create.answer, Exception):
-                    raise _after_unknown(create.answer) if create.may_be_stored else create.answer
+                    may_be_stored = create.may_be_stored or is_unconfirmed(create.answer)
+                    raise _after_unknown(create.answer) if may_be_stored else create.answer
                 answers.append(create.answer)
         except BaseException:
             with self._lock:
@@ -299,14 +300,9 @@ async def _post_wanted(post: _Post, batch: list[Create]) -> list[Json | Leasehol
     return list(results.values())
 
 
-def is_unconfirmed(answer: object) -> bool:
-    """Returns true if the server itself does not know whether a write has taken effect."""
-    return isinstance(answer, Refused) and answer.code in ("outcome_unknown", "transport", "timeout")
-
-
 def _after_unknown(error: Exception) -> Exception:
     """After an unknown outcome, a temporary refusal no longer proves that the create is not stored."""
-    if isinstance(error, Refused | Unreachable) and is_outage(error) and not is_unconfirmed(error):
+    if isinstance(error, Refused | Unreachable) and is_outage(error):
         return OutcomeUnknown(f"{_UNCONFIRMED} ({error})")
     return error
 
@@ -322,8 +318,8 @@ def _keys(batch: list[Create]) -> set[Hashable]:
 
 
 def _is_server_down(answer: object) -> bool:
-    """A full mailbox or a moving partition does not count, because other creates may succeed."""
-    return isinstance(answer, Unreachable | OutcomeUnknown) or is_busy(answer)
+    """A full mailbox, or a partition that moves or confirms nothing, does not count: other creates may succeed."""
+    return (isinstance(answer, Unreachable | OutcomeUnknown) and not is_unconfirmed(answer)) or is_busy(answer)
 
 
 def _unsent(error: Exception) -> Exception:

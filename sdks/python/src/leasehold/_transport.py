@@ -74,6 +74,13 @@ def is_outage(error: BaseException) -> bool:
     return isinstance(error, Unreachable | OutcomeUnknown)
 
 
+def is_unconfirmed(answer: object) -> bool:
+    """Returns true if the server itself does not know whether a write has taken effect."""
+    if isinstance(answer, OutcomeUnknown):
+        return answer._has_response
+    return isinstance(answer, Refused) and answer.code in ("outcome_unknown", "transport", "timeout")
+
+
 class Servers:
     """The addresses of one engine, with its token."""
 
@@ -210,6 +217,11 @@ class Transport:
                         pause = max(advised_pause(refusal), 0.05)
                     elif is_overload(refusal):
                         overload = refusal
+                    elif is_unconfirmed(refusal) and method != "GET":
+                        error = OutcomeUnknown(f"{operation} may have taken effect: {refusal}")
+                        error._has_response = True
+                        if rounds + 1 < BREAKS_MAX:
+                            pause = max(advised_pause(refusal), 0.05 * rounds)
                     elif unknown and (is_outage(refusal) or refusal.status == 401):
                         # Such an answer does not judge the call, so an earlier try may still have taken effect.
                         raise unknown from None

@@ -46,7 +46,9 @@ class Unreachable(LeaseholdError):
 
 
 class OutcomeUnknown(LeaseholdError):
-    """The answer was lost. The call may have taken effect."""
+    """The response was lost, or the server could not confirm the write. The call may have taken effect."""
+
+    _has_response = False
 
 
 class CodecError(LeaseholdError):

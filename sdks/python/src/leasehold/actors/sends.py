@@ -11,9 +11,9 @@ from collections import deque
 from collections.abc import Hashable
 
 from .._io import Event
-from .._outbox import Create, Outbox, concerns_all, fail, is_unconfirmed
+from .._outbox import Create, Outbox, concerns_all, fail
 from .._overload import is_busy, is_overload
-from .._transport import Transport, is_outage
+from .._transport import Transport, is_outage, is_unconfirmed
 from .._values import Json
 from ..errors import LeaseholdError, OutcomeUnknown, Refused
 
@@ -113,7 +113,7 @@ class Sends(Outbox):
         try:
             answers = await self._send_batch(batch, self._call)
         except Exception as error:
-            if isinstance(error, OutcomeUnknown) or is_overload(error):
+            if (isinstance(error, OutcomeUnknown) and not is_unconfirmed(error)) or is_overload(error):
                 fail(batch, error)
                 return
             if isinstance(error, Refused) and error.cause == "unknown_field" and error.field == "key":
