@@ -239,6 +239,41 @@ def test_runs_keep_their_branches_and_warn_only_of_a_changed_input(leasehold, ca
     assert ["different context or model" in message for message in caplog.messages] == [True] * step
 
 
+def test_runs_behind_a_semaphore_keep_their_answers_with_a_time_in_the_prompt(leasehold, caplog):
+    clock = count()
+
+    def work(run):
+        limit = asyncio.Semaphore(2)
+
+        async def branch(ticket):
+            async with limit:
+                return await ask(f"{ticket}{run}", prompt=f"It is {next(clock)}. Summarise {ticket}")
+
+        return asyncio.gather(*map(branch, "abcd"))
+
+    assert resumed(leasehold, work) == ["a1", "b1", "c1", "d1"]
+    assert "with a different prompt; start it in `with named(...)`" in caplog.text
+
+
+@pytest.mark.parametrize("tickets", ["ab", "abcd"])
+def test_branches_that_share_a_queue_park_rather_than_swap_answers_with_a_time_in_the_prompt(leasehold, tickets):
+    clock = count()
+
+    def work(run):
+        queue = list(tickets)
+
+        async def drain(_):
+            taken = [queue.pop(0) for _ in range(len(tickets) // 2)]
+            # With one ticket each, only the context tells the runs apart.
+            deps = taken[0] if len(taken) == 1 else None
+            return [await ask(ticket, deps, prompt=f"It is {next(clock)}. Summarise {ticket}") for ticket in taken]
+
+        return in_turn("xy", "xy" if run == 1 else "yx", drain)
+
+    with pytest.raises(AssertionError, match="a branch that has not reached the agent"):
+        resumed(leasehold, work)
+
+
 @pytest.mark.parametrize("changed", ["model", "prompt"])
 def test_a_deploy_keeps_each_answer_with_its_customer(leasehold, changed):
     runs = count(1)

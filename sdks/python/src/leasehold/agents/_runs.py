@@ -39,6 +39,8 @@ _LATE = (
     "if a deploy changed the run, roll it back"
 )
 
+_NAME_IT = "start it in `with named(...)` to rule out a mix-up"
+
 _TEXT_PARTS = ("text", "thinking", "message", "reasoning")
 
 _name: ContextVar[str | None] = ContextVar("name", default=None)
@@ -182,6 +184,8 @@ class Runs:
         self._unclaimed: dict[str, dict[int, _Stored]] = {}
         self._with_tools: dict[str, list[_Stored]] = {}
         self._claimed: dict[str, set[int]] = defaultdict(set)
+        self._claimants: dict[str, set[str]] = defaultdict(set)
+        """For each name, the branches that have claimed a number."""
         self._waiting: dict[asyncio.Task[Any] | None, bool | None] = {}
         self._reassigned: dict[str, list[_Stored]] = defaultdict(list)
         """The stored runs that were claimed with a different input."""
@@ -220,6 +224,7 @@ class Runs:
 
     def _record(self, claim: _Claim, number: int, found: _Stored | None) -> None:
         self._claimed[claim.name].add(number)
+        self._claimants[claim.name].add(claim.branch.id)
         self._equals[claim.input].branches.append(claim.branch)
         claim.digests.update(branch=claim.branch.id, ancestry=claim.branch.ancestry)
 
@@ -333,7 +338,7 @@ class Runs:
             if number in stored and not self._is_awaited(claim, stored[number]):
                 if _name.get() is None:
                     fault = "%s resumes a parallel run of agent %r with a different context or model"
-                    run.lease.warn_once(name, f"{fault}; start it in `with named(...)` to rule out a mix-up", name)
+                    run.lease.warn_once(name, f"{fault}; {_NAME_IT}", name)
                 return number
 
         return self._new(name) if stored.keys() & alike else await self._with_new_prompt(claim)
@@ -345,6 +350,8 @@ class Runs:
         may_others_come = _name.get() is None and stored and await self._may_others_come(run)
         if may_others_come and any(one.prompt for one in stored.values()):
             # Starting over would repeat the calls of a run whose prompt has only changed.
+            if own := await self._of_same_branch(claim):
+                return own
             for number, one in list(stored.items()):
                 if one.has_response and one.branch is not None and not _has_other_owner(claim, one):
                     await _let_branches_reach(claim, one)
@@ -372,6 +379,26 @@ class Runs:
             if answered[0] in stored:
                 return answered[0]
         return self._next(name)
+
+    async def _of_same_branch(self, claim: _Claim) -> int | None:
+        """Finds the only stored run of the claim's own branch, if nothing but the prompt has changed."""
+        stored = self._unclaimed[claim.name]
+        branch = claim.branch
+        own = [number for number, one in stored.items() if one.branch == branch.id != UNORDERED]
+
+        # A branch with several runs may take its work from a queue. In another order, it then has other work.
+        if len(own) != 1 or branch.id in self._claimants[claim.name]:
+            return None
+        one = stored[own[0]]
+        if not (one.has_response and one.arguments == branch.arguments and one.has_context(claim.digests)):
+            return None
+
+        await _let_branches_reach(claim, one)
+        if own[0] not in stored:
+            return None
+        fault = "%s resumes a parallel run of agent %r with a different prompt"
+        claim.run.lease.warn_once(claim.name, f"{fault}; {_NAME_IT}", claim.name)
+        return own[0]
 
     async def _may_others_come(self, run: Run) -> bool:
         """Lets the other branches catch up. Returns true if one may still be on its way to its run."""
