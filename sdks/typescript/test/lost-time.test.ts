@@ -44,7 +44,7 @@ test("a handler that hangs after it has lost time gets that time back, and then 
 
   expect(await (await client.submit("t", null, LIMITED)).wait()).toBe("expired");
   expect(await reasons).toEqual([undefined, "timeout"]);
-  expect(w.lines).toEqual([]);
+  expect(w.lines).toEqual([expect.stringContaining("The task expired")]);
 });
 
 test("a handler is cancelled if its lease runs out while renewals are held back, and its task runs again", async () => {

@@ -153,10 +153,15 @@ class Worker:
     def run(self) -> None:
         """Works until SIGTERM, SIGINT or `stop`. An error that no repeat mends ends the program with its message."""
         try:
-            with stopping(self.stop):
+            with stopping(self._stop_at_signal):
                 asyncio.run(self.serve())
         except (LeaseholdError, ValueError) as error:
             raise SystemExit(f"leasehold: {error}") from error
+
+    def _stop_at_signal(self) -> None:
+        self.stop()
+        if service := self._service:
+            service.note_signal()
 
     async def serve(self) -> None:
         """Works on the running event loop until `stop`, or until it is cancelled. It leaves signals alone."""

@@ -11,7 +11,7 @@ import { isBeyondKey, isDenied, isOutage, isRefused, messageOf } from "../core/e
 import { nextTurn } from "../core/time.js";
 import { clearTimeout, performance, setTimeout } from "../core/timers.js";
 import type { Lease } from "../worker/lease.js";
-import { failure, LEAVE, type Outcome, postpone } from "../worker/outcome.js";
+import { failure, isExcused, LEAVE, type Outcome, postpone } from "../worker/outcome.js";
 import { checkAdoption, findAdoption } from "./adoption.js";
 import { forgetBugs } from "./bugs.js";
 import { type Cache, nextPage, readEntries } from "./cache.js";
@@ -102,6 +102,8 @@ class Driver {
         // A body cannot be dropped, so it keeps the slot until it ends.
         if (!state.hasBodies) {
           if (broken || !state.raised) return state.stop!;
+          // This comes first, because a task that returns to the queue must forget no step.
+          if (state.stop?.type === "fail" && (await isExcused(this.lease, state.stop))) return LEAVE;
           forgetFailures(state);
           continue;
         }

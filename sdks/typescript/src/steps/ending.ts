@@ -1,7 +1,7 @@
 // Turns the end of a handler into the end of its run, and decides what a later run repeats.
 import type { Encoded } from "../core/codec.js";
 import { StepFailed } from "../core/errors.js";
-import { type Failure, outcomeOf, PAYLOAD_DECODE } from "../worker/outcome.js";
+import { followsSignal, isRetried, outcomeOf, PAYLOAD_DECODE } from "../worker/outcome.js";
 import { forgetEntries, isDeliberate, isUncaughtStepBug, leaves, withUndelivered } from "./bugs.js";
 import { withoutHandled } from "./fallbacks.js";
 import type { State } from "./state.js";
@@ -28,11 +28,12 @@ export async function observe(state: State, handler: () => Promise<Encoded>): Pr
 
     // A first wait is not in the journal until it is read. The server sends null only if there is no such wait.
     const hasWaited = state.lease.hasSteps4 && state.lease.task.suspension !== null;
-    const mayPark = state.settings.onBug === "park" && (state.journal.isBegun || hasWaited);
+    const parksOnBug = state.settings.onBug === "park" && !followsSignal(state.lease, outcome);
+    const mayPark = parksOnBug && (state.journal.isBegun || hasWaited);
     if (mayPark && isUncaughtStepBug(state, error)) {
       return state.end({ type: "misuse", reason: `a step needs a code fix: ${outcome.reason}`, failed: state.failed });
     }
-    if (mayPark && !leaves(error).every(isDeliberate) && isLast(state, outcome)) {
+    if (mayPark && !leaves(error).every(isDeliberate) && !isRetried(state.lease, outcome)) {
       return state.end({ type: "misuse", reason: `the handler failed outside a step: ${outcome.reason}` });
     }
 
@@ -52,12 +53,6 @@ function checkDelay({ failed: [name], journal, lease }: State): void {
     );
   }
   journal.delayedOn = seq;
-}
-
-/** Returns true if no retry would follow. An older server does not send the limit, and a park is the safe guess. */
-function isLast({ lease: { task } }: State, { category }: Failure): boolean {
-  const retryOn = task.terms?.retryable_categories ?? [];
-  return task.retry_count >= (task.terms?.max_retries ?? 0) || (retryOn.length > 0 && !retryOn.includes(category));
 }
 
 /** Queues what makes a later run repeat the failed steps that the handler has raised, or has not got to see. */

@@ -6,10 +6,12 @@ import { warnOfChanges } from "../core/log.js";
 import { request, type Task } from "../core/task.js";
 import { performance } from "../core/timers.js";
 import type { Host, Lease } from "./lease.js";
-import { failure, LEAVE, type Outcome, postpone } from "./outcome.js";
+import { failure, LEAVE, logFailure, type Outcome, postpone } from "./outcome.js";
 
 /** How long a registration or a declaration retries a 429. The next announcement tries again. */
 export const ANNOUNCE_RETRY_MS = 10_000;
+
+const NO_HANDLER = "runtime_no_handler";
 
 const DECLARE_MS = 3_600_000;
 
@@ -106,7 +108,7 @@ export class Catalogue {
     const lacks = `this worker has no handler for ${JSON.stringify(kind)} in the lane ${JSON.stringify(lane_id)}`;
     try {
       const { outcome, is_first, reason } = await lease.call("decline_task", { handle });
-      if (outcome === "failed") lease.log.warn(`The attempt failed: ${reason}`);
+      if (outcome === "failed") logFailure(lease, failure(reason, NO_HANDLER, false));
       else if (is_first) lease.log.warn(`Returning the task to the queue: ${reason}`);
       return { type: "parked" };
     } catch (error) {
@@ -116,7 +118,7 @@ export class Catalogue {
     if (steps?.length || tags["leasehold.role"] === "undo") return postpone(lease, lacks);
     const since = this.#firstSeen.get(id) ?? lease.now();
     this.#firstSeen.delete(id);
-    if (lease.now() - since >= UNKNOWN_MS) return failure(lacks, "runtime_no_handler", false);
+    if (lease.now() - since >= UNKNOWN_MS) return failure(lacks, NO_HANDLER, false);
     if (this.#firstSeen.set(id, since).size > UNKNOWN_MAX) this.#firstSeen.delete(this.#firstSeen.keys().next().value!);
     return postpone(lease, lacks);
   }

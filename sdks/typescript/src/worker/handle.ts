@@ -16,7 +16,17 @@ import { Context } from "./context.js";
 import { publish } from "./current.js";
 import type { Lease } from "./lease.js";
 import { MessageRun, type MethodRegistration } from "./method.js";
-import { checkRetryOn, LEAVE, type Outcome, outcomeOf, PAYLOAD_DECODE, postpone, report, TOO_OLD } from "./outcome.js";
+import {
+  checkRetryOn,
+  isExcused,
+  LEAVE,
+  type Outcome,
+  outcomeOf,
+  PAYLOAD_DECODE,
+  postpone,
+  report,
+  TOO_OLD,
+} from "./outcome.js";
 import { Rejections } from "./rejections.js";
 import { park } from "./undecoded.js";
 
@@ -147,7 +157,7 @@ async function runPlain(lease: Lease, registration: Registration, chain: Middlew
   const rejections = new Rejections(lease);
   let outcome: Outcome, reported: Promise<Outcome> | undefined;
   const fail = async (error: unknown) => {
-    const failed = outcomeOf(lease, error);
+    const failed = await unlessExcused(lease, outcomeOf(lease, error));
     await lease.frames.settle();
     await report(lease, failed);
     lease.lose("lease_lost");
@@ -160,7 +170,11 @@ async function runPlain(lease: Lease, registration: Registration, chain: Middlew
     outcome = outcomeOf(lease, error);
   }
   rejections.close();
-  return reported ?? outcome;
+  return reported ?? (outcome.type === "fail" ? unlessExcused(lease, outcome) : outcome);
+}
+
+async function unlessExcused(lease: Lease, outcome: Outcome): Promise<Outcome> {
+  return outcome.type === "fail" && (await isExcused(lease, outcome)) ? LEAVE : outcome;
 }
 
 const isThenable = (value: unknown): value is PromiseLike<unknown> =>

@@ -45,6 +45,10 @@ export interface Host {
   readonly graceMs: number;
   /** True once no further step may start. */
   readonly isStopping: boolean;
+  /** True if the worker itself listens for SIGTERM and SIGINT. */
+  readonly handlesSignals: boolean;
+  /** The moment of the last such signal, on the monotonic clock. */
+  readonly signalledAt: number;
   warnOnce(message: string): void;
 }
 
@@ -272,6 +276,7 @@ export class Lease {
   learn({ code, details }: { code: string; details?: Record<string, unknown> }): void {
     if (!LOST_CODES.includes(code)) return;
     const end = details?.terminal_outcome;
+    if (end === "expired" && !this.hasEnded) this.log.error("The task expired: it reached its timeout or a deadline.");
     this.hasEnded ||= end === "cancelled" || end === "expired";
     // An attempt that has timed out before a retry leaves the execution runnable, in the same epoch.
     const isRetried = details?.lifecycle_phase === "runnable" && details.lease_epoch === this.task.lease_epoch;

@@ -11,8 +11,10 @@ import {
   Permanent,
   Transient,
 } from "../core/errors.js";
-import type { Logger } from "../core/log.js";
+import { type Logger, stderr } from "../core/log.js";
 import { builtin } from "../core/node.js";
+import { nextTurn } from "../core/time.js";
+import { performance } from "../core/timers.js";
 import { complete } from "./coding.js";
 import type { Lease } from "./lease.js";
 
@@ -21,6 +23,8 @@ export interface Failure {
   reason: string;
   category: string;
   isPermanent: boolean;
+  /** What the handler has thrown, for the log. */
+  error?: Error;
 }
 
 export type Outcome =
@@ -39,6 +43,9 @@ export const LEAVE = { type: "leave" } as const;
 /** The category of a payload that does not decode. The server retries it whatever `retryOn` lists. */
 export const PAYLOAD_DECODE = "extractor_payload_decode";
 
+/** The time after SIGTERM or SIGINT in which a failure is put down to that signal. */
+const SIGNAL_WINDOW_MS = 5000;
+
 export const TOO_OLD = "upgrade all nodes, and run `leasehold migrate`";
 
 export function failure(reason: string, category: string, isPermanent: boolean): Failure {
@@ -49,6 +56,10 @@ export function failure(reason: string, category: string, isPermanent: boolean):
 export function outcomeOf(lease: Lease, error: unknown): Outcome {
   if (lease.reason) return LEAVE;
   if (error instanceof Delay) return { type: "delay", until: error.until.getTime() };
+  return { ...failureOf(lease, error), error: isError(error) ? error : undefined };
+}
+
+function failureOf(lease: Lease, error: unknown): Failure {
   if (lease.task.actor && error instanceof Permanent) {
     const { message, category } = error;
     return failure(message, isRejection(error) ? `rejected:${category}` : category, true);
@@ -72,6 +83,35 @@ export function checkRetryOn(
       `it lists ${retryOn.join(", ")}.`,
   );
   return false;
+}
+
+/** Returns false for a permanent error, and for one that the task's `retryOn` excludes. */
+function isRetryable({ task }: Lease, { isPermanent, category }: Failure): boolean {
+  const listed = task.terms?.retryable_categories ?? [];
+  return !isPermanent && (listed.length === 0 || listed.includes(category) || category === PAYLOAD_DECODE);
+}
+
+/** Returns true if the server will retry the task. An older server does not send the limit, which then counts as 0. */
+export function isRetried(lease: Lease, failed: Failure): boolean {
+  return lease.task.retry_count < (lease.task.terms?.max_retries ?? 0) && isRetryable(lease, failed);
+}
+
+/** Returns true if a signal to stop may have caused a failure, by killing the handler's subprocess too. */
+export function followsSignal(lease: Lease, failed: Failure): boolean {
+  const isRecent = performance.now() - lease.host.signalledAt <= SIGNAL_WINDOW_MS;
+  return isRecent && !!lease.task.terms?.max_reclaim_count && isRetryable(lease, failed);
+}
+
+/** Returns true, and logs it, if a failed task should return to the queue because of such a signal. */
+export async function isExcused(lease: Lease, failed: Failure): Promise<boolean> {
+  if (!lease.host.handlesSignals) return false;
+
+  // A call such as `execSync` delays the signal's listener. Two turns include one look for signals.
+  await nextTurn();
+  await nextTurn();
+  if (!followsSignal(lease, failed)) return false;
+  lease.log.warn(`Returning the task to the queue, because it failed just after the signal to stop: ${failed.reason}`);
+  return true;
 }
 
 export const isError = (value: unknown): value is Error =>
@@ -151,11 +191,19 @@ export async function report(lease: Lease, outcome: Outcome): Promise<boolean | 
   }
 }
 
-function logFailure({ log, task }: Lease, { category, reason }: Failure): void {
+/** Logs a warning if the server will retry the task, and otherwise an error. */
+export function logFailure(lease: Lease, failed: Failure): void {
+  const { host, log, task } = lease;
+  const { category, reason, error } = failed;
   // A server that sends `sent_at` runs the message again, unless an asker gets the error.
-  if (category === "deadlock" && task.actor?.sent_at)
+  if (category === "deadlock" && task.actor?.sent_at) {
     log.info(`The attempt was aborted to resolve a deadlock: ${reason}`);
-  else log.warn(`The attempt failed: ${reason}`);
+  } else if (isRetried(lease, failed)) {
+    log.warn(`The attempt failed: ${reason}`);
+  } else {
+    // The reason has the stack already, which the default logger would print twice.
+    log.error(`The attempt failed: ${reason}`, ...(error && host.logger !== stderr ? [error] : []));
+  }
 }
 
 function send(lease: Lease, outcome: Exclude<Outcome, { type: "parked" | "finish" }>): Promise<unknown> {

@@ -95,6 +95,7 @@ export class Pool implements Host {
   /** Actors have slots of their own, so that handlers which wait for them cannot take all. */
   readonly #actorSlots: Slots;
   hasMetMailboxes = false;
+  signalledAt = -Infinity;
   /** The latest returns of tasks without a start. Each further one follows the oldest of these. */
   readonly #returns: Promise<boolean | void>[] = [];
   #polling?: Promise<unknown>;
@@ -102,7 +103,10 @@ export class Pool implements Host {
   /** Settles when the worker has ended. */
   readonly done = optional(this.#end.promise);
 
-  constructor(readonly plan: Plan) {
+  constructor(
+    readonly plan: Plan,
+    readonly handlesSignals = false,
+  ) {
     this.connection = new Connection(plan.connection);
     this.outbox = new Outbox(this.connection);
     this.#pollIds = new PollIds(this.connection, this.#stopping.signal);

@@ -156,7 +156,7 @@ export class Worker {
 
   /** Starts to work, and leaves signals to the application. It stops a running worker of this name and address. */
   async start(): Promise<void> {
-    const pool = await this.#launch();
+    const pool = await this.#launch({ handlesSignals: false });
     pool.done.catch((error: unknown) => pool.logger.error(`The worker stopped with an error: ${messageOf(error)}`));
   }
 
@@ -176,11 +176,12 @@ export class Worker {
     const stop = () => {
       // A terminal and a wrapper such as npm may each deliver the first signal.
       if (performance.now() - (askedAt ??= performance.now()) > 1000) process.exit(1);
+      if (this.#pool) this.#pool.signalledAt = performance.now();
       void this.stop();
     };
     process.on("SIGTERM", stop).on("SIGINT", stop);
     try {
-      const pool = await this.#launch();
+      const pool = await this.#launch({ handlesSignals: true });
       const lanes = pool.offer.lanes.join(", ");
       const job = lanes ? `polls ${lanes}` : "only declares schedules, and does not claim tasks";
       if (!pool.isStopping) pool.logger.info(`Worker ${pool.plan.name} ${job}.`);
@@ -194,11 +195,11 @@ export class Worker {
     if (this.#pool?.hasAbandoned) process.exit(1);
   }
 
-  async #launch(): Promise<Pool> {
+  async #launch({ handlesSignals }: { handlesSignals: boolean }): Promise<Pool> {
     const { name, handlers, schedules } = this[plan];
     if (handlers.size + schedules.size === 0)
       throw new LeaseholdError(`The worker ${name} has no handler; add one with worker.on(task, handler).`);
-    const pool = new Pool(this[plan]);
+    const pool = new Pool(this[plan], handlesSignals);
     const key = `${name} ${pool.connection.settings.urls.join()}`;
     const previous = started().get(key);
     const unserved = previous?.isStopping

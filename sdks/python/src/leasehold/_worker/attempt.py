@@ -10,21 +10,20 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
-from .. import _older, _tracing
+from .. import _tracing
 from .._once import Once
-from .._options import retried_as
 from .._transport import is_outage
 from .._values import Json, ms
 from ..actors.state import Unreadable
-from ..errors import CodecError, Delay, LeaseholdError, Permanent, Refused, Transient
+from ..errors import CodecError, Delay, LeaseholdError, Permanent, Refused
 from ..steps.bugs import is_deliberate, is_uncaught_step_bug
 from ..steps.cache import Cache
 from ..steps.driver import drive
 from ..steps.entries import Misuse, Rerun, StepBug
 from ..steps.journal import Journal
 from ..steps.run import Run, Settings
-from ..task import Backoff, OnBug, policy_of
-from . import coding
+from ..task import Backoff, OnBug
+from . import coding, failures
 from .catalogue import UnknownKinds, check_terms
 from .handler import Handler, Middleware, Undecodable
 from .lease import Lease, LeaseLost, is_for_content
@@ -53,24 +52,6 @@ def _awaits_carried(error: BaseException) -> bool:
     return bool(re.search(r"await [\w.]+\.carried\(", traceback.extract_tb(error.__traceback__)[-1].line or ""))
 
 
-def _prepare_retry(lease: Lease, handler: Handler, error: BaseException, report: Report) -> bool:
-    """Returns true if the server will retry a failure. It compares names, so a subclass gets that of a listed class."""
-    failure, retry_on = report.arguments, handler.options.get("retry_on", ())
-    terms = lease.terms or policy_of(handler.options).get("retry_policy", {})
-    if failure["failure_class"] != "transient":
-        return False
-    # The server retries an undecodable payload whatever is listed.
-    listed = None if isinstance(error, Undecodable) else terms.get("retryable_categories")
-    if listed and (category := failure["failure_category"]) not in listed:
-        if (base := retried_as(decisive(error), category, retry_on)) not in listed:
-            lease.warn_once(
-                category, "%s is not retried, because retry_on does not include the error category %r", category
-            )
-            return False
-        failure["failure_category"] = base
-    return bool(lease.task["retry_count"] < terms.get("max_retries", 0))
-
-
 def _reason_to_park(run: Run, error: BaseException, report: Report, *, is_retried: bool) -> Misuse | None:
     """Returns the reason why a workflow whose handler has failed waits for new code, if it does."""
     if isinstance(error, Undecodable) and run.journal.is_begun:
@@ -91,13 +72,22 @@ def _reason_to_park(run: Run, error: BaseException, report: Report, *, is_retrie
     return None
 
 
-def _log_failure(lease: Lease, handler: Handler, error: BaseException, report: Report) -> None:
-    if report.arguments["failure_category"] == "deadlock" and _older.is_newer_message(lease.mailbox):
-        # The server runs it again, or passes the error to its asker.
-        lease.log.info("%s (%s) was aborted to resolve a deadlock: %s", lease.id, handler.kind, error)
-    else:
-        trace = None if isinstance(error, Permanent | Transient) else error
-        lease.log.warning("%s (%s) failed: %s", lease.id, handler.kind, error, exc_info=trace)
+def _after_failure(lease: Lease, handler: Handler, run: Run | None, error: BaseException, report: Report) -> Report:
+    """Decides whether a failed handler's task returns to the queue, parks or fails."""
+    failures.match_retry_on(lease, handler, error, report)
+
+    # This comes first, because a task that returns to the queue must forget no step.
+    if lease.excuses_failure and failures.is_retryable(lease, handler, report):
+        text = "returning %s to the queue, because it failed just after the signal to stop: %s"
+        lease.log.warning(text, lease.id, error, exc_info=error)
+        return GIVE_BACK
+
+    if run and (cause := _reason_to_park(run, error, report, is_retried=failures.is_retried(lease, handler, report))):
+        failures.log_failure(lease, report, is_last=False)
+        run.end(cause)
+    elif run:
+        run.outcomes.fail(raised_steps(error))
+    return report
 
 
 def _unwind(run: Run, handler: asyncio.Task[Report]) -> None:
@@ -141,6 +131,10 @@ class Attempts:
         try:
             report = await self._run_in_slot(lease, turn, is_late=is_late)
             free_slot()
+            if report and report.operation == "fail":
+                handler = self.handlers.get(lease.task["execution_kind"])
+                failures.log_failure(lease, report, is_last=not failures.is_retried(lease, handler, report))
+
             if report is UNSTARTED and not lease.is_lost:
                 async with self._returns:
                     await self._report(lease, UNSTARTED)
@@ -288,12 +282,7 @@ class Attempts:
             if run and handler.actor and not run.activation and isinstance(error, Unreadable):
                 run.end(Misuse(str(error)))
             elif report.operation == "fail":
-                _log_failure(lease, handler, error, report)
-                is_retried = _prepare_retry(lease, handler, error, report)
-                if run and (cause := _reason_to_park(run, error, report, is_retried=is_retried)):
-                    run.end(cause)
-                elif run:
-                    run.outcomes.fail(raised_steps(error))
+                report = _after_failure(lease, handler, run, error, report)
             elif run and isinstance(decisive(error), Delay):
                 self._check_delay(run)
         if run:
@@ -343,5 +332,7 @@ class Attempts:
                 await lease.call("delay", {"delay_until": lease.claimed_at})
             else:
                 reason = f"the server rejected the {report.operation} request: {refusal}"
-                await self._report(lease, failed(Permanent(reason, category="handler_result")))
+                failure = failed(Permanent(reason, category="handler_result"))
+                failures.log_failure(lease, failure, is_last=True)
+                await self._report(lease, failure)
         return True

@@ -16,9 +16,12 @@ from .._transport import PATIENCE, Transport, is_outage
 from .._values import Json, json_schema, present
 from ..errors import LeaseholdError, Refused, Transient
 from ..task import policy_of
+from .failures import is_retried, log_failure
 from .handler import Handler
 from .lease import Lease
 from .outcome import Report, failed, later
+
+NO_HANDLER = "runtime_no_handler"
 
 TASKS_MAX = 64
 """The declarations of one request."""
@@ -111,7 +114,8 @@ class UnknownKinds:
                 raise
             return self._decide(lease)
         if answer["outcome"] == "failed":
-            lease.log.warning("%s failed: %s", lease.id, answer["reason"])
+            report = failed(Transient(answer["reason"], category=NO_HANDLER))
+            log_failure(lease, report, is_last=not is_retried(lease, None, report))
         elif answer["is_first"]:
             lease.warn_once(answer["reason"], "returning %s to the queue: %s", answer["reason"] + unknown_kind_hint())
         return None
@@ -124,7 +128,7 @@ class UnknownKinds:
         since = seen.pop(lease.id, lease.claimed_at)
         must_wait = (task.get("steps") or {}).get("length") or task["tags"].get("leasehold.role") == "undo"
         if lease.claimed_at - since >= PATIENCE_MS and not must_wait:
-            return failed(Transient(reason, category="runtime_no_handler"))
+            return failed(Transient(reason, category=NO_HANDLER))
         seen[lease.id] = since
         if len(seen) > SIGHTS_MAX:
             del seen[next(iter(seen))]

@@ -36,6 +36,9 @@ Reason = Literal["cancelled", "timeout", "lease_lost", "parked", "shutdown"]
 
 OVERDUE_PAUSE = 0.5
 
+SIGNAL_WINDOW = 5
+"""The seconds after SIGTERM or SIGINT in which a handler may fail because its subprocess got the same signal."""
+
 _OF_HANDLER = ("progress", "report_usage", "reserve_budget", "settle_budget", "create_waitpoint")
 """The calls that fail at the lapse, because a running handler waits for them."""
 
@@ -95,6 +98,8 @@ class Lease:
         """Set while a renewal could time it out."""
         self.keeper: Keeper | None = None
         self.reason: Reason | None = None
+        self.signalled_at = -math.inf
+        """The monotonic time of the last signal to stop that has arrived during the run."""
         self.is_reason_seen = False
         """True once a blocking handler has learnt that it must end, so that it may have skipped work."""
         self.on_interrupt: Callable[[], object] = lambda: None
@@ -194,12 +199,21 @@ class Lease:
             self.interrupt("shutdown")
 
     @property
+    def excuses_failure(self) -> bool:
+        """True just after a signal to stop, unless the task may run only once."""
+        return time.monotonic() < self.signalled_at + SIGNAL_WINDOW and bool(self.terms.get("max_reclaim_count"))
+
+    @property
     def keeps_result(self) -> bool:
         """True if a blocking handler has noticed no shutdown or lapse. If it returns now, it has done all its work."""
         return self.reason in (None, "shutdown") and not (self.is_reason_seen or self.is_lost)
 
     def lose(self, details: Mapping[str, Any]) -> None:
         has_ended = details.get("terminal_outcome") in ("cancelled", "expired")
+        if details.get("terminal_outcome") == "expired" and not self.is_lost:
+            self.log.error(
+                "%s (%s) expired: it reached its timeout or a deadline", self.id, self.task["execution_kind"]
+            )
         self.lingers |= not self.is_lost and (has_ended or self._holds_up_retry(details))
         self.is_lost = True
         if not self.is_ending:

@@ -40,6 +40,8 @@ class Report:
     operation: str
     arguments: Json
     size: int = 0
+    error: BaseException | None = None
+    """The exception behind a `fail`, for the log."""
 
     @property
     def is_success(self) -> bool:
@@ -77,12 +79,13 @@ def completed(value: Any, declared: Any, codec: Codec) -> Report:
 
 def failed(error: BaseException, now: int = 0) -> Report:
     """Returns a `fail`, or a `delay` for `Delay`."""
-    error = decisive(error)
+    raised = error
+    error = decisive(raised)
     if isinstance(error, Delay):
         try:
             return Report("delay", {"delay_until": instant(error.when, "Delay", now)})
         except ValueError as fault:
-            error = Permanent(str(fault), category="handler_result")
+            error = raised = Permanent(str(fault), category="handler_result")
     if isinstance(error, Permanent | Transient):
         reason, category = str(error), getattr(error, "category", type(error).__name__)
     else:
@@ -93,7 +96,7 @@ def failed(error: BaseException, now: int = 0) -> Report:
         "failure_category": fitted(category, 256),
         "failure_class": "permanent" if isinstance(error, Permanent) else "transient",
     }
-    return Report("fail", failure, REASON_BYTES_MAX)
+    return Report("fail", failure, REASON_BYTES_MAX, raised)
 
 
 def failed_under(lease: Lease, error: BaseException) -> Report:

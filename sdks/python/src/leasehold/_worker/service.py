@@ -115,6 +115,11 @@ class Service:
         with suppress(RuntimeError):  # It has ended already.
             self._loop.call_soon_threadsafe(self._stopped.set)
 
+    def note_signal(self) -> None:
+        """Tells the running tasks about a signal to stop, which may have reached their subprocesses too."""
+        for lease in self._running():
+            lease.signalled_at = time.monotonic()
+
     async def run(self, on_start: Callable[[], object]) -> None:
         """Works until it is stopped or cancelled. Raises the error that no repeat can mend."""
         worker, retirement = self._worker, self._retirement

@@ -1,6 +1,8 @@
 import asyncio
 import multiprocessing
+import os
 import re
+import subprocess
 from concurrent.futures import ProcessPoolExecutor
 
 import django
@@ -47,6 +49,11 @@ def squares():
     assert method == multiprocessing.get_all_start_methods()[0]
     with ProcessPoolExecutor(1, initializer=None if method == "fork" else django.setup) as pool:
         return list(pool.map(square, [2, 3]))
+
+
+@task
+def convert():
+    subprocess.run(["sh", "-c", f"echo converts in {os.getpgid(0)}; exec sleep 600"], check=True)
 
 
 @task(backend="limited")

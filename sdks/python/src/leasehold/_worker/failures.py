@@ -1,0 +1,58 @@
+"""Predicts whether the server will retry a failure, and logs it: as a warning if so, and otherwise as an error."""
+
+from __future__ import annotations
+
+from .. import _older
+from .._options import retried_as
+from .._values import Json
+from ..errors import Permanent, Transient
+from ..task import policy_of
+from .handler import Handler, Undecodable
+from .lease import Lease
+from .outcome import Report, decisive
+
+
+def match_retry_on(lease: Lease, handler: Handler, error: BaseException, report: Report) -> None:
+    """The server compares names, so a subclass gets the category of its listed class. Warns if it has none."""
+    if report.arguments["failure_class"] != "transient" or is_retryable(lease, handler, report):
+        return
+    category = report.arguments["failure_category"]
+    base = retried_as(decisive(error), category, handler.options.get("retry_on", ()))
+    if base in _terms(lease, handler)["retryable_categories"]:
+        report.arguments["failure_category"] = base
+    else:
+        lease.warn_once(
+            category, "%s is not retried, because retry_on does not include the error category %r", category
+        )
+
+
+def is_retryable(lease: Lease, handler: Handler | None, report: Report) -> bool:
+    """Returns false for a permanent error, and for one that `retry_on` excludes."""
+    failure = report.arguments
+    listed = _terms(lease, handler).get("retryable_categories")
+    # The server retries an undecodable payload whatever is listed.
+    is_listed = not listed or failure["failure_category"] in listed or isinstance(report.error, Undecodable)
+    return failure["failure_class"] == "transient" and is_listed
+
+
+def is_retried(lease: Lease, handler: Handler | None, report: Report) -> bool:
+    has_retries: bool = lease.task["retry_count"] < _terms(lease, handler).get("max_retries", 0)
+    return has_retries and is_retryable(lease, handler, report)
+
+
+def log_failure(lease: Lease, report: Report, *, is_last: bool) -> None:
+    error = report.error
+    subject = lease.id, lease.task["execution_kind"], error
+    if report.arguments["failure_category"] == "deadlock" and _older.is_newer_message(lease.mailbox):
+        # The server runs it again, or passes the error to its asker.
+        lease.log.info("%s (%s) was aborted to resolve a deadlock: %s", *subject)
+    elif is_last:
+        lease.log.error("%s (%s) failed: %s", *subject, exc_info=error)
+    else:
+        trace = None if isinstance(error, Permanent | Transient) else error
+        lease.log.warning("%s (%s) failed: %s", *subject, exc_info=trace)
+
+
+def _terms(lease: Lease, handler: Handler | None) -> Json:
+    """An older server sends no terms, so the handler's own options stand in for them."""
+    return lease.terms or policy_of(handler.options if handler else {}).get("retry_policy", {})
