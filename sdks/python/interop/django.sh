@@ -8,7 +8,7 @@ trap 'rm -rf "$venv"' EXIT
 "${1:?name the program of Python}" -m venv "$venv"
 grep -v '^Django==' requirements-dev.txt >"$venv/constraints.txt"
 "$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile -c "$venv/constraints.txt" \
-    '.[encryption]' Django==6.1.4 'psycopg[binary]' pytest pytest-django
+    '.[encryption]' Django==6.1.4 'psycopg[binary,pool]' pytest pytest-django
 "$venv/bin/pytest" -q -p no:cacheprovider -m '' tests/test_django.py
 
 # Wagtail installs the backport, so it comes after the tests that must work without it.

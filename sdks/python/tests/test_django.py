@@ -5,6 +5,7 @@ The file runs on Django 5 with the backport of its task framework, and again on 
 
 import os
 import shutil
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -73,6 +74,58 @@ def test_the_command_finds_the_tasks_and_runs_only_committed_ones(database, tmp_
 
 def test_a_task_that_hangs_beyond_its_limit_stops_no_other(leasehold):
     play("time_limit", "library.work:worker", "--processes=1", "--slots=1", "--queues=default")
+
+
+def test_a_task_whose_subprocess_gets_the_signal_returns_to_the_queue(leasehold):
+    task = leasehold.client.submit("library.tasks.convert")
+    with Program([sys.executable, *manage("leasehold_worker")], cwd=PROJECT) as worker:
+        group = int(worker.line("converts in").split()[-1])
+        # Like systemd, signal both the supervisor and the separate group of its worker process.
+        worker.process.terminate()
+        os.killpg(group, signal.SIGTERM)
+        assert worker.end() == 0
+    assert task.status()["public_state"] == "resumable"
+
+
+POOLED = """
+import os, threading, django
+from django.conf import settings
+from django.core.management import call_command
+from django.db import connection
+from library import settings as project
+
+options = {"pool": {"min_size": 1, "max_size": 1, "timeout": 30}}
+database = {"ENGINE": "django.db.backends.postgresql", "NAME": os.environ["PGDATABASE"], "OPTIONS": options}
+settings.configure(INSTALLED_APPS=project.INSTALLED_APPS, TASKS=project.TASKS, DATABASES={"default": database})
+django.setup()
+from library.framework import exceptions
+from library.tasks import echo
+
+call_command("migrate", "leasehold", verbosity=0)
+connection.close()
+
+def use_tasks():
+    id = echo.enqueue().id
+    print("enqueue returned it:", connection.connection is None)
+    echo.using(backend="inbox").enqueue()
+    print("an enqueue within the store returned it:", connection.connection is None)
+    try:
+        echo.get_result(id[:-12] + "0" * 12)
+    except exceptions.TaskResultDoesNotExist:
+        print("get_result returned it:", connection.connection is None)
+
+    connection.ensure_connection()
+    echo.enqueue()
+    print("an open one stayed:", connection.connection is not None)
+
+threading.Thread(target=use_tasks).start()
+"""
+
+
+def test_a_thread_returns_the_pooled_connections_that_the_backend_has_opened(database, tmp_path, monkeypatch):
+    with serve(tmp_path, store__kind="postgres", store__postgres__url=database) as url:
+        monkeypatch.setenv("LEASEHOLD_URL", url)
+        assert run("-c", POOLED).count(": True") == 4
 
 
 def test_the_example_passes_under_both_runners(database, tmp_path):

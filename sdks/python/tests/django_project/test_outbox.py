@@ -6,6 +6,7 @@ import time
 from contextlib import suppress
 from datetime import timedelta
 from types import SimpleNamespace
+from unittest.mock import Mock
 from uuid import uuid4
 
 import pytest
@@ -20,7 +21,7 @@ from proxy import Proxy
 
 from leasehold import Unreachable
 from leasehold.codec import Codec, Encryption
-from leasehold.django import _delivery, _enqueue, _handled, _table
+from leasehold.django import _delivery, _enqueue, _handled, _sweeper, _table
 from leasehold.django.models import OutboxTask
 from leasehold.testing import Engine
 
@@ -118,10 +119,61 @@ def test_a_task_commits_with_its_transaction_and_is_sent_afterwards(site, databa
         with suppress(KeyError), transaction.atomic(database):
             echo.enqueue()
             raise KeyError
-        assert (waiting(database), requests) == ({result.id}, [])
+        assert (waiting(database), any(requests)) == ({result.id}, False)
 
     assert (waiting(database), site.created()) == (set(), {result.id})
     assert echo.get_result(result.id) == result
+
+
+def test_the_first_transaction_of_a_process_spreads_its_tasks():
+    with transaction.atomic():
+        partitions = {echo.enqueue().id.partition("-")[0] for _ in range(30)}
+        transaction.set_rollback(True)
+    assert len(partitions) > 1
+
+
+@each_database
+def test_a_commit_sends_for_a_limited_time_and_leaves_the_rest_to_a_sweep(site, database, monkeypatch):
+    creates = []
+    site.proxy.before = lambda body: creates.append(body) if body else None
+    monkeypatch.setattr(_delivery, "time", SimpleNamespace(monotonic=lambda: 40 * len(creates)))
+    monkeypatch.setattr(_delivery, "_help_workers", lambda *_: None)
+
+    def commit_five():
+        with transaction.atomic(database):
+            write(database)
+            return [echo.enqueue().id for _ in range(5)]
+
+    # Each send takes 40 of the 100 seconds.
+    first, second = commit_five(), commit_five()
+    assert (waiting(database), site.created()) == ({*first[3:], *second[3:]}, {*first[:3], *second[:3]})
+    site.sweep(database)
+    assert (waiting(database), site.created()) == (set(), {*first, *second})
+
+
+def test_the_result_of_a_sent_task_needs_no_database(django_assert_num_queries):
+    result = echo.enqueue()
+    with django_assert_num_queries(0), django_assert_num_queries(0, connection=connections["other"]):
+        assert echo.get_result(result.id) == result
+
+
+def test_a_result_is_found_while_its_task_moves_to_the_server(site, monkeypatch):
+    result = enqueue_and_crash()
+    is_sent = _handled.is_sent
+
+    def sweep_first(*row):
+        site.sweep()
+        return is_sent(*row)
+
+    monkeypatch.setattr(_handled, "is_sent", sweep_first)
+    assert (echo.get_result(result.id).status, site.created()) == ("READY", {result.id})
+
+
+def test_a_worker_warns_once_about_an_unreachable_database_without_a_known_outbox(monkeypatch, caplog):
+    outcomes = [OSError("away"), OSError("still away"), True, OSError("gone"), OSError("still gone")]
+    monkeypatch.setattr(_table, "exists", Mock(side_effect=outcomes))
+    _sweeper._run("other", lambda _: False, Mock(wait=Mock(side_effect=[False] * len(outcomes) + [True])))
+    assert [message.rpartition(": ")[2] for message in caplog.messages] == ["away", "gone", "still gone"]
 
 
 def test_a_commit_that_postgres_turns_into_a_rollback_sends_nothing(site):

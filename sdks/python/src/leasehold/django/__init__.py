@@ -14,7 +14,8 @@
 transaction, it uses the default database.
 
 After the commit, the same process sends the task to the Leasehold server and deletes the row. If the server fails, or
-does not respond within one second, the process logs a warning and stops sending for five seconds.
+does not respond within one second, the process logs a warning and stops sending for five seconds. It also sends the
+rows of one transaction for only about a second, and leaves the rest in the outbox.
 
 Every second, `leasehold_worker` sends any tasks that are still in the outbox, oldest first. Web processes also send a
 few of them after a successful enqueue. Each task has an idempotency key that lasts seven days, so sending a row twice

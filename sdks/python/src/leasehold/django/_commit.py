@@ -11,6 +11,13 @@ from django.db import connections
 from .. import _django
 
 
+@dataclass
+class SendTimer:
+    """Adds up the time for which a transaction's caller has waited for its tasks to be sent."""
+
+    seconds: float = 0
+
+
 @dataclass(eq=False)
 class Hook:
     """The callback of one connection. The hooks of an action share `uncommitted`, and the last one runs it."""
@@ -22,6 +29,7 @@ class Hook:
     uncommitted: set[str]
     before_commit: Callable[[], None] | None
     """Runs at the end of the transaction, but still inside it. Only SQLite calls it."""
+    timer: SendTimer | None
 
     def __call__(self) -> None:
         if self.alias in self.uncommitted:
@@ -46,17 +54,27 @@ def after_commit(
     among: Iterable[Any],
     result: Any = None,
     before_commit: Callable[[], None] | None = None,
+    timer: SendTimer | None = None,
 ) -> None:
     """Runs the action at once if none of these connections is in a transaction."""
     # The transaction around a test never commits. Only with the kit is there a server for what a test sends.
     waiting = [one for one in among if (_django.has_own_atomic(one) if _django.kit else one.in_atomic_block)]
     aliases = {connection.alias for connection in waiting}
     for connection in waiting:
-        connection.on_commit(Hook(action, result, connection.alias, aliases, before_commit))
+        connection.on_commit(Hook(action, result, connection.alias, aliases, before_commit, timer))
         _, *callback = connection.run_on_commit.pop()
         connection.run_on_commit.append((_EarlierSavepoints(connection.savepoint_state), *callback))
     if not waiting:
         action()
+
+
+def send_timer(among: Iterable[Any]) -> SendTimer:
+    """Returns the timer that earlier tasks of the open transactions share, or a new one."""
+    for connection in among:
+        for _, hook, *_ in reversed(connection.run_on_commit):
+            if isinstance(hook, Hook) and hook.timer:
+                return hook.timer
+    return SendTimer()
 
 
 def open_connections() -> list[Any]:

@@ -18,11 +18,12 @@ from .._transport import is_outage
 from .._values import Json
 from ..errors import LeaseholdError
 from . import _handled, _table
+from ._commit import SendTimer
 from ._results import enqueued_ms
 from ._sender import KEY_LIFETIME_MS, Sender
 
 REQUEST_DEADLINE = 1
-"""The seconds for which a web request waits for a response of the server."""
+"""The seconds for which a web request waits for a response, and for which it sends the rows of one transaction."""
 
 REQUEST_PAUSE = 5
 """The seconds after an outage in which a web process only writes rows, so that a hanging server cannot stall a site."""
@@ -47,8 +48,21 @@ log = logging.getLogger("leasehold")
 _help_at: dict[tuple[str, str], float] = {}
 
 
-def send_committed(database: str, id: str, backend: str, sender: Sender) -> None:
+def new_id(sender: Sender) -> str:
+    """Returns an execution id. The first call asks for the partitions, or its whole transaction would share one."""
+    if not sender.has_asked_for_partitions:
+        try:
+            sender.refresh_partitions(REQUEST_DEADLINE)
+        except LeaseholdError as error:
+            _pause_if_outage(sender, error)
+            log.warning("cannot read the server's partitions yet, and will retry: %s", error)
+    return sender.new_id()
+
+
+def send_committed(database: str, id: str, backend: str, sender: Sender, timer: SendTimer) -> None:
     """Tries once to send a new row. It never raises, because the caller's transaction has committed."""
+    if timer.seconds >= REQUEST_DEADLINE:
+        return  # A sweep sends the rest of a large transaction.
 
     def send() -> None:
         # Django also runs its commit hooks when PostgreSQL has turned the COMMIT into a rollback.
@@ -56,7 +70,9 @@ def send_committed(database: str, id: str, backend: str, sender: Sender) -> None
             sender.create(_table.body_of(row, sender.codec), REQUEST_DEADLINE)
             _handled.mark_sent(database, id)
 
+    began = time.monotonic()
     _try_once(send, database, id, backend, sender)
+    timer.seconds += time.monotonic() - began
 
 
 def send_unsaved(database: str, body: Json, backend: str, sender: Sender) -> bool:
@@ -71,8 +87,7 @@ def _try_once(send: Callable[[], None], database: str, id: str, backend: str, se
         sender.refresh_partitions(REQUEST_DEADLINE)
         send()
     except Exception as error:
-        if is_outage(error):
-            sender.pause(max(REQUEST_PAUSE, advised_pause(error)))
+        _pause_if_outage(sender, error)
         log.warning("cannot send the task %s yet, and will retry: %s", id, error)
         return False
 
@@ -83,6 +98,11 @@ def _try_once(send: Callable[[], None], database: str, id: str, backend: str, se
     except Exception as error:
         log.warning("cannot send the tasks left in the outbox of the database %r: %s", database, error)
     return True
+
+
+def _pause_if_outage(sender: Sender, error: Exception) -> None:
+    if is_outage(error):
+        sender.pause(max(REQUEST_PAUSE, advised_pause(error)))
 
 
 def _help_workers(database: str, backend: str, sender: Sender) -> None:

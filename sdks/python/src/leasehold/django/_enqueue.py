@@ -13,6 +13,7 @@ from .._transport import OUTAGE_MAX, PATIENCE
 from .._values import Json
 from ..errors import LeaseholdError
 from . import _delivery, _handled, _sqlite, _table
+from ._commit import SendTimer
 from ._sender import Sender
 
 IDLE_CHECKS = 20
@@ -25,10 +26,11 @@ log = logging.getLogger("leasehold")
 
 
 class Enqueue:
-    def __init__(self, backend: str, sender: Sender, body: Json, opened: list[Any]) -> None:
+    def __init__(self, backend: str, sender: Sender, body: Json, opened: list[Any], timer: SendTimer) -> None:
         self._backend = backend
         self._sender = sender
         self._body = body
+        self._timer = timer
         self._row = _table.new_row(backend, sender.codec, body)
         self._transactions = [connection for connection in opened if connection.in_atomic_block]
         self._database: str | None = None
@@ -55,7 +57,7 @@ class Enqueue:
         if not self._database and not _table.is_sqlite(DEFAULT_DB_ALIAS) and self._save():
             self._database = DEFAULT_DB_ALIAS
         if self._database:
-            _delivery.send_committed(self._database, self._row.id, self._backend, self._sender)
+            _delivery.send_committed(self._database, self._row.id, self._backend, self._sender, self._timer)
             return
 
         if _table.is_sqlite(DEFAULT_DB_ALIAS) and (self._try_server() or self._save()):

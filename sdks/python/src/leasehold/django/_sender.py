@@ -31,6 +31,7 @@ class Sender:
         self._transport = client._async._transport
         self.codec = self._transport.codec
         self._partitions = [0]  # Every store has this one.
+        self.has_asked_for_partitions = False
         self._fresh_until = 0.0
         self._paused_until = 0.0
 
@@ -41,8 +42,11 @@ class Sender:
     def refresh_partitions(self, deadline: float = DEADLINE) -> None:
         if time.monotonic() < self._fresh_until:
             return
-        with suppress(Refused):  # A proxy may lack the route. The create itself reports any other refusal.
-            self._partitions = self._call("placement", {}, deadline)["partitions"] or [0]
+        try:
+            with suppress(Refused):  # A proxy may lack the route. The create itself reports any other refusal.
+                self._partitions = self._call("placement", {}, deadline)["partitions"] or [0]
+        finally:
+            self.has_asked_for_partitions = True
         self._fresh_until = time.monotonic() + FRESH
 
     def create(self, body: Json, deadline: float = DEADLINE) -> None:

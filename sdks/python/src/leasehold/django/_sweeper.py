@@ -55,16 +55,21 @@ def _delete_sent_rows() -> None:
 def _run(database: str, sweep_page: Callable[[str], bool], stop: threading.Event) -> None:
     connection = connections[database]
     pause = 0
+    has_outbox = False
+    has_warned = False
     while not stop.wait(pause):
         pause = RECHECK_INTERVAL
         try:
             try:
-                if _table.exists(database):
+                if has_outbox := _table.exists(database):
                     pause = 0 if sweep_page(database) else INTERVAL
             finally:
                 connection.queries_log.clear()
                 if pause == RECHECK_INTERVAL or connection.settings_dict["OPTIONS"].get("pool"):
                     connection.close()
         except Exception as error:
-            log.warning("cannot send the tasks in the outbox of the database %r, and will retry: %s", database, error)
+            # A database without a known outbox may have nothing to do with tasks, so one warning is enough.
+            if has_outbox or not has_warned:
+                log.warning("cannot sweep the outbox of the database %r, and will retry: %s", database, error)
+            has_warned = True
     connection.close()

@@ -29,6 +29,7 @@ from ..task import Request, SubmitOptions
 from . import _commit, _delivery, _handled, _registry, _table
 from ._enqueue import Enqueue
 from ._framework import BaseTaskBackend, InvalidTask, TaskResultDoesNotExist, signals
+from ._pool import returning_connections
 from ._results import (
     PRIORITY_OFFSET,
     Call,
@@ -134,9 +135,9 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
         is_test = bool(_django.kit) or any(map(_commit.is_in_test, opened))
         if (within := self.options.get("within")) and not is_test:
             connection = connections[within]
-            result = new_result(
-                task, self._client().submit(path, call, within=connection, **self._submit, **own).id, call
-            )
+            with returning_connections():
+                id = self._client().submit(path, call, within=connection, **self._submit, **own).id
+            result = new_result(task, id, call)
             _commit.after_commit(partial(self._announce, result), [connection], result)
             return result
 
@@ -146,15 +147,17 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
                 'turn it on and use atomic, or set the backend option "within"'
             )
         body = self._body(Request.of(path, call, self._submit | own, SubmitOptions))
-        result = new_result(task, f"fp0-{_inbox.uuid7()}" if is_test else self._sender().new_id(), call)
+        result = new_result(task, f"fp0-{_inbox.uuid7()}" if is_test else _delivery.new_id(self._sender()), call)
         body["execution_id"] = result.id
 
         if is_test:
             _commit.after_commit(partial(self._send_in_test, result, body), opened, result)
         else:
-            enqueue = Enqueue(self.alias, self._sender(), body, opened)
-            enqueue.stage()
-            _commit.after_commit(partial(self._finish, result, enqueue), opened, result, enqueue.join)
+            timer = _commit.send_timer(opened)
+            enqueue = Enqueue(self.alias, self._sender(), body, opened, timer)
+            with returning_connections():
+                enqueue.stage()
+            _commit.after_commit(partial(self._finish, result, enqueue), opened, result, enqueue.join, timer)
         return result
 
     def _body(self, request: Request) -> Json:
@@ -168,7 +171,8 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
         return body
 
     def _finish(self, result: Any, enqueue: Enqueue) -> None:
-        enqueue.finish()
+        with returning_connections():
+            enqueue.finish()
         self._announce(result)
 
     def _send_in_test(self, result: Any, body: Json) -> None:
@@ -191,16 +195,14 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
             if result and result.id == result_id:
                 return copy.copy(result)
 
-        # After a read of ours, an SQLite transaction could no longer wait for the write lock.
-        avoids_read = any(one.vendor == "sqlite" and one.in_atomic_block for one in _commit.open_connections())
-        is_on_server = _django.kit or (avoids_read and self._sender().confirms(result_id, _delivery.REQUEST_DEADLINE))
-
-        # A task moves from the outbox to the server, so looking in this order cannot miss it.
+        # The server comes first, because any of the databases may be slow or locked.
+        is_on_server = _django.kit or self._sender().confirms(result_id, _delivery.REQUEST_DEADLINE)
         row, failure = (None, None) if is_on_server else _find_in_outboxes(result_id)
-        if row and not self._sender().confirms(result_id, _delivery.REQUEST_DEADLINE):
+        if row:
             body = _table.body_of(row, self._sender().codec)
             return outbox_result(self._declared(result_id, body), self.alias, row, body)
 
+        # This read also finds a task that has just moved from an outbox to the server.
         try:
             return self._read(self._client(), result_id)
         except Refused as refusal:
@@ -245,6 +247,7 @@ def _delay(task: Any) -> When | None:
     return when
 
 
+@returning_connections()
 def _find_in_outboxes(id: str) -> tuple[Any, Exception | None]:
     """Returns the task's row, or else the error of an unreadable outbox, which matters only if the server lacks it."""
     failure = None
