@@ -20,8 +20,13 @@ use leasehold_backend::{Clock, Obstacle, StoreError, StoreResult, SystemClock};
 use sqlx::postgres::{PgConnectOptions, PgConnection};
 use sqlx::{ConnectOptions, Executor, FromRow};
 use std::io::ErrorKind;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// After the server has refused a connection because of its limit, pools first try to borrow one for this long.
+pub(crate) const LIMIT_HOLDS_FOR: Duration = Duration::from_secs(1);
 
 /// Returns the fields of [`Probed`], and true if the settings sent at connect have arrived.
 const PROBE: &str = "SELECT pg_is_in_recovery(), current_setting('transaction_read_only')::bool, \
@@ -51,6 +56,8 @@ pub(crate) struct Dialer {
     /// The start time of the server that was used last.
     started: AtomicI64,
     generation: AtomicU64,
+    /// The last refusal because of a connection limit.
+    limited_at: Mutex<Option<Instant>>,
 }
 
 impl Dialer {
@@ -69,6 +76,7 @@ impl Dialer {
             host: AtomicUsize::default(),
             started: AtomicI64::default(),
             generation: AtomicU64::default(),
+            limited_at: Mutex::default(),
         })
     }
 
@@ -88,6 +96,11 @@ impl Dialer {
 
     pub(crate) fn generation(&self) -> u64 {
         self.generation.load(SeqCst)
+    }
+
+    /// Returns true if the server has just refused a connection because of its limit.
+    pub(crate) fn is_at_limit(&self) -> bool {
+        self.limited_at.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|at| at.elapsed() < LIMIT_HOLDS_FOR)
     }
 
     /// Makes all pools discard the connections that exist now.
@@ -187,6 +200,10 @@ impl Dialer {
 
     fn failure(&self, failures: Vec<(Cause, String)>) -> StoreError {
         let (causes, texts): (Vec<Cause>, Vec<String>) = failures.into_iter().unzip();
+        if causes.contains(&Cause::AtLimit) {
+            *self.limited_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        }
+
         let cause = causes.into_iter().min_by_key(|cause| cause.may_pass()).unwrap_or(Cause::Unreachable);
         let (url, texts, remedy) = (&self.address.shown, texts.join("; "), cause.remedy());
         let message = format!("The PostgreSQL server {url} cannot be used: {texts}. {remedy}.");

@@ -10,7 +10,7 @@ use crate::ownership;
 use crate::pool::Transaction;
 use crate::schema::{MARK, MIGRATIONS, UNCONVERTED, WITH_KEPT, WITH_LEASES, format_of};
 use crate::wire::Purpose;
-use crate::{PostgresBackend, PostgresOptions, mark, triggers};
+use crate::{PostgresBackend, PostgresOptions, indexes, mark, triggers};
 use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::transfer::Mark;
 use leasehold_backend::upgrade::Remaining;
@@ -24,13 +24,13 @@ use uuid::Uuid;
 /// The oldest server that will do, as `server_version_num` counts.
 const SERVER_VERSION_MIN: i32 = 140_000;
 
-/// Reads the server's version and durability settings, and the schema's existence, mark and object count.
+/// Reads the server's version and durability settings, the schema's existence, mark and object count, and the encoding.
 const KIND: &str = "SELECT current_setting('server_version_num')::int4, current_setting('server_version'), \
     pg_is_in_recovery() OR current_setting('transaction_read_only')::bool, \
     current_setting('fsync')::bool, current_setting('full_page_writes')::bool, \
     current_setting('synchronous_commit'), floor(extract(epoch FROM clock_timestamp()) * 1000)::int8, \
     n.oid IS NOT NULL, coalesce(obj_description(n.oid, 'pg_namespace'), ''), \
-    (SELECT count(*) FROM pg_class AS c WHERE c.relnamespace = n.oid) \
+    (SELECT count(*) FROM pg_class AS c WHERE c.relnamespace = n.oid), current_setting('server_encoding') \
     FROM (SELECT ?::text AS name) AS v LEFT JOIN pg_namespace AS n ON n.nspname = v.name";
 
 /// The schema's version.
@@ -63,6 +63,8 @@ pub struct Server {
     pub full_page_writes: bool,
     /// The setting that determines what a commit waits for.
     pub synchronous_commit: String,
+    /// The encoding of the database, such as `UTF8`.
+    pub encoding: String,
     /// Its clock.
     pub time: TimestampMs,
 }
@@ -84,6 +86,16 @@ impl Server {
             ));
         }
         None
+    }
+
+    /// Describes an encoding that cannot store all text. `SQL_ASCII` stores any bytes.
+    pub fn encoding_risk(&self) -> Option<Obstacle> {
+        (!["UTF8", "SQL_ASCII"].contains(&self.encoding.as_str())).then(|| {
+            Obstacle::new(
+                format!("The database has the encoding {}, so it cannot store every name and key", self.encoding),
+                "Use a database with the encoding UTF8",
+            )
+        })
     }
 
     /// Returns the settings under which a crash loses acknowledged commits, the worst first.
@@ -168,6 +180,8 @@ pub struct Report {
     pub contents: Contents,
     /// The triggers that are missing, disabled or outdated. [`restore_triggers`](crate::restore_triggers) mends them.
     pub broken_triggers: Vec<&'static str>,
+    /// The indexes that are missing, each with the statement that creates it.
+    pub missing_indexes: Vec<Obstacle>,
     /// The mark of a store that takes part in a move.
     pub mark: Option<Mark>,
     /// The remaining work, if the store has an older format.
@@ -245,11 +259,24 @@ async fn report(store: &PostgresBackend, url: String) -> StoreResult<Report> {
         _ => None,
     };
     let broken_triggers = triggers::broken(store, &mut transaction, contents.version()).await?;
+    let missing_indexes = indexes::missing(store, &mut transaction, contents.version()).await?;
     let mark = mark::read_mark(store, &mut transaction).await?;
     transaction.commit().await?;
     let schema = store.texts().schema().to_owned();
     let known_version = MIGRATIONS.len() as u32;
-    Ok(Report { url, schema, server, contents, broken_triggers, mark, upgrade, known_version, clock, holdings })
+    Ok(Report {
+        url,
+        schema,
+        server,
+        contents,
+        broken_triggers,
+        missing_indexes,
+        mark,
+        upgrade,
+        known_version,
+        clock,
+        holdings,
+    })
 }
 
 /// Returns the server and the contents of the store's schema.
@@ -294,6 +321,7 @@ async fn look_at_server(store: &PostgresBackend, transaction: &mut Transaction<'
         fsync: column.bool(3, "fsync")?,
         full_page_writes: column.bool(4, "full_page_writes")?,
         synchronous_commit: column.text(5, "synchronous_commit")?.to_owned(),
+        encoding: column.text(10, "server_encoding")?.to_owned(),
         time: TimestampMs(column.int(6, "time")?),
     };
     let found = Found {
@@ -402,6 +430,7 @@ mod tests {
             fsync: true,
             full_page_writes: true,
             synchronous_commit: "on".to_owned(),
+            encoding: "UTF8".to_owned(),
             time: TimestampMs(0),
         }
     }

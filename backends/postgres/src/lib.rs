@@ -39,13 +39,16 @@
 //! more on a fresh connection when it reads. Every wait has a bound, on the
 //! server and here ([`Timeouts`]); commits, ownership and heartbeats each have
 //! a connection, so that none waits for reads. Another listens for word from
-//! outside writers; `watch` says what its loss means.
+//! outside writers; `watch` says what its loss means. While the server is at
+//! its connection limit, a pool without a connection borrows one (`idle`).
 
 mod address;
 mod binds;
 mod dialer;
 mod errors;
+mod idle;
 pub mod inbox;
+mod indexes;
 #[doc(hidden)]
 pub mod inspect;
 mod lease;

@@ -1,6 +1,7 @@
 //! Connecting to the server for the first time.
 
 use crate::dialer::Dialer;
+use crate::idle::Idle;
 use crate::options::PostgresOptions;
 use crate::pool::Pool;
 use crate::stats::Counters;
@@ -8,6 +9,7 @@ use crate::watch::{ListenerContext, Watch};
 use crate::wire::Purpose;
 use leasehold_backend::{StoreResult, SystemClock};
 use std::sync::Arc;
+use tokio::sync::OnceCell;
 
 /// The connections by what they are for.
 pub(crate) struct Pools {
@@ -17,6 +19,22 @@ pub(crate) struct Pools {
     pub(crate) heartbeats: Arc<Pool>,
     pub(crate) readers: Arc<Pool>,
     pub(crate) watch: Watch,
+    has_opened_all: OnceCell<()>,
+}
+
+impl Pools {
+    /// Opens a connection each for commits, ownership and reads, once. Heartbeats can use that of ownership.
+    ///
+    /// A node that cannot get these three must not join a cluster, where it would take partitions from healthy nodes.
+    pub(crate) async fn open_all(&self) -> StoreResult<()> {
+        let open = async || {
+            for pool in [&self.commits, &self.ownership, &*self.readers] {
+                pool.put_back(pool.own_connection().await?);
+            }
+            Ok(())
+        };
+        self.has_opened_all.get_or_try_init(open).await.copied()
+    }
 }
 
 /// Connects once, to find out whether the server can be had at all.
@@ -27,8 +45,9 @@ pub(crate) struct Pools {
 /// mend; `Busy` for a failure that may pass.
 pub(crate) async fn open(options: &PostgresOptions, purpose: Purpose, counters: &Arc<Counters>) -> StoreResult<Pools> {
     let dialer = Arc::new(Dialer::new(options, purpose, Arc::clone(counters))?);
-    let pool = |name, size| Pool::new(name, size, Arc::clone(&dialer));
-    let commits = pool("commits", 1);
+    let [for_commits, for_ownership, for_reads] = Idle::group();
+    let pool = |name, size, idle| Pool::with_idle(name, size, Arc::clone(&dialer), idle);
+    let commits = pool("commits", 1, for_commits);
     commits.put_back(dialer.connect().await?);
     let context = (options.listen && !dialer.has_pooler()).then(|| ListenerContext {
         dialer: Arc::clone(&dialer),
@@ -40,10 +59,12 @@ pub(crate) async fn open(options: &PostgresOptions, purpose: Purpose, counters: 
     });
     Ok(Pools {
         commits,
-        ownership: pool("ownership", 1),
-        heartbeats: Arc::new(pool("heartbeats", 1)),
-        readers: Arc::new(pool("reads", options.readers)),
+        ownership: pool("ownership", 1, for_ownership),
+        // Another runtime drives this connection, so it is not shared.
+        heartbeats: Arc::new(Pool::new("heartbeats", 1, Arc::clone(&dialer))),
+        readers: Arc::new(pool("reads", options.readers, for_reads)),
         watch: Watch::new(context),
+        has_opened_all: OnceCell::new(),
         dialer,
     })
 }

@@ -72,6 +72,7 @@ fn time_of(rows: &[Row]) -> StoreResult<Option<TimestampMs>> {
 impl Ownership for PostgresBackend {
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
         let ttl = number("lease time", ttl_ms)?;
+        self.pools.open_all().await?;
         // What is read from here on is of the server that runs now, or of a later
         // one, which will show.
         let started = self.own_again(STARTED, Binds::default).await?;

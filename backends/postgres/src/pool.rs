@@ -1,14 +1,16 @@
 //! A bounded set of connections to the server.
 
 use crate::binds::Binds;
-use crate::dialer::Dialer;
+use crate::dialer::{Dialer, LIMIT_HOLDS_FOR};
 use crate::errors::{self, Failed, Session};
+use crate::idle::Idle;
 use crate::row::Row;
 use crate::wire::Wire;
 use leasehold_backend::{ReadGate, StoreError, StoreResult, SystemClock};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
 
 /// Behind a pooler a spare connection is closed after this long. In session mode it keeps another client out.
 const SPARE_FOR: Duration = Duration::from_secs(10);
@@ -23,21 +25,28 @@ pub(crate) struct Pool {
     pub(crate) size: usize,
     permits: Arc<Semaphore>,
     gate: ReadGate,
-    idle: Mutex<Vec<Wire>>,
+    idle: Idle,
 }
 
 /// A connection in somebody's hands.
 pub(crate) struct Held {
     wire: Wire,
     was_idle: bool,
+    _use: Arc<()>,
     _permit: OwnedSemaphorePermit,
 }
 
 impl Pool {
+    /// Returns a pool that neither lends nor borrows.
     pub(crate) fn new(name: &'static str, size: u32, dialer: Arc<Dialer>) -> Self {
+        let [idle] = Idle::group();
+        Self::with_idle(name, size, dialer, idle)
+    }
+
+    pub(crate) fn with_idle(name: &'static str, size: u32, dialer: Arc<Dialer>, idle: Idle) -> Self {
         let size = size.max(1) as usize;
         let gate = ReadGate::of_pool(size, dialer.timeouts.acquire, Arc::new(SystemClock::default()));
-        Self { name, dialer, size, gate, permits: Arc::new(Semaphore::new(size)), idle: Mutex::default() }
+        Self { name, dialer, size, gate, permits: Arc::new(Semaphore::new(size)), idle }
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -53,7 +62,7 @@ impl Pool {
     }
 
     fn taken(&self) -> Option<Wire> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.idle.own();
         let generation = self.dialer.generation();
         idle.retain(|wire| wire.generation == generation);
         let newest = idle.pop();
@@ -67,7 +76,7 @@ impl Pool {
 
     pub(crate) fn put_back(&self, mut wire: Wire) {
         wire.idle_since = self.dialer.clock.monotonic();
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(wire);
+        self.idle.push(wire);
     }
 
     async fn held(&self) -> StoreResult<Held> {
@@ -75,20 +84,44 @@ impl Pool {
     }
 
     async fn held_by(&self, permit: OwnedSemaphorePermit) -> StoreResult<Held> {
-        let idle = self.taken();
-        let was_idle = idle.is_some();
-        let wire = match idle {
-            Some(wire) => wire,
+        let (wire, was_idle) = match self.taken() {
+            Some(wire) => (wire, true),
             // Unboxed, the state of a handshake would be part of every call's future, which is copied.
-            None => Box::pin(self.dialer.reconnect()).await.map_err(StoreError::unsent)?,
+            None => Box::pin(self.connect_or_borrow()).await.map_err(StoreError::unsent)?,
         };
-        Ok(Held { wire, was_idle, _permit: permit })
+        Ok(Held { wire, was_idle, _use: self.idle.begin_use(), _permit: permit })
+    }
+
+    /// Connects, or waits for an open connection if the server is at its limit. Returns true with a borrowed one.
+    async fn connect_or_borrow(&self) -> StoreResult<(Wire, bool)> {
+        let deadline = Instant::now() + self.dialer.timeouts.acquire;
+        let must_borrow = || self.idle.can_borrow() && self.dialer.is_at_limit();
+        loop {
+            if must_borrow()
+                && let Ok(wire) =
+                    tokio::time::timeout(LIMIT_HOLDS_FOR, self.idle.borrow(self.dialer.generation())).await
+            {
+                return Ok((wire, true));
+            }
+            match self.dialer.reconnect().await {
+                Err(_) if must_borrow() && Instant::now() < deadline => {}
+                connected => return connected.map(|wire| (wire, false)),
+            }
+        }
+    }
+
+    /// Takes an idle connection or opens one, but borrows none.
+    pub(crate) async fn own_connection(&self) -> StoreResult<Wire> {
+        match self.taken() {
+            Some(wire) => Ok(wire),
+            None => self.dialer.reconnect().await.map_err(StoreError::unsent),
+        }
     }
 
     /// Connects if no connection is idle. The attempt goes on when the caller gives up, so a slow login still ends.
     pub(crate) async fn connect_in_task(self: &Arc<Self>) -> StoreResult<()> {
         let generation = self.dialer.generation();
-        if self.idle.lock().unwrap_or_else(PoisonError::into_inner).iter().any(|wire| wire.generation == generation) {
+        if self.idle.own().iter().any(|wire| wire.generation == generation) {
             return Ok(());
         }
         let pool = Arc::clone(self);
@@ -167,7 +200,7 @@ impl Pool {
                     return Err(errors::of_read(&failed));
                 }
                 // The others are as old as this one.
-                self.idle.lock().unwrap_or_else(PoisonError::into_inner).clear();
+                self.idle.own().clear();
                 Ok(None)
             }
         }
@@ -183,7 +216,7 @@ impl Pool {
                 Err(failed) if failed.session() == Session::Sound || !held.was_idle => {
                     return Err(errors::of_read(&failed));
                 }
-                Err(_) => self.idle.lock().unwrap_or_else(PoisonError::into_inner).clear(),
+                Err(_) => self.idle.own().clear(),
             }
         }
     }
@@ -201,7 +234,7 @@ impl Pool {
     /// Ends all connections. Those in somebody's hands end with their call.
     pub(crate) async fn close(&self) {
         self.permits.close();
-        let idle = std::mem::take(&mut *self.idle.lock().unwrap_or_else(PoisonError::into_inner));
+        let idle = std::mem::take(&mut *self.idle.own());
         for wire in idle {
             wire.close().await;
         }

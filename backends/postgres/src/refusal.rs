@@ -9,8 +9,10 @@ use std::io::ErrorKind;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     Unreachable,
-    /// The server is starting or stopping, or has no connection left.
+    /// The server is starting or stopping.
     Occupied,
+    /// The server, the role or a pooler has no connection left.
+    AtLimit,
     /// The login succeeded, and the first query got no answer. A pooler queues its clients like that.
     Queued,
     NoPrimary,
@@ -49,6 +51,8 @@ impl Cause {
             Self::Database
         } else if has(&["ssl required", "sslmode"]) {
             Self::Tls
+        } else if code == "53300" || has(&["max clients", "no more connections"]) {
+            Self::AtLimit
         } else if ["08", "53", "55", "57", "XX"].iter().any(|class| code.starts_with(class)) {
             Self::Occupied
         } else {
@@ -58,13 +62,15 @@ impl Cause {
 
     /// Returns true if a later attempt can succeed without anybody's help.
     pub(crate) fn may_pass(self) -> bool {
-        matches!(self, Self::Unreachable | Self::Occupied | Self::Queued | Self::NoPrimary)
+        matches!(self, Self::Unreachable | Self::Occupied | Self::AtLimit | Self::Queued | Self::NoPrimary)
     }
 
     pub(crate) fn remedy(self) -> &'static str {
         match self {
             Self::Unreachable => "Check the host, the port and the TLS mode, and that the server is running",
-            Self::Occupied => "Wait until the server accepts connections, or raise its connection limit",
+            Self::Occupied | Self::AtLimit => {
+                "Wait until the server accepts connections, or raise its connection limit"
+            }
             Self::Queued => {
                 "The login succeeded, so a pooler probably has no free connection: raise its pool size \
                  (default_pool_size of PgBouncer), or use transaction mode"
@@ -101,8 +107,8 @@ mod tests {
             ("08P01", "SASL authentication failed", Cause::Login),
             ("28P01", "Passwort-Authentifizierung fehlgeschlagen", Cause::Login),
             ("08P01", "no such database: shop", Cause::Database),
-            ("XX000", "Max clients reached", Cause::Occupied),
-            ("08P01", "no more connections allowed (max_client_conn)", Cause::Occupied),
+            ("XX000", "Max clients reached", Cause::AtLimit),
+            ("08P01", "no more connections allowed (max_client_conn)", Cause::AtLimit),
             ("57P03", "the database system is starting up", Cause::Occupied),
             ("42501", "permission denied for database", Cause::Other),
         ] {

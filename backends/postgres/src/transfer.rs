@@ -28,11 +28,12 @@ const FLUSH_AT_COMMIT: &str =
 
 /// Lists the standbys that are connected or have a slot. A promotion replays all that a standby has flushed.
 ///
-/// Every role can read the position of a slot, but that of a connection needs a grant. Logical subscribers and
-/// backup tools cannot be promoted. The tools are known by their state, or by never replaying what they write.
+/// Logical subscribers and backup tools cannot be promoted. The tools are known by their state, or by never replaying
+/// what they write. Only a role with a grant sees that. For other roles, the position of a connected sender is null.
 const STANDBYS: &str = "SELECT \
         coalesce('with the slot ' || s.slot_name, concat_ws(' at ', r.application_name, host(r.client_addr))), \
-        (coalesce(r.flush_lsn, s.restart_lsn, CASE WHEN r.state IS NOT NULL THEN '0/0'::pg_lsn END) - '0/0')::int8, \
+        CASE WHEN r.pid IS NULL OR r.state IS NOT NULL \
+            THEN (coalesce(r.flush_lsn, s.restart_lsn, '0/0') - '0/0')::int8 END, \
         (pg_current_wal_flush_lsn() - '0/0')::int8 \
     FROM pg_stat_replication AS r FULL JOIN pg_replication_slots AS s ON s.active_pid = r.pid \
     WHERE (r.pid IS NOT NULL OR s.restart_lsn IS NOT NULL) AND s.slot_type IS DISTINCT FROM 'logical' \
@@ -113,8 +114,8 @@ fn parse_standby(row: &Row) -> StoreResult<Replica> {
     let name = column.text(0, "application_name")?.to_owned();
     if column.maybe_int(1, "flush_lsn")?.is_none() {
         return Err(StoreError::refused(format!(
-            "This role cannot see the replication progress of the standby {name}, so a failover could undo the move. \
-             Grant pg_read_all_stats to the role, or stop the standby."
+            "This role cannot see the progress of the standby or backup tool {name}, so a failover could undo the \
+             move. Grant pg_read_all_stats to the role."
         )));
     }
     Ok(Replica { name, position: column.count(1, "flush_lsn")?, primary_position: column.count(2, "primary")? })

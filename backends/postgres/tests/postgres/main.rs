@@ -1,6 +1,7 @@
 //! Tests the PostgreSQL store.
 
 mod commits;
+mod connection_limit;
 mod costs;
 mod fencing;
 mod heads;

@@ -3,8 +3,8 @@
 
 mod cluster;
 mod ownership;
-mod postgres;
-mod redis;
+pub mod postgres;
+pub mod redis;
 mod sqlite;
 mod switch;
 

@@ -11,7 +11,9 @@ pub fn findings(report: &Report, config: &PartitionConfig) -> Vec<Finding> {
         None => Finding::ok("store", format!("PostgreSQL {} is reachable at {}", report.server.version, report.url)),
     }];
     findings.extend(durability(&report.server));
+    findings.extend(report.server.encoding_risk().map(|risk| Finding::warning("encoding", risk.what, risk.mend)));
     findings.push(schema(report, config));
+    findings.extend(report.missing_indexes.iter().map(|index| of_obstacle("indexes", index)));
     findings.extend(report.pending_switch().map(switch::finding));
     findings.push(clock(report.clock));
     let now = report.server.time;
@@ -20,7 +22,7 @@ pub fn findings(report: &Report, config: &PartitionConfig) -> Vec<Finding> {
 }
 
 /// Reports which failures an acknowledged commit survives.
-fn durability(server: &Server) -> Vec<Finding> {
+pub fn durability(server: &Server) -> Vec<Finding> {
     const CHECK: &str = "durability";
     let mut risks = server.risks().into_iter();
     // A server without fsync risks the whole database. That risk comes first.
@@ -81,6 +83,7 @@ mod tests {
                 fsync: true,
                 full_page_writes: true,
                 synchronous_commit: "on".to_owned(),
+                encoding: "UTF8".to_owned(),
                 time: TIME,
             },
             contents: Contents::Store {
@@ -89,6 +92,7 @@ mod tests {
                 partitions: PartitionConfig::default(),
             },
             broken_triggers: Vec::new(),
+            missing_indexes: Vec::new(),
             known_version: 2,
             mark: None,
             upgrade: None,

@@ -61,7 +61,7 @@ fn memory(server: &Server) -> Finding {
     Finding::ok(CHECK, detail)
 }
 
-fn persistence(server: &Server, durability: Durability) -> Finding {
+pub fn persistence(server: &Server, durability: Durability) -> Finding {
     const CHECK: &str = "persistence";
     let class = match durability {
         Durability::Acknowledged => "acknowledged".to_owned(),

@@ -251,3 +251,24 @@ async fn serve_warns_of_settings_that_lose_commits() {
         tokio::time::timeout(PATIENCE, logged).await.expect(warning);
     }
 }
+
+#[tokio::test]
+async fn the_doctor_names_a_missing_index_and_its_remedy_creates_it() {
+    let server = Server::start();
+    let store = server.database("shop");
+    store.done(&["migrate"]).await;
+    let before = server.dump("shop");
+    server.sql("shop", "DROP INDEX leasehold.executions_id, leasehold.executions_ready, leasehold.inbox_execution");
+
+    let (_, findings) = store.doctor(&[]).await;
+    let missing: Vec<_> = findings.iter().filter(|found| found["check"] == "indexes").collect();
+    assert_eq!(missing.len(), 3, "{findings:#?}");
+    for (found, name) in missing.into_iter().zip(["executions_id", "executions_ready", "inbox_execution"]) {
+        assert!(found["verdict"] == "failure" && found["detail"].as_str().unwrap().contains(name), "{found}");
+        for statement in found["remedy"].as_str().unwrap().split('`').skip(1).step_by(2) {
+            server.sql("shop", statement);
+        }
+    }
+    assert_eq!(store.diagnosis("indexes", &[]).await, []);
+    assert_eq!(server.dump("shop"), before);
+}
