@@ -61,6 +61,7 @@ impl Membership for RedisBackend {
         expected: Option<&[u8]>,
         new: &[u8],
     ) -> StoreResult<Option<Vec<u8>>> {
+        nodes::require_same_store(self).await?;
         let mut call = Function::SwapSetting.call(&[&self.keys.settings()]);
         call.arg(setting.name()).arg(new);
         if let Some(expected) = expected {

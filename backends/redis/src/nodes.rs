@@ -17,7 +17,7 @@
 
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::library::Function;
-use crate::values::Origin;
+use crate::values::{self, Origin};
 use crate::wire::{Call, Channel, How};
 use crate::{RedisBackend, lease};
 use leasehold_backend::{Holdings, Membership, NodeRow, Ownership, StoreError, StoreResult, Taken};
@@ -52,6 +52,23 @@ pub(crate) async fn system(store: &RedisBackend, durable: bool, command: Cmd) ->
     Ok(values.pop().unwrap_or(Value::Nil))
 }
 
+/// Fails if the server no longer holds the store that was prepared.
+///
+/// It precedes each write that needs no existing key. Without the store's metadata, no node could open such keys again.
+pub(crate) async fn require_same_store(store: &RedisBackend) -> StoreResult<()> {
+    let Some((key, store_id)) = store.wire.identity() else { return Ok(()) };
+    let stored = system(store, false, redis::cmd("HGET").arg(key).arg("store_id").clone()).await?;
+    if values::text(&stored).as_ref() == Some(store_id) {
+        return Ok(());
+    }
+    Err(StoreError::refused(format!(
+        "The server has lost its data: the store {store_id} is no longer under the prefix `{}:`, so this node accepts \
+         no work. Restore a backup, or restart the nodes to begin with an empty store. Then check that the server has \
+         `appendonly yes`.",
+        store.options.prefix
+    )))
+}
+
 pub(crate) async fn now(store: &RedisBackend) -> StoreResult<TimestampMs> {
     if let Some(clock) = &store.options.clock {
         return Ok(clock.now());
@@ -73,6 +90,7 @@ impl Ownership for RedisBackend {
         // ones, which will show.
         self.wire.runs().begin();
         self.wire.set_home();
+        require_same_store(self).await?;
         let mut call = Function::Register.about_nodes(&self.keys);
         call.arg(node.to_string()).arg(self.given_time()).arg(ttl_ms.min(lease::TTL_MS_MAX)).arg(FORGET_AFTER_MS);
         system(self, true, call).await.map(drop)

@@ -30,7 +30,14 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 #[derive(Clone)]
 pub(super) struct Connection {
     pub(super) commands: MultiplexedConnection,
-    _driver: Arc<Driver>,
+    driver: Arc<Driver>,
+}
+
+impl Connection {
+    /// Returns true if the server has closed it, as after its idle timeout.
+    pub(super) fn has_closed(&self) -> bool {
+        self.driver.0.is_finished()
+    }
 }
 
 struct Driver(AbortHandle);
@@ -74,7 +81,7 @@ pub(super) async fn dial(
         let config = AsyncConnectionConfig::new().set_response_timeout(Some(response));
         let error = match MultiplexedConnection::new_with_config(&login, socket, config).await {
             Ok((commands, driver)) => {
-                return Ok(Connection { commands, _driver: Arc::new(Driver(tokio::spawn(driver).abort_handle())) });
+                return Ok(Connection { commands, driver: Arc::new(Driver(tokio::spawn(driver).abort_handle())) });
             }
             Err(error) => error,
         };

@@ -42,6 +42,11 @@ impl Wire {
         self.identity.get_or_init(|| (key, store_id.to_string()));
     }
 
+    /// Returns the key and the id that [`Self::set_identity`] has recorded.
+    pub(crate) fn identity(&self) -> Option<&(Vec<u8>, String)> {
+        self.identity.get()
+    }
+
     /// Looks for the primaries again. Keeps the known ones if it finds none.
     pub(super) async fn follow(&self) {
         let is_one_address = self.topology_builder.address.seeds.len() == 1 && self.sentinels.is_none();

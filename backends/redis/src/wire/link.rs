@@ -13,6 +13,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+/// A connection is replaced after this time without a call. Load balancers drop idle ones silently, often after four
+/// minutes, and a write on such a connection would have an unknown outcome.
+const IDLE_MAX: Duration = Duration::from_mins(3);
 
 /// The kind of server that a connection must lead to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +57,14 @@ struct State {
     made: u64,
     /// The generation of [`Runs`] in which the connection was made.
     generation: u64,
+    used_at: Option<Instant>,
+}
+
+impl State {
+    fn usable(&self, generation: u64) -> Option<&Connection> {
+        let is_current = self.generation == generation && self.used_at.is_some_and(|at| at.elapsed() < IDLE_MAX);
+        self.connection.as_ref().filter(|connection| is_current && !connection.has_closed())
+    }
 }
 
 impl Link {
@@ -101,9 +114,7 @@ impl Link {
 
     /// Returns true if a call needs no login.
     pub(crate) fn is_open(&self) -> bool {
-        self.state
-            .try_lock()
-            .is_ok_and(|state| state.connection.is_some() && state.generation == self.runs.generation())
+        self.state.try_lock().is_ok_and(|state| state.usable(self.runs.generation()).is_some())
     }
 
     async fn connection(&self) -> Result<(Connection, u64), PipelineError> {
@@ -111,20 +122,26 @@ impl Link {
         if self.closed.load(Relaxed) {
             return Err(PipelineError::Unreached("the store is closed".to_owned()));
         }
-        if let Some(connection) = &state.connection
-            && state.generation == self.runs.generation()
-        {
-            return Ok((connection.clone(), state.made));
+        if let Some(connection) = state.usable(self.runs.generation()).cloned() {
+            state.used_at = Some(Instant::now());
+            return Ok((connection, state.made));
         }
-        state.connection = None;
+
+        let has_ended_while_idle = state.connection.take().is_some() && state.generation == self.runs.generation();
         // Unboxed, the state of a handshake would be part of every call's future, which is copied.
         let connected = Box::pin(self.connect()).await;
         if self.role != Role::Sentinel {
             self.note_login(connected.as_ref().err());
         }
-        let connection = connected?;
+        let connection = connected.map_err(|error| match error {
+            // The server has died since the last call. As on a broken connection, a read is repeated on its successor.
+            PipelineError::Unreached(text) if has_ended_while_idle => PipelineError::Lost(text),
+            other => other,
+        })?;
+
         state.connection = Some(connection.clone());
         state.generation = self.runs.generation();
+        state.used_at = Some(Instant::now());
         state.made += 1;
         Ok((connection, state.made))
     }

@@ -13,7 +13,7 @@ pub(crate) enum PipelineError {
     Replica(String),
     /// Only a person can mend it: login, certificate or address. The text names cause and remedy.
     Denied(String),
-    /// It was sent, and the connection broke or the time was over.
+    /// It may have been sent, and the connection broke or the time was over.
     Lost(String),
 }
 

@@ -3,7 +3,7 @@
 
 mod hosted;
 
-use crate::support::{Engine, engine_with, open};
+use crate::support::{Engine, Raw, engine_with, open};
 use crate::the;
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Batch, PartOutcome, StoreError};
@@ -386,4 +386,38 @@ async fn a_replica_that_goes_leaves_the_outcome_unknown_on_redis() {
 #[tokio::test]
 async fn a_replica_that_goes_leaves_the_outcome_unknown_on_valkey() {
     a_replica_that_goes_leaves_the_outcome_unknown(Flavour::Valkey).await;
+}
+
+#[tokio::test]
+async fn a_connection_that_the_server_closed_while_it_was_idle_fails_no_call() {
+    let server = server(Flavour::Valkey, &[]);
+    let mut engine = engine(&server).await;
+    engine.created([1]).await;
+
+    server.command(&["CONFIG", "SET", "timeout", "1"]).unwrap();
+    while server.info("connected_clients").unwrap().as_deref() != Some("1") {
+        tokio::task::yield_now().await;
+    }
+    // A round trip on another connection lets the runtime see that the store's sockets have closed.
+    Raw::to(&options(&server), "s").await.run::<String>(&redis::cmd("PING")).await;
+    server.command(&["CONFIG", "SET", "timeout", "0"]).unwrap();
+
+    let id = engine.created([1]).await[0];
+    assert!(engine.exists(id).await);
+    assert!(engine.store.heartbeat_node(engine.node, TTL_MS).await.unwrap().is_some());
+}
+
+#[tokio::test]
+async fn a_connection_that_a_proxy_may_have_dropped_silently_is_replaced() {
+    let server = server(Flavour::Valkey, &[]);
+    let mut engine = engine(&server).await;
+    for (idle_seconds, new_connections) in [(100, 0), (100, 0), (200, 1)] {
+        let before = engine.store.stats().connections;
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(idle_seconds)).await;
+        tokio::time::resume();
+
+        engine.created([1]).await;
+        assert_eq!(engine.store.stats().connections - before, new_connections);
+    }
 }

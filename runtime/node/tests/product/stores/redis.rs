@@ -1,8 +1,9 @@
 //! Redis and Valkey servers.
 
 use crate::stores::impostor::Impostor;
-use crate::stores::{Configured, assert_found};
+use crate::stores::{Configured, PATIENCE, assert_found};
 use leasehold_services::{Flavour, Redis, RedisConfig, Reply, ValkeyCluster};
+use tokio::io::{AsyncBufReadExt, BufReader};
 
 /// The version of the function library that this build brings.
 const LIBRARY: u64 = 9;
@@ -272,4 +273,24 @@ async fn tls_needs_only_one_readable_authority() {
     assert!(ended.code == Some(1) && ended.notes.contains("ca-certificates"), "{ended:?}");
     std::fs::copy(authority.certificate(), folder.path().join("ours.pem")).unwrap();
     of_system.done(&["migrate"]).await;
+}
+
+#[tokio::test]
+async fn after_a_loss_of_all_data_a_node_rejects_work_and_leaves_nothing_that_stops_the_next() {
+    let server = start(Flavour::Valkey, &[]);
+    let store = configured(&server.url());
+    let mut node = store.command(&["serve"]).spawn().unwrap();
+    let line = BufReader::new(node.stdout.take().unwrap()).lines().next_line().await.unwrap().unwrap();
+    let url = line.split_whitespace().nth(2).unwrap();
+    store.done(&["submit", "mail", "--url", url]).await;
+
+    server.command(&["FLUSHALL"]).unwrap();
+    let mut log = BufReader::new(node.stderr.take().unwrap()).lines();
+    let noticed = async { while !log.next_line().await.unwrap().unwrap().contains("has lost its data") {} };
+    tokio::time::timeout(PATIENCE, noticed).await.unwrap();
+    assert_eq!(store.run(&["submit", "mail", "--url", url]).await.code, Some(1));
+    assert_eq!(server.command(&["KEYS", "*"]).unwrap(), Reply::List(Vec::new()));
+
+    node.kill().await.unwrap();
+    drop(store.serve().await);
 }
