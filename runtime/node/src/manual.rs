@@ -63,6 +63,9 @@ mod recipes_fairness {}
 #[doc = include_str!("../../../docs/recipes/fan-out.md")]
 mod recipes_fan_out {}
 
+#[doc = include_str!("../../../docs/recipes/reminder.md")]
+mod recipes_reminder {}
+
 #[doc = include_str!("../../../docs/recipes/saga.md")]
 mod recipes_saga {}
 

@@ -14,12 +14,14 @@
 mod to;
 
 use crate::config::{Config, ConfigError, StoreKind};
+use crate::doctor;
 use crate::options::{NoAddress, partitions, postgres_options, redis_options, sqlite_options, unused_store_urls};
 use leasehold::{PostgresOptions, RedisOptions, SqliteOptions};
 use leasehold_actors::cluster::NodeInfo;
 use leasehold_backend::transfer::{Mark, Transfer};
 use leasehold_backend::upgrade::{self, FORMAT, Remaining};
 use leasehold_backend::{Backend, NodeRow, Obstacle, StoreError, StoreResult, SystemClock};
+use leasehold_cli::doctor::Finding;
 use leasehold_cli::{MigrateArgs, output};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_postgres::{PostgresBackend, inspect as postgres};
@@ -54,6 +56,10 @@ struct Plan {
     triggers: Vec<&'static str>,
     upgrade: Option<Remaining>,
     obstacle: Option<Obstacle>,
+    /// Set if the database cannot hold all the text of another store.
+    encoding_risk: Option<Obstacle>,
+    /// The findings of `doctor` about the loss of commits in a crash.
+    durability: Vec<Finding>,
     /// The mark of a move. It is kept apart from `obstacle`, because a move may continue on a marked store.
     mark: Option<Mark>,
 }
@@ -227,6 +233,8 @@ impl Target {
                     mark: report.mark.take(),
                     steps: vec![of_sqlite(&report)],
                     obstacle: report.obstacle(counts).or_else(|| in_use(&report, if_in_use)),
+                    encoding_risk: None,
+                    durability: Vec::new(),
                     triggers: Vec::new(),
                     upgrade: report.upgrade,
                 }
@@ -238,17 +246,22 @@ impl Target {
                     mark: report.mark.take(),
                     steps: vec![of_postgres(&report)],
                     obstacle: report.obstacle(counts),
+                    encoding_risk: report.server.encoding_risk(),
+                    durability: doctor::postgres::durability(&report.server),
                     triggers: report.broken_triggers,
                     upgrade: report.upgrade,
                 }
             }
             Self::Redis(options) => {
                 let mut report = redis::inspect(options.clone(), counts, false).await?;
+                let persistence = |server| doctor::redis::persistence(server, report.durability);
                 Plan {
                     name: format!("the prefix `{}:` at {}", report.prefix, report.addresses.join(", ")),
                     mark: report.mark.take(),
                     steps: of_redis(&report),
                     obstacle: report.obstacle(counts),
+                    encoding_risk: None,
+                    durability: report.servers.iter().map(persistence).collect(),
                     triggers: Vec::new(),
                     upgrade: report.upgrade,
                 }

@@ -1,12 +1,13 @@
 //! `leasehold migrate --to` and `--abandon`: opens the stores of a move, and shows its progress and result.
 
-use super::{MigrateError, Target};
+use super::{MigrateError, Plan, Target};
 use crate::config::{Config, StoreKind};
 use crate::options::partitions;
 use leasehold::store_move::{self, Counts, Move, Progress};
 use leasehold::{SqliteOptions, Synchronous};
 use leasehold_backend::transfer::{Stage, Transfer};
 use leasehold_backend::{Clock as _, StoreError, SystemClock};
+use leasehold_cli::doctor::Verdict;
 use leasehold_cli::output;
 use serde_json::json;
 use std::mem::discriminant;
@@ -21,7 +22,7 @@ const READER_CACHE_KIB: u32 = 2048;
 /// A place for a store, which this program is able to use.
 struct StoreLocation {
     options: Target,
-    name: String,
+    plan: Plan,
     has_store: bool,
 }
 
@@ -35,17 +36,31 @@ impl StoreLocation {
         }
 
         let plan = options.look(&partitions(config), "Stop all servers and embedded nodes that use it first").await?;
-        if let Some(obstacle) = plan.obstacle {
-            return Err(StoreError::from(obstacle).into());
+        if let Some(obstacle) = &plan.obstacle {
+            return Err(StoreError::from(obstacle.clone()).into());
         }
         let has_store = plan.steps.last().is_some_and(|store| store.from.is_some());
-        Ok(Self { options, name: plan.name, has_store })
+        Ok(Self { options, plan, has_store })
+    }
+
+    /// Rejects a target that cannot hold the data, and warns of one that may lose it.
+    async fn target(config: &Config) -> Result<Self, MigrateError> {
+        let place = Self::inspect(config).await?;
+        // A move that has begun must be able to finish.
+        if let Some(risk) = place.plan.encoding_risk.clone().filter(|_| !place.has_store) {
+            return Err(StoreError::from(risk).into());
+        }
+        for risk in place.plan.durability.iter().filter(|finding| finding.verdict != Verdict::Ok) {
+            output::note(&output::printable(&format!("warning: in the target, {}; {}", risk.detail, risk.remedy)));
+        }
+        Ok(place)
     }
 
     async fn source(config: &Config) -> Result<Self, MigrateError> {
         let place = Self::inspect(config).await?;
         if !place.has_store {
-            let message = format!("There is no store in {}. Pass the old store's settings with --config.", place.name);
+            let message =
+                format!("There is no store in {}. Pass the old store's settings with --config.", place.plan.name);
             return Err(StoreError::refused(message).into());
         }
         Ok(place)
@@ -67,7 +82,7 @@ fn adapt_to_move(options: &mut SqliteOptions) {
 /// Moves the configured store.
 pub(super) async fn run(config: &Config, url: &str, as_json: bool) -> Result<(), MigrateError> {
     let target_config = with_store_at(config, url)?;
-    let to = StoreLocation::inspect(&target_config).await?;
+    let to = StoreLocation::target(&target_config).await?;
     let from = StoreLocation::source(config).await?;
     crate::log::init(&config.log).map_err(MigrateError::Log)?;
 
@@ -76,9 +91,9 @@ pub(super) async fn run(config: &Config, url: &str, as_json: bool) -> Result<(),
         let target = to.options.open().await?;
         let job = Move {
             source: &*source,
-            source_name: &from.name,
+            source_name: &from.plan.name,
             target: &*target,
-            target_name: &to.name,
+            target_name: &to.plan.name,
             target_exists: to.has_store,
             config: partitions(config),
         };
@@ -92,7 +107,7 @@ pub(super) async fn run(config: &Config, url: &str, as_json: bool) -> Result<(),
     }
     source.close().await;
 
-    print_result(&from.name, &to.name, moved?, as_json);
+    print_result(&from.plan.name, &to.plan.name, moved?, as_json);
     print_next_steps(config.store.kind, target_config.store.kind);
     Ok(())
 }

@@ -3,8 +3,8 @@
 //! Before the source is retired, the target's replicas must have all the data. Before servers can use the target, the
 //! source's replicas must be marked as retired too. These replicas count:
 //!
-//! * On PostgreSQL, every standby that is connected or has a physical replication slot. For a standby without a slot,
-//!   the role needs `pg_read_all_stats`.
+//! * On PostgreSQL, every standby that is connected or has a physical replication slot. If a standby or a backup tool
+//!   is connected, the role needs `pg_read_all_stats`.
 //! * On Valkey or Redis, also with Sentinel, every connected replica.
 //! * On Valkey Cluster, every replica that is not marked as failed.
 //!

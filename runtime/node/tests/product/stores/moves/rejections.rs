@@ -178,3 +178,26 @@ async fn stranded_work_and_unconfirmed_replicas_stop_the_move() {
     set_rule("+cluster|nodes");
     site.configured().done(&args).await;
 }
+
+#[tokio::test]
+async fn a_database_that_cannot_hold_all_text_is_rejected_before_the_freeze() {
+    let (source, target) = (Site::sqlite(), Site::postgres());
+    let Site::Postgres(server) = &target else { unreachable!() };
+    server.sql("CREATE DATABASE latin ENCODING LATIN1 LOCALE 'C' TEMPLATE template0").unwrap();
+    source.configured().done(&["migrate"]).await;
+
+    rejected(&source, &server.url_of("latin"), "encoding LATIN1").await;
+}
+
+#[tokio::test]
+async fn a_move_to_a_server_without_persistence_warns_first() {
+    let (source, target) = (Site::sqlite(), Site::valkey());
+    source.configured().done(&["migrate"]).await;
+
+    let ended = source.configured().run(&["migrate", "--to", &url(&target)]).await;
+    let first = ended.notes.lines().next().unwrap();
+    assert!(
+        ended.code == Some(0) && first.starts_with("warning: ") && first.contains("no append-only file"),
+        "{ended:?}"
+    );
+}

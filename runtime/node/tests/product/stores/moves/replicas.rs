@@ -6,7 +6,7 @@ use crate::stores::fixtures::Site;
 use futures::FutureExt as _;
 use leasehold::store_move::Progress;
 use leasehold_backend::transfer::Stage;
-use leasehold_services::{Postgres, PostgresConfig};
+use leasehold_services::{Kind, Postgres, PostgresConfig};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_waits_for_replicas() {
@@ -127,4 +127,33 @@ async fn a_disconnected_standby_is_known_by_its_slot() {
     let names: Vec<_> = replicas.iter().map(|replica| replica.name.as_str()).collect();
     assert_eq!(names, ["walreceiver at 127.0.0.1", "with the slot away"]);
     assert!(replicas[1].position < replicas[1].primary_position);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wal_archiver_needs_the_grant_before_the_freeze_and_then_delays_nothing() {
+    let config = PostgresConfig { durable: true, ..PostgresConfig::default() };
+    let target = Site::Postgres(Postgres::start(&config).unwrap().into());
+    let Site::Postgres(server) = &target else { unreachable!() };
+    server.sql("CREATE ROLE shop LOGIN; GRANT CREATE ON DATABASE postgres TO shop").unwrap();
+    server.sql("SELECT pg_create_physical_replication_slot('archive', true)").unwrap();
+
+    let folder = tempfile::tempdir().unwrap();
+    let mut archiver = tokio::process::Command::new(Kind::Postgres.programs().unwrap().folder.join("pg_receivewal"));
+    archiver.args(["--slot=archive", "--status-interval=1", "-d", &server.url(), "-D"]).arg(folder.path());
+    let _archiver = archiver.kill_on_drop(true).spawn().unwrap();
+    let connected = async {
+        while server.sql("SELECT count(write_lsn) FROM pg_stat_replication").unwrap().trim() == "0" {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, connected).await.unwrap();
+
+    let source = Site::sqlite();
+    source.configured().done(&["migrate"]).await;
+    let args = ["migrate", "--to", &url(&target).replace("postgres@", "shop@")];
+    fails(&source.configured(), &args, "Grant pg_read_all_stats").await;
+    source.configured().done(&["migrate"]).await;
+
+    server.sql("GRANT pg_read_all_stats TO shop").unwrap();
+    source.configured().done(&args).await;
 }
