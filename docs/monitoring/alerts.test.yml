@@ -266,3 +266,14 @@ tests:
     promql_expr_test:
       - {expr: *firing, eval_time: 1m, exp_samples: []}
       - {expr: *firing, eval_time: 8m, exp_samples: [{labels: '{alertname="LeaseholdWorkStalled"}', value: 1}]}
+
+  - name: a server cannot be scraped, first during a restart
+    interval: 1m
+    input_series:
+      - {series: 'up{job="j", instance="a"}', values: '1 0 1 1 0+0x60'}
+      - {series: 'up{job="another program", instance="b"}', values: '0+0x64'}
+      - {series: 'leasehold_build_info{job="j", instance="a"}', values: '1 stale 1 1 stale'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 3m, exp_samples: []}
+      - {expr: *firing, eval_time: 7m, exp_samples: [{labels: '{alertname="LeaseholdNodeDown"}', value: 1}]}
+      - {expr: *firing, eval_time: 60m, exp_samples: [{labels: '{alertname="LeaseholdNodeDown"}', value: 1}]}

@@ -98,6 +98,14 @@ groups:
         annotations:
           summary: 'Node {{ $labels.instance }} keeps restarting or losing its partitions'
           description: 'Check the node''s log for panics, an expired node lease and restarts of the store.'
+      - alert: LeaseholdNodeDown
+        expr: 'up == 0 and on (job) last_over_time(leasehold_build_info[7d])'
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Prometheus cannot scrape {{ $labels.instance }}, so that node''s other alerts are silent'
+          description: 'Check that the node runs and reaches its store, and that the scraper''s API key is valid.'
       - alert: LeaseholdPartitionsFree
         expr: 'min by (job) (leasehold_partitions{state="unserved"}) > 0'
         for: 10s

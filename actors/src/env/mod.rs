@@ -32,13 +32,15 @@ use cache::Cache;
 use failure_log::FailureLog;
 pub use format::NodeFormat;
 use leasehold_backend::{Backend, Clock, Entropy, Hinter};
+use leasehold_core::access::ApiKeyId;
 use leasehold_core::command::SeedWaitpointHmacSecret;
 use leasehold_core::command::flow::Limits;
 use leasehold_core::ids::{NodeId, Runs};
 use leasehold_core::partition::PartitionConfig;
+use leasehold_core::time::TimestampMs;
 use leasehold_core::token::SecretHex;
 #[cfg(any(test, feature = "chaos"))]
-use leasehold_core::{command::Command, decision::Decision, partition::Partition, time::TimestampMs};
+use leasehold_core::{command::Command, decision::Decision, partition::Partition};
 #[cfg(any(test, feature = "chaos"))]
 use observer::{MoveStep, Observation, Observer};
 use read_order::ReadOrder;
@@ -238,6 +240,8 @@ pub struct Env {
     loss_check: lost_commits::LossCheck,
     /// The monotonic time at which a lagging replica was last reported.
     pub(crate) lag_reported_at: tokio::sync::Mutex<Option<Duration>>,
+    /// About the last time at which a caller of this node used each API key's secret from before a rotation.
+    pub(crate) old_secret_uses: dashmap::DashMap<ApiKeyId, TimestampMs>,
     /// Sums up failures for the log.
     pub(crate) failure_log: FailureLog,
 
@@ -302,6 +306,7 @@ impl Env {
             commit_history: CommitHistory::new(&options.partitions),
             loss_check: lost_commits::LossCheck::default(),
             lag_reported_at: tokio::sync::Mutex::default(),
+            old_secret_uses: dashmap::DashMap::new(),
             failure_log: FailureLog::default(),
             meters: Meters::new(options.partitions.num_flow_partitions, (clock.monotonic(), time.now())),
             backend,

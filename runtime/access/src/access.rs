@@ -5,7 +5,7 @@ mod issue;
 use crate::actor_lanes::ActorLanes;
 use crate::caller::{Caller, CallerKind, Credential};
 use crate::denial::{Denial, Tallies, unauthorized};
-use crate::keys::{Keys, READ_MAX, TRUST, undecided};
+use crate::keys::{Keys, PATIENCE, READ_MAX, TRUST, undecided};
 use crate::leases::KnownLeases;
 use crate::logouts::Logouts;
 use crate::proxy::{Grant, Proxy};
@@ -154,6 +154,31 @@ impl Access {
             Ok(self.0.everybody.clone())
         };
         self.arrived(found, peer)
+    }
+
+    /// Acts as [`Self::resolve`] for a scrape of the metrics. An API key that keeps scraping outlasts a store outage.
+    pub async fn resolve_scraper(&self, bearer: Option<&[u8]>, peer: Option<IpAddr>) -> EngineResult<Caller> {
+        let resolved = self.resolve(bearer, peer);
+        let Some((key, generation)) = bearer.and_then(|bearer| self.recent_scraper(bearer)) else {
+            return resolved.await;
+        };
+
+        // A hanging store must not use up the scrape's own timeout.
+        tokio::select! {
+            biased;
+            found = resolved => if !found.as_ref().is_err_and(EngineError::is_retryable) { return found },
+            () = self.0.clock.sleep(PATIENCE) => {}
+        }
+        self.keys()?.note_scrape(key.id);
+        self.arrived(Caller::of_key(&key, generation), peer)
+    }
+
+    /// Returns the last known state of a scraper's key, and the generation of its secret if that is valid.
+    fn recent_scraper(&self, bearer: &[u8]) -> Option<(Arc<ApiKey>, u32)> {
+        let (id, digest) = ApiKeySecret::parse(str::from_utf8(bearer).ok()?)?;
+        let key = self.0.keys.as_ref()?.of_scraper(id)?;
+        let generation = key.verify(&digest, self.now())?;
+        Some((key, generation))
     }
 
     /// Returns the holder of a read token. Refuses keys, which do not belong in a URL.
@@ -305,6 +330,9 @@ impl Access {
         let (key, now) = (key.ok_or_else(unauthorized)?, self.now());
         let generation = key.verify(&digest, now).ok_or_else(unauthorized)?;
         keys.note_use(&key, now);
+        if generation != key.generation {
+            keys.note_old_secret(&key);
+        }
         Caller::of_key(&key, generation)
     }
 

@@ -4,7 +4,8 @@
 //! That read is a task of its own, because a caller may stall or leave.
 //!
 //! If the store is unreachable, a node accepts recently used keys for another minute. After that it returns 503, so
-//! that workers wait instead of exiting.
+//! that workers wait instead of exiting. Only a key that keeps scraping the metrics may go on with that, because the
+//! alerts about the outage depend on it.
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
@@ -23,6 +24,9 @@ pub(crate) const TRUST: Duration = Duration::from_secs(5);
 /// The same while the store does not answer.
 const GRACE: Duration = Duration::from_secs(60);
 
+/// The longest pause between two scrapes after which a key may still scrape without the store.
+const SCRAPE_PAUSE_MAX: Duration = Duration::from_mins(5);
+
 /// The least time between two reads of one key.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -34,6 +38,9 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
 
 /// The time after which a read has failed.
 pub(crate) const READ_MAX: Duration = Duration::from_secs(10);
+
+/// The least time between two warnings about a key's old secret.
+const OLD_SECRET_EVERY: Duration = Duration::from_mins(10);
 
 /// The most reads in a second for ids that are not known as keys.
 const UNKNOWN_READS_MAX: usize = 20;
@@ -64,6 +71,10 @@ struct Entry {
     load: Option<Load>,
     /// The last hour of use that this node has reported.
     noted: Option<TimestampMs>,
+    /// The time of the last warning about the key's old secret.
+    warned_at: Option<Duration>,
+    /// The last scrape that was allowed without the store.
+    scraped_at: Option<Duration>,
 }
 
 /// A key or its absence, and the time at which to ask again.
@@ -177,6 +188,20 @@ impl Keys {
         }
     }
 
+    /// Returns the last known state of a key that was read or has scraped recently.
+    pub fn of_scraper(&self, id: ApiKeyId) -> Option<Arc<ApiKey>> {
+        let table = self.table();
+        let entry = table.entries.get(&id)?;
+        let until = entry.read_at.max(entry.scraped_at)? + SCRAPE_PAUSE_MAX;
+        entry.key.clone().filter(|_| self.clock.monotonic() < until)
+    }
+
+    pub fn note_scrape(&self, id: ApiKeyId) {
+        if let Some(entry) = self.table().entries.get_mut(&id) {
+            entry.scraped_at = Some(self.clock.monotonic());
+        }
+    }
+
     fn begin_load(self: &Arc<Self>, table: &mut Table, id: ApiKeyId, now: Duration) -> End {
         let end = tokio::spawn(self.clone().load(id, now)).map(drop).boxed().shared();
         table.entries.entry(id).or_default().load = Some(Load { began: now, has_ended: false, end: end.clone() });
@@ -196,6 +221,18 @@ impl Keys {
         match read {
             Ok(key) => (entry.key, entry.read_at) = (key, Some(began)),
             Err(error) => tracing::debug!(%error, key_id = %id, "failed to read an API key from the store"),
+        }
+    }
+
+    /// Reports that somebody has sent the secret from before a rotation.
+    pub fn note_old_secret(&self, key: &ApiKey) {
+        self.store.note_old_secret_use(key.id);
+
+        let now = self.clock.monotonic();
+        let is_due = |entry: &&mut Entry| entry.warned_at.is_none_or(|at| at + OLD_SECRET_EVERY <= now);
+        if let Some(entry) = self.table().entries.get_mut(&key.id).filter(is_due) {
+            entry.warned_at = Some(now);
+            tracing::warn!(key = key.name, "an API key is still used with its old secret, which will soon expire");
         }
     }
 

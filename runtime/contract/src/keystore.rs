@@ -22,6 +22,9 @@ pub trait Keystore: Send + Sync {
     /// Stores the hour of a key's use. Call it only when [`ApiKey::new_use`] returns a time.
     async fn note_api_key_use(&self, id: ApiKeyId) -> EngineResult<()>;
 
+    /// Remembers, for this node's findings, that a caller has just used a key's secret from before its last rotation.
+    fn note_old_secret_use(&self, _id: ApiKeyId) {}
+
     /// Loads the signing secret, which never changes. The first call on a store creates it.
     async fn signing_secret(&self) -> EngineResult<SigningSecret>;
 

@@ -18,6 +18,10 @@ pub(crate) async fn caller(server: &Server, request: &mut Request, takes_query: 
         return Ok(Box::pin(server.access.resolve_read_token(&token, peer)).await?);
     }
     let presented = presented(request);
+    // An application's router has already removed its prefix from this path.
+    if request.uri().path() == "/metrics" {
+        return Ok(Box::pin(server.access.resolve_scraper(presented, peer)).await?);
+    }
     Ok(server.access.resolve(presented, peer).await?)
 }
 

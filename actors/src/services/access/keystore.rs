@@ -26,6 +26,10 @@ impl Keystore for EngineHandle {
         self.router.submit(ChangeApiKey { id, change: ApiKeyChange::Use }).await.map(drop)
     }
 
+    fn note_old_secret_use(&self, id: ApiKeyId) {
+        self.env.old_secret_uses.insert(id, self.env.time.now());
+    }
+
     async fn signing_secret(&self) -> EngineResult<SigningSecret> {
         match urgency::needed(self.load_named("signing_secret", Partition::SYSTEM, SigningSecret::only_key())).await? {
             Some(stored) => Ok(Arc::unwrap_or_clone(stored)),

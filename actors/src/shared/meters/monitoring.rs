@@ -25,7 +25,7 @@ macro_rules! growth {
 /// Name, severity, duration, expression, summary and remedy. `@` stands for the prefix.
 ///
 /// A rule about work selects a finding, and has no threshold of its own. The duration only filters out short spikes.
-const ALERTS: [[&str; 6]; 21] = [
+const ALERTS: [[&str; 6]; 22] = [
     [
         "WorkIsLate",
         "warning",
@@ -122,6 +122,14 @@ const ALERTS: [[&str; 6]; 21] = [
          or changes(@takeovers_total{reason!=\"given\"}[30m]) > 3 or changes(@start_time_seconds[30m]) > 3",
         "Node {{ $labels.instance }} keeps restarting or losing its partitions",
         "Check the node's log for panics, an expired node lease and restarts of the store.",
+    ],
+    [
+        "NodeDown",
+        "critical",
+        "2m",
+        "up == 0 and on (job) last_over_time(@build_info[7d])",
+        "Prometheus cannot scrape {{ $labels.instance }}, so that node's other alerts are silent",
+        "Check that the node runs and reaches its store, and that the scraper's API key is valid.",
     ],
     [
         "PartitionsFree",

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// A last time that lies at most so far ahead is a difference between clocks, and no step.
-const AHEAD_MS: u64 = 2_000;
+pub(crate) const AHEAD_MS: u64 = 2_000;
 
 wire_enum!(
     /// The action to take if the previous run has not finished.

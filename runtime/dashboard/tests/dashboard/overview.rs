@@ -7,7 +7,7 @@ mod losses;
 
 use crate::site::{START, Seen, Site, eventually};
 use leasehold_backend::{ManualClock, SeededEntropy};
-use leasehold_contract::{Controls, SetLaneState, Upkeep};
+use leasehold_contract::{Controls, RotateApiKey, SetLaneState, Upkeep};
 use leasehold_core::state::{LaneState, PublicState};
 use leasehold_memory::{MemoryBackend, MemoryStore, Rates};
 use serde_json::{Value, json};
@@ -186,6 +186,30 @@ async fn a_key_is_a_finding_from_two_weeks_before_its_end_until_a_day_after() {
             gauge(&site, r#"{code="key_expiring",level="warning"} 1"#).await;
         }
     }
+}
+
+#[tokio::test]
+async fn the_use_of_an_old_secret_is_a_finding_for_an_hour() {
+    let site = Site::new().await;
+    site.submit(site.client.submit("job", "").delay(Duration::from_hours(999))).await;
+    let old = site.key("mailer", "viewer", None).await;
+    let rotated = site.engine.rotate_api_key(RotateApiKey::new("mailer")).await.unwrap();
+    let viewer = site.person("ann", &[], "viewer");
+
+    site.login(rotated.secret.reveal()).await;
+    site.advance(Duration::from_mins(1));
+    viewer.get("").await.says("All is well");
+
+    site.login(&old).await;
+    let is_reported = async || {
+        site.advance(Duration::from_secs(1));
+        viewer.get("").await.page().contains("1 API key is still used with its old secret")
+    };
+    eventually("the use is reported", is_reported).await;
+    assert!(!viewer.get("").await.says("stops working in 23 h").page().contains("mailer"));
+
+    site.advance(Duration::from_mins(61));
+    viewer.get("").await.says("All is well");
 }
 
 #[tokio::test]

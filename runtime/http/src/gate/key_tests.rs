@@ -63,6 +63,34 @@ async fn a_wrong_an_expired_and_a_revoked_key_get_the_answer_of_none_and_are_cou
 }
 
 #[tokio::test]
+async fn a_key_that_keeps_scraping_gets_the_metrics_and_nothing_else_throughout_an_outage() {
+    let root = Harness::keyed(|_| {}).await;
+    let scraper = root.key("prometheus", json!({"role": "viewer"})).await;
+    let idle = root.key("former", json!({"role": "viewer"})).await;
+    let wrong = root.bearing(Some(&format!("{}{}", &scraper.bearer()[..20], "0".repeat(64))));
+    let during_outage = async |key: &Harness, path| {
+        root.advance(1000);
+        root.break_store();
+        get(key, path).await.status.as_u16()
+    };
+    for key in [&scraper, &idle] {
+        assert_eq!(get(key, "/metrics").await.status, StatusCode::OK);
+    }
+
+    for _ in 0..6 {
+        root.advance(60_000);
+        assert_eq!(during_outage(&scraper, "/metrics").await, 200);
+    }
+    for (key, path) in [(&scraper, "/v1/time"), (&idle, "/metrics"), (&wrong, "/metrics")] {
+        assert_eq!(during_outage(key, path).await, 503, "{path}");
+    }
+
+    assert_eq!(root.send(Method::DELETE, "/v1/api-keys/prometheus", None).await.status, StatusCode::OK);
+    root.advance(1000);
+    assert_eq!(get(&scraper, "/metrics").await.status, StatusCode::UNAUTHORIZED);
+}
+
+#[tokio::test]
 async fn a_confined_key_creates_in_its_namespace_and_meets_the_same_key_there() {
     let root = Harness::keyed(|_| {}).await;
     let shop = root.key("shop", json!({"scopes": ["submit"], "namespace": "shop"})).await;

@@ -1,4 +1,4 @@
-//! Finds the schedules and API keys that need attention.
+//! Finds the schedules, reminders and API keys that need attention.
 //!
 //! The checks for schedules and stuck mailboxes read every partition, and cover about 32,000 schedules and 32,000
 //! mailboxes. If the latency to your store is high, these checks time out after 5 s and appear in `unchecked`.
@@ -8,11 +8,12 @@ use super::{OP, Scope, last_runs};
 use crate::services::access::list_api_keys;
 use futures::future::try_join_all;
 use leasehold_backend::PAGE_MAX;
-use leasehold_contract::{EngineResult, FindingPage, ListApiKeys, Severity};
+use leasehold_contract::{ApiKeyView, EngineResult, Finding, FindingPage, ListApiKeys, Severity};
+use leasehold_core::mailbox::Mailbox;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Named, RecordKind};
 use leasehold_core::schedule::Schedule;
-use leasehold_core::time::Rfc3339;
+use leasehold_core::time::{Rfc3339, TimestampMs};
 use std::sync::Arc;
 
 /// The most records of one kind that are read. The partitions share them evenly.
@@ -21,6 +22,7 @@ const RECORDS_MAX: usize = 32_768;
 /// The partitions that are read at once.
 const READERS: usize = 8;
 
+const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 86_400_000;
 
 /// Reads the first records of a kind in each partition. Returns them with a page that says whether there are more.
@@ -79,13 +81,46 @@ pub(super) async fn schedules(scope: Scope<'_>) -> EngineResult<FindingPage> {
     Ok(page)
 }
 
+/// Reports the periodic reminders that last fired on a clock that was ahead.
+///
+/// There may be millions of actors, so it reads them only on a node that has seen the clock go back.
+pub(super) async fn reminders(scope: Scope<'_>) -> EngineResult<FindingPage> {
+    let mut page = FindingPage::default();
+    let moment = scope.engine.env.time.moment();
+    if moment.steps().back == 0 {
+        return Ok(page);
+    }
+
+    let (parts, _) = scan::<Mailbox>(scope, RecordKind::Mailbox, "actors").await?;
+    let mut silent = Vec::new();
+    for mailbox in parts.iter().flatten().filter(|one| scope.covers(&one.address.namespace)) {
+        silent.extend(mailbox.reminders_ahead(moment.now)?.into_iter().map(|name| (&mailbox.address, name)));
+    }
+
+    let Some((address, name)) = silent.first() else { return Ok(page) };
+    let count = silent.len() as u64;
+    let summary = format!("{} not firing.", counted(count, "periodic reminder is", "periodic reminders are"));
+    let detail = format!(
+        "The clock has jumped back. Remove such a reminder with `leasehold actor forget`, and let its actor set it \
+         again. The first is {name:?} of {address}."
+    );
+    let namespace = format!("--namespace={}", address.namespace);
+    let command = ["actor", "show", &namespace, "--", &address.name, &address.key];
+    let mut found = finding("reminder_ahead", Severity::Warning, summary, detail, &command);
+    found.count = count;
+    page.items.push(found);
+    Ok(page)
+}
+
 /// Reports keys from 14 days before their end until a day after it. Only an admin may learn their names.
 pub(super) async fn keys(scope: Scope<'_>) -> EngineResult<FindingPage> {
     let (mut page, mut args, mut ends) = (FindingPage::default(), ListApiKeys::default(), Vec::new());
+    let mut old_secret_ends = Vec::new();
     (args.namespace, args.limit) = (scope.namespace.cloned(), Some(PAGE_MAX as u32));
     for _ in 0..RECORDS_MAX / PAGE_MAX {
         let keys = list_api_keys(scope.engine, args.clone()).await?;
         ends.extend(keys.items.iter().filter_map(|key| Some(key.expires_at?.0)));
+        old_secret_ends.extend(keys.items.iter().filter_map(|key| end_of_used_old_secret(scope, key)));
         args.cursor = keys.next;
         if args.cursor.is_none() {
             break;
@@ -105,5 +140,26 @@ pub(super) async fn keys(scope: Scope<'_>) -> EngineResult<FindingPage> {
         found.count = count;
         page.items.push(found);
     }
+    page.items.extend(old_secrets(&old_secret_ends, now));
     Ok(page)
+}
+
+/// Returns the expiry of a key's old secret, if a caller of this node has used that secret within the last hour.
+fn end_of_used_old_secret(scope: Scope<'_>, key: &ApiKeyView) -> Option<TimestampMs> {
+    let env = &scope.engine.env;
+    let used_at = *env.old_secret_uses.get(&key.key_id)?;
+    let is_in_use = used_at >= key.rotated_at?.0 && env.time.now().since(used_at) < HOUR_MS;
+    Some(key.old_secret_expires_at.filter(|_| is_in_use)?.0)
+}
+
+fn old_secrets(ends: &[TimestampMs], now: TimestampMs) -> Option<Finding> {
+    let first = ends.iter().min()?;
+    let count = ends.len() as u64;
+    let subject = counted(count, "API key is still used with its", "API keys are still used with their");
+    let detail = format!("The first stops working in {}. The server's log names the key.", rough(first.since(now)));
+
+    let mut found =
+        finding("key_expiring", Severity::Warning, format!("{subject} old secret."), detail, &["api-key", "list"]);
+    found.count = count;
+    Some(found)
 }

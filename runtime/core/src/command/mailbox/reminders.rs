@@ -13,6 +13,7 @@ use crate::mailbox::{
     ActorReminder, FinishedMessage, Mailbox, MailboxAddress, OnFailure, REMINDERS_MAX, ReminderChange, digest,
 };
 use crate::policy::RetryPolicy;
+use crate::record::schedule::AHEAD_MS;
 use crate::record::{Execution, StoredCommand, Timer};
 use crate::steps::NEVER;
 use crate::time::TimestampMs;
@@ -89,6 +90,22 @@ fn invalid(change: &ReminderChange, fault: &str) -> EngineError {
 impl Mailbox {
     fn due_reminders(&self) -> usize {
         self.reminders.iter().filter(|reminder| reminder.due_at.is_some()).count()
+    }
+
+    /// Returns the names of the periodic reminders that last fired at a time that is now in the future.
+    #[doc(hidden)]
+    pub fn reminders_ahead(&self, now: TimestampMs) -> Result<Vec<&str>, EngineError> {
+        let mut names = Vec::new();
+        for reminder in &self.reminders {
+            let Some((due_at, every_ms)) = reminder.due_at.zip(reminder.every_ms) else { continue };
+            let previous = due_at.minus(every_ms);
+            // The first time of a reminder may lie any number of periods ahead.
+            let has_fired = self.reminder_origin(&reminder.name)?.is_some_and(|origin| origin.starts_at <= previous);
+            if has_fired && previous.since(now) > AHEAD_MS {
+                names.push(reminder.name.as_str());
+            }
+        }
+        Ok(names)
     }
 
     /// Returns a warning once the actor has half of the maximum number of reminders.

@@ -1,7 +1,7 @@
 //! The list of actors, the page of one, and each of its changes.
 
 use super::{MARKUP, click};
-use crate::site::{PREFIX, Seen, Site, Visitor};
+use crate::site::{PREFIX, Seen, Site, Visitor, eventually};
 use axum::http::StatusCode;
 use leasehold_contract::{Engine, ReadActor, Streams};
 use leasehold_core::ids::ExecutionId;
@@ -193,4 +193,27 @@ async fn a_new_state_needs_its_schema_where_the_workers_write_one_above_1() {
     for (name, kept) in [("twin", "2"), ("cart", "1")] {
         assert_eq!(root.get(&format!("/actor/edit?name={name}&key=b")).await.attrs("[name=schema]", "value"), [kept]);
     }
+}
+
+#[tokio::test]
+async fn a_periodic_reminder_that_a_corrected_clock_has_silenced_is_a_finding() {
+    const START: Method<Cart> = Method::new("start");
+    async fn start(me: &mut Me<Cart>, (): ()) -> Result<(), HandlerError> {
+        me.remind("restock", Remind::Every(Duration::from_hours(1)), ADD, "tea".to_owned());
+        Ok(())
+    }
+    let site = Site::new().await;
+    let _worker = site.worker("shop").method(ADD, add).method(START, start).start().await.unwrap();
+    site.client.durable(Cart::at("ann")).ask(START, ()).await.unwrap();
+    let viewer = site.person("ann", &[], "viewer");
+    let is_reported = async || viewer.get("").await.page().contains("1 periodic reminder is not firing");
+
+    site.advance(Duration::from_hours(240));
+    let has_fired = async || !site.client.durable(Cart::at("ann")).state().await.unwrap().items.is_empty();
+    eventually("the reminder fires", has_fired).await;
+    assert!(!is_reported().await);
+
+    site.clock.step_wall(-240 * 3_600_000);
+    site.advance(Duration::from_mins(1));
+    eventually("the reminder is reported", is_reported).await;
 }
