@@ -2,7 +2,7 @@
 
 use crate::{EngineError, EngineResult, Streams};
 use leasehold_core::ids::ExecutionId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use leasehold_core::steps::{
     Awaited, Binary, ChildRequest, EntryKind, JsonText, ListSteps, MessageOutcome, MessageSent, NewEntry, ReplaySteps,
@@ -12,7 +12,8 @@ pub use leasehold_core::steps::{
 
 /// Returns the `seq` from which [`Streams::replay_steps`] runs a step again, or all steps of a scope.
 ///
-/// That is the first entry of the step's latest run. It reads the whole journal.
+/// That is the first entry of the step's latest run. Tries that were retried do not count, because the steps that
+/// finished between them do not depend on this one. It reads the whole journal.
 ///
 /// # Errors
 ///
@@ -38,6 +39,8 @@ struct Runs {
     kept: BTreeMap<String, u64>,
     /// The same names in the order of those numbers. A name may be outdated.
     order: Vec<(u64, String)>,
+    /// The steps whose number is that of a try that is retried. Their next entry replaces it.
+    retried: BTreeSet<String>,
     /// The first `seq` of the steps that were forgotten last.
     forgotten: Option<u64>,
 }
@@ -51,8 +54,11 @@ impl Runs {
             self.forgotten = names.iter().filter_map(|name| self.kept.remove(name)).min().or(self.forgotten);
         } else if let Some(name) = entry.name.filter(|_| entry.undoes.is_none() && !entry.kind.is_news())
             && name.strip_prefix(wanted).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-            && !self.kept.contains_key(&name)
+            && (self.retried.remove(&name) || !self.kept.contains_key(&name))
         {
+            if entry.kind == EntryKind::Error && entry.wake_at.is_some() {
+                self.retried.insert(name.clone());
+            }
             self.kept.insert(name.clone(), entry.seq);
             self.order.push((entry.seq, name));
         }

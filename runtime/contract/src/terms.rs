@@ -1,6 +1,8 @@
 //! The limits that a task brings to its worker.
 
+use leasehold_core::backoff::{FailureClass, should_retry};
 use leasehold_core::ids::{BudgetId, QuotaPolicyId};
+use leasehold_core::policy::RetryPolicy;
 use leasehold_core::record::Execution;
 use leasehold_core::time::TimestampMs;
 use serde::{Deserialize, Serialize};
@@ -74,6 +76,14 @@ impl TaskTerms {
             // The commands that need a damaged record report it. A trace is no reason to fail a claim.
             continues_trace: execution.continues_trace().unwrap_or(false),
         }
+    }
+
+    /// Returns true if the engine retries this failure of a task that has used `retry_count` retries.
+    #[doc(hidden)]
+    pub fn allow_retry(&self, retry_count: u32, class: FailureClass, category: &str) -> bool {
+        let retryable_categories = self.retryable_categories.clone();
+        let policy = RetryPolicy { max_retries: self.max_retries, retryable_categories, ..RetryPolicy::default() };
+        should_retry(Some(&policy), retry_count, Some(class), category)
     }
 
     /// Returns true if the task may wait in a worker's buffer. Rates and time limits count from the claim.

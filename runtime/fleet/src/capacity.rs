@@ -62,16 +62,12 @@ pub(crate) struct Halts {
     pub is_paused: bool,
     pub is_on_standby: bool,
     pub has_no_handler: bool,
-    /// The number of task kinds whose actor is not running.
-    pub missing_actors: usize,
 }
 
 /// The mutable state of a fleet, protected by the pool's lock.
 pub(crate) struct State {
     pub health: FleetHealth,
     pub halts: Halts,
-    /// The task kinds whose actor is being waited for.
-    pub awaited_actors: BTreeSet<String>,
     pub slots: u32,
     /// The prefetch that is in force.
     pub prefetch: u32,
@@ -121,13 +117,6 @@ impl State {
     /// Returns true if the fleet is healthy and nothing halts its claims.
     pub fn claims(&self) -> bool {
         self.health == FleetHealth::Claiming && self.halts == Halts::default()
-    }
-
-    pub const fn reported_health(&self) -> FleetHealth {
-        match self.health {
-            FleetHealth::Claiming if self.halts.missing_actors > 0 => FleetHealth::Unhealthy,
-            health => health,
-        }
     }
 
     /// Returns true if the fleet holds no lease, and no more tasks can arrive.

@@ -76,7 +76,7 @@ pub(crate) struct Lease {
     pub(crate) started_at: OnceLock<Duration>,
     /// The steady time at which the task reached the fleet.
     pub(crate) arrived_at: TimestampMs,
-    /// Set if it has used half its reclaims.
+    /// Set if the task keeps losing its workers.
     pub(crate) suspect: Option<Suspect>,
     /// One of the handler's calls failed because an outage lasted longer than the lease.
     pub(crate) is_cut_off: AtomicBool,

@@ -66,7 +66,6 @@ mod lease;
 mod linger;
 mod lost_time;
 mod messages;
-mod missing_actor;
 mod options;
 mod outcome;
 mod pausing;
@@ -99,7 +98,7 @@ pub use pausing::{Asking, Pause, Pausing, SuspendError};
 pub use reclaims::is_suspect;
 pub use trace::{TraceBridge, set_trace_bridge};
 #[doc(hidden)]
-pub use trace::{current_trace, step_span};
+pub use trace::{current_trace, mark_failed, step_span};
 #[doc(hidden)]
 pub use {registry::Fleets, run::panic_message, timing::POLL_WAIT_MS};
 

@@ -87,7 +87,6 @@ impl Pool {
                 has_no_handler: profile.has_no_handler,
                 ..Halts::default()
             },
-            awaited_actors: BTreeSet::new(),
             slots: options.slots,
             // Only the first task shows whether its lane is fair.
             prefetch: profile.prefetch.min(options.slots),
@@ -158,7 +157,7 @@ impl Pool {
     pub(crate) fn status(&self) -> FleetStatus {
         let state = self.lock();
         FleetStatus {
-            health: if self.is_over() { FleetHealth::Stopped } else { state.reported_health() },
+            health: if self.is_over() { FleetHealth::Stopped } else { state.health },
             slots: state.slots,
             running: count(state.leases.len() - state.waiting.len()),
             panics: self.panics.load(Ordering::Relaxed),

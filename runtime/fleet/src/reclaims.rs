@@ -7,10 +7,13 @@ use leasehold_contract::Assignment;
 /// The reclaim limit to assume if the server does not send one.
 const RECLAIMS_DEFAULT: u32 = 10;
 
+/// The reclaims in a row that make a task a suspect. One is enough if the task allows no more than these.
+const SUSPECT_FROM: u32 = 2;
+
 /// The minimum `apart_ms` of a suspect that has at most one reclaim left.
 const LAST_APART_MIN_MS: u64 = 60_000;
 
-/// Returns true if a task has used half its reclaims. The fleet closes the intake that delivers such a task.
+/// Returns true if a task keeps losing its workers. The fleet closes the intake that delivers such a task.
 pub fn is_suspect(assignment: &Assignment) -> bool {
     Suspect::of(assignment).is_some()
 }
@@ -25,10 +28,11 @@ pub(crate) struct Suspect {
 }
 
 impl Suspect {
-    /// Returns `None` until half the reclaims are used. `apart_ms` then starts at 1 s, and grows eightfold per crash.
+    /// Returns `None` for a task that is no suspect. `apart_ms` starts at 1 s, and grows eightfold per crash.
     pub fn of(assignment: &Assignment) -> Option<Self> {
         let limit = assignment.terms.as_ref().map_or(RECLAIMS_DEFAULT, |terms| terms.max_reclaim_count);
-        let crashes_as_suspect = assignment.lease_reclaim_count.checked_sub(limit.div_ceil(2).max(1))?;
+        let suspect_from = if limit > SUSPECT_FROM { SUSPECT_FROM } else { 1 };
+        let crashes_as_suspect = assignment.lease_reclaim_count.checked_sub(suspect_from)?;
 
         let is_near_limit = limit.saturating_sub(assignment.lease_reclaim_count) <= 1;
         let least_ms = if is_near_limit { LAST_APART_MIN_MS } else { 0 };

@@ -13,18 +13,20 @@ use crate::settle::{self, Settled};
 use crate::slow_polls;
 use crate::starts::{self, StartDecision};
 use crate::timing::Stage;
-use crate::trace::run_span;
+use crate::trace::{mark_failed, run_span};
 use futures::FutureExt;
 use leasehold_contract::Task;
 use leasehold_core::backoff::FailureClass;
+use leasehold_core::envelope::readable;
 use leasehold_core::handle::HandleKind;
+use leasehold_core::mailbox::DEADLOCK;
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tracing::Instrument;
+use tracing::{Instrument, Span};
 
 /// The interval between checks of a handler that has used its grace period, but is still storing finished work.
 const STORING_PAUSE: Duration = Duration::from_secs(1);
@@ -134,6 +136,10 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, mut task: Task) {
             (Pause::None, Ended::Left | Ended::Abandoned) => None,
         };
 
+        if let Some(outcome) = &outcome {
+            log_failure(&span, &task, &lease, outcome);
+        }
+
         // The next handler may block this thread, and must not make the report late.
         if !matches!(outcome, Some(HandlerOutcome::Suspend(_))) && pool.background.elsewhere().is_some() {
             return report_in_batch(&pool, slot, outcome);
@@ -143,6 +149,25 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, mut task: Task) {
         task.claimed.kind = HandleKind::Resumed;
         // The suspension that came with the claim is no longer the latest.
         task.suspension = None;
+    }
+}
+
+/// Logs a failure as a warning if the engine will retry it, and otherwise as an error.
+fn log_failure(span: &Span, task: &Task, lease: &Lease, outcome: &HandlerOutcome) {
+    let HandlerOutcome::Fail { reason, category, class } = outcome else { return };
+    mark_failed(span);
+
+    let _entered = span.enter();
+    let execution = task.claimed.execution_id;
+    let kind = &*task.execution_kind;
+    let reason = readable(reason);
+    if category == DEADLOCK && lease.actor.is_some() {
+        // The engine runs the message again, or passes the error to its asker.
+        tracing::info!(%execution, kind, reason, "an attempt was aborted to resolve a deadlock");
+    } else if lease.terms.as_ref().is_some_and(|terms| terms.allow_retry(task.retry_count, *class, category)) {
+        tracing::warn!(%execution, kind, category, reason, "an attempt failed, and will be retried");
+    } else {
+        tracing::error!(%execution, kind, category, reason, "a task failed");
     }
 }
 

@@ -5,6 +5,7 @@ use leasehold_contract::Task;
 use leasehold_core::trace::TraceContext;
 use std::sync::OnceLock;
 use tracing::Span;
+use tracing::field::Empty;
 
 static BRIDGE: OnceLock<&dyn TraceBridge> = OnceLock::new();
 
@@ -42,6 +43,7 @@ pub(crate) fn run_span(task: &Task, lease: &Lease) -> Span {
         "run",
         otel.name = exported_name("run", &task.execution_kind),
         otel.kind = "consumer",
+        otel.status_code = Empty,
         execution_id = %task.claimed.execution_id,
         attempt = task.claimed.attempt_index.0,
         kind = &*task.execution_kind,
@@ -60,7 +62,13 @@ pub(crate) fn run_span(task: &Task, lease: &Lease) -> Span {
 
 /// Opens the span of one try of a step.
 pub fn step_span(name: &str) -> Span {
-    tracing::info_span!("step", otel.name = exported_name("step", name), name)
+    tracing::info_span!("step", otel.name = exported_name("step", name), otel.status_code = Empty, name)
+}
+
+/// Gives the span of a run or a try the status of a failure.
+#[doc(hidden)]
+pub fn mark_failed(span: &Span) {
+    span.record("otel.status_code", "ERROR");
 }
 
 /// Without a bridge, the name would only repeat another field in each log line.

@@ -1,22 +1,32 @@
-//! Decodes the result of an execution.
+//! Decodes the result of an execution, and the values in a journal.
 
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Result;
 
 /// Reads a result as JSON, and a missing result as `null`.
 ///
-/// A handler of `on` stores a `String` without quotes, so text that is not JSON is read as a string.
+/// A handler of `on` stores a `String` without quotes. So text that is not JSON is read as a string, and so is text
+/// that looks like a number or a boolean.
 pub(crate) fn decode<T: DeserializeOwned>(result: Option<&[u8]>) -> Result<T> {
-    let bytes = result.unwrap_or(b"null");
-    serde_json::from_slice(bytes).or_else(|error| match quote_plain_text(bytes) {
+    json_or_text(result, |text| !text.trim_start().starts_with(['n', '[', '{', '"']) || !is_json(text))
+}
+
+/// Reads a step's value or a message. A number or a boolean there is never a string.
+pub(crate) fn decode_value<T: DeserializeOwned>(value: Option<&[u8]>) -> Result<T> {
+    json_or_text(value, |text| !is_json(text))
+}
+
+fn json_or_text<T: DeserializeOwned>(bytes: Option<&[u8]>, may_be_text: fn(&str) -> bool) -> Result<T> {
+    let bytes = bytes.unwrap_or(b"null");
+    serde_json::from_slice(bytes).or_else(|error| match str::from_utf8(bytes) {
         // A type that also accepts a number, such as `Value`, asks for JSON. Broken JSON must stay an error for it.
-        Some(quoted) if serde_json::from_slice::<T>(b"0").is_err() => serde_json::from_slice(&quoted).or(Err(error)),
+        Ok(text) if may_be_text(text) && serde_json::from_slice::<T>(b"0").is_err() => {
+            serde_json::from_slice(&serde_json::to_vec(text)?).or(Err(error))
+        }
         _ => Err(error),
     })
 }
 
-/// Returns `None` for valid JSON, so that a result of another type is never mistaken for a string.
-fn quote_plain_text(bytes: &[u8]) -> Option<Vec<u8>> {
-    let text = str::from_utf8(bytes).ok().filter(|_| serde_json::from_slice::<IgnoredAny>(bytes).is_err())?;
-    serde_json::to_vec(text).ok()
+fn is_json(text: &str) -> bool {
+    serde_json::from_str::<IgnoredAny>(text).is_ok()
 }

@@ -7,6 +7,7 @@ import itertools
 import json
 import logging
 import os
+import queue
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -18,6 +19,7 @@ import leasehold
 from leasehold import Debounce, Schedule, Task, Worker
 
 workers = {}
+for_main_thread = queue.SimpleQueue()
 
 
 def actors():
@@ -78,7 +80,10 @@ def start_worker(start):
         worker.actor(actors().define(start) if start["handlers"] == "all" else actors().define_older(start))
     if declared := start.get("schedules"):
         worker.schedules(declared["owner"], map(schedule, declared["schedules"]))
-    workers[start["worker"]] = worker, asyncio.run_coroutine_threadsafe(worker.serve(), worker_loop)
+    if start.get("handles_signals"):
+        for_main_thread.put(worker)
+    else:
+        workers[start["worker"]] = worker, asyncio.run_coroutine_threadsafe(worker.serve(), worker_loop)
 
 
 def schedule(given):
@@ -182,10 +187,7 @@ async def answer(call):
     return say({"id": call["id"], "error": fault})
 
 
-if __name__ == "__main__":
-    logging.basicConfig(level=logging.WARNING)
-    worker_loop = asyncio.new_event_loop()
-    threading.Thread(target=worker_loop.run_forever, daemon=True).start()
+def read_calls():
     for line in map(json.loads, sys.stdin.buffer):
         if "answer" in line:
             answers.pop(line["answer"]).set_result(line.get("value"))
@@ -193,4 +195,21 @@ if __name__ == "__main__":
             asyncio.run_coroutine_threadsafe(answer(line), worker_loop)
         else:
             threading.Thread(target=native, args=[answer(line)], daemon=True).start()
+
+
+def exit_after(work):
+    try:
+        work()
+    except BaseException:
+        logging.exception("the driver has failed")
+        os._exit(1)
     os._exit(0)
+
+
+if __name__ == "__main__":
+    logging.basicConfig(level=logging.WARNING)
+    worker_loop = asyncio.new_event_loop()
+    threading.Thread(target=worker_loop.run_forever, daemon=True).start()
+    threading.Thread(target=exit_after, args=[read_calls], daemon=True).start()
+    # Only the main thread can handle signals.
+    exit_after(for_main_thread.get().run)

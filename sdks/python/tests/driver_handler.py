@@ -10,6 +10,7 @@ import itertools
 import json
 import os
 import re
+import subprocess
 import sys
 import threading
 import time
@@ -159,6 +160,8 @@ class Interpreter:
         if "undo" in line:
             undo = json.dumps(line["undo"])
             options["undo"] = lambda result: Child("scenario", json.loads(undo.replace("{result}", str(result))))
+        if "undoes" in line:
+            options["undoes"] = line["undoes"]
         limit = line.get("limit_ms")
         if timeout := line.get("timeout_ms", None if IS_ASYNC else limit):
             options["timeout"] = span(timeout)
@@ -248,6 +251,12 @@ class Interpreter:
                 while (opened := ctypes.PyDLL(None).open(os.fsencode(path), os.O_RDONLY)) < 0:
                     assert os.path.exists(path)
                 os.close(opened)
+            case {"subprocess": effect}:
+                if await self.ask(effect=effect) == 1:
+                    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as process:
+                        await self.ask(gate=effect)
+                        code = await asyncio.to_thread(process.wait) if IS_ASYNC else process.wait()
+                    raise subprocess.CalledProcessError(code, process.args)
             case {"stall": effect, "ms": ms}:
                 self.send({"effect": effect})
                 time.sleep(ms / 1000)
@@ -317,7 +326,10 @@ class Interpreter:
                 try:
                     values = await self.lines(lines, steps)
                 except (StepFailed, TimeoutError):
-                    return await self.lines(caught, steps)
+                    values = await self.lines(caught, steps)
+                    if line.get("reraises"):
+                        raise
+                    return values
                 return values + await self.lines(passed, steps)
             case {"race": _}:
                 return await self.race(line, steps) if IS_ASYNC else self.race_in_threads(line, steps)

@@ -8,7 +8,7 @@ import time
 import pytest
 from conftest import PATIENCE, eventually, journal, start
 
-from leasehold import Child, ExecutionFailed, Permanent, StepFailed, Task, Worker
+from leasehold import Child, ExecutionFailed, Permanent, Task, Worker
 from leasehold.transact import create_tables
 
 
@@ -110,26 +110,13 @@ def test_an_undo_waits_for_the_thread_of_a_cancelled_coroutine(leasehold, hotel,
 def test_a_hung_thread_uses_a_retry_and_a_shielded_one_keeps_its_result(leasehold, hotel):
     def handler(steps):
         tries = steps.run("hung", lambda step: step.retry_count or hotel.gate.wait(PATIENCE), backoff=0)
-        return tries, steps.run("book", hotel.book, undo=undo, backoff=0)
+        return tries, steps.run("book", hotel.book, undo=undo, retries=0)
 
-    run = start(leasehold, handler, worker=Worker(step_defaults={"timeout": 0.1, "retries": 100}))
-    eventually(lambda: "error book" in journal(run))
-    hotel.gate.set()
+    run = start(leasehold, handler, worker=Worker(step_defaults={"timeout": 0.1, "retries": 100}, grace=PATIENCE))
+    assert hotel.begun.wait(PATIENCE)
+    threading.Timer(0.3, hotel.gate.set).start()  # The timeout is a real timer.
     assert (run.result()[1], hotel.effects, run.steps()[0]["category"]) == ("room", ["booked"], "step_timeout")
-
-
-def test_a_result_after_a_final_timeout_is_hidden_and_undone(leasehold, hotel):
-    def handler(steps):
-        with pytest.raises(StepFailed):
-            steps.run("book", hotel.book, undo=undo, timeout=0.02, retries=0)
-        hotel.gate.set()
-        steps.sleep("day", 86_400)
-        raise Permanent("no trip")
-
-    with pytest.raises(ExecutionFailed, match="no trip"):
-        start(leasehold, handler).result()
-    leasehold.advance()
-    assert hotel.effects == ["booked", "undone"]
+    assert "error book" not in journal(run)
 
 
 def test_the_grace_bounds_a_shield(leasehold, caplog):

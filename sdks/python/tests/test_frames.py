@@ -94,18 +94,17 @@ def test_a_body_that_outlasts_its_timeout_adds_nothing_to_the_next_try(leasehold
 
 
 @pytest.mark.parametrize(("fails", "text"), [(False, "0 late"), (True, "1")])
-def test_a_shielded_body_keeps_its_text_if_its_late_result_counts(leasehold, caplog, fails, text):
+def test_a_shielded_body_keeps_its_text_if_its_late_result_counts(leasehold, fails, text):
     async def handler(_, steps: Steps, ctx: Context):
         async def body(step):
             await ctx.emit(str(step.retry_count))
             if step.retry_count == 0:
-                while "the step timed out after" not in caplog.text:
-                    await asyncio.sleep(0.01)
+                await asyncio.sleep(0.1)  # The loop fires the earlier timer of the timeout first.
                 await ctx.emit(" late")
                 if fails:
                     raise Transient
 
-        await steps.run("talk", body, timeout=0.3, undo=lambda _: Child("undo", None))
+        await steps.run("talk", body, timeout=0.05, undo=lambda _: Child("undo", None))
 
     run = start(leasehold, handler)
     run.result()

@@ -1,4 +1,4 @@
-"""A task that has used half its reclaims starts apart from other such tasks, and does not block the rest."""
+"""A task that was reclaimed twice in a row starts apart from other such tasks, and does not block the rest."""
 
 import threading
 
@@ -77,7 +77,7 @@ def test_a_suspect_gets_work_done_by_its_own_worker_while_another_suspect_waits(
         events.append(client.submit("other").result(PATIENCE))
 
     runs = client.submit_many("t", [None, None], timeout=40)
-    crash_with(client, runs, 8)
+    crash_with(client, runs, 4)
     with working(worker):
         assert [run.wait(PATIENCE) for run in runs] == ["completed", "completed"]
     assert events == ["start", "done", "start", "done"]
@@ -90,6 +90,6 @@ def test_new_suspects_can_wait_for_each_other(leasehold):
     worker.on("t")(lambda: both.wait(PATIENCE))
 
     runs = client.submit_many("t", [None, None], timeout=40)
-    crash_with(client, runs, 5)
+    crash_with(client, runs, 2)
     with working(worker):
         assert {run.result(PATIENCE) for run in runs} == {0, 1}

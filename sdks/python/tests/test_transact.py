@@ -218,7 +218,7 @@ def test_a_late_transaction_rolls_back_or_is_logged(leasehold, lite, tmp_path, c
         await asyncio.to_thread(closed.wait, PATIENCE)
 
     leasehold.stub("t", handler)
-    leasehold.start(Worker(grace=0.01 if late == "grace" else PATIENCE))
+    leasehold.start(Worker(grace=PATIENCE if late == "commit" else 0.01))
     leasehold.client.submit("t").result()
     rows = lite.execute("SELECT * FROM seats").fetchall()
     assert len(rows) == caplog.text.count("committed its transaction after") == (late == "commit")

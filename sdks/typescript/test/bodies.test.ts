@@ -1,6 +1,7 @@
 // Bodies that outlast their time limit or their execution, and the settings of steps.
 import { once } from "node:events";
-import { child, Client, Permanent, type StepFailed, task, Wait } from "leasehold";
+import { setTimeout as sleep } from "node:timers/promises";
+import { child, Client, Permanent, type Step, type StepFailed, task, Wait } from "leasehold";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { engine, signal, until, worker } from "./rig.js";
@@ -20,7 +21,7 @@ test("a timeout aborts the signal of its try, but a body with an undo ends and g
     await steps.run(
       "shielded",
       async (step) => {
-        await until(() => expect(w.lines.join()).toContain('"shielded" failed'));
+        await sleep(100); // The earlier timer of the timeout fires first.
         return [step.retryCount, step.signal.aborted];
       },
       { timeout, undo, backoff: { seconds: 0 } },
@@ -30,27 +31,15 @@ test("a timeout aborts the signal of its try, but a body with an undo ends and g
   expect([await (await e.client.submit("slow")).result(), seen]).toEqual([[1, [0, false]], ["timeout"]]);
 });
 
-test.for(["caught", "raised"])("a result after a final timeout that is %s is hidden, and undone", async (how) => {
+test("a body with an undo fails once its timeout and the grace period are over", async () => {
   const e = await engine();
-  const seen: string[] = [];
-  const end = signal();
-  const w = worker().on("undo", () => seen.push("undo"));
-  w.on("book", async (_, steps) => {
-    const book = () => end.then(() => seen.push("booked"));
-    await steps.run("book", book, { timeout, undo, retries: 0 }).catch((error: StepFailed) => {
-      seen.push(error.category);
-      end.resolve();
-      if (how === "raised") throw error;
-    });
-    if (how === "caught") throw new Permanent(String(await steps.run("fallback", () => 1)));
+  const w = worker({ grace: { milliseconds: 20 } }).on("book", (_, steps) => {
+    const book = ({ signal }: Step) => new Promise((end) => signal.addEventListener("abort", end));
+    return steps.run("book", book, { timeout, undo, retries: 0 }).catch((error: StepFailed) => error.category);
   });
   await e.start(w);
-  const run = await e.client.submit("book");
-  await e.advance();
-  expect(seen.splice(0)).toEqual(["step_timeout", "booked", "undo"]);
-  await run.replay();
-  await e.advance();
-  expect(seen).toEqual([how === "raised" ? "booked" : "step_timeout"]);
+  expect(await (await e.client.submit("book")).result()).toBe("step_timeout");
+  expect(w.lines.join()).toContain("the undo of this try will not run");
 });
 
 test.for(["emit", "progress"] as const)("a cancel that %s meets cuts no body with an undo short", async (call) => {

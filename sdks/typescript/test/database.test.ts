@@ -71,13 +71,13 @@ describe.for(["postgres", "sqlite"])("transact on %s", (dialect) => {
     const failed = signal<unknown>();
     await createTables(db);
     const book = (query: Query) => failed.then(() => query("INSERT INTO seats VALUES ('late')", []));
-    const w = worker().on("book", async (_, steps) => {
+    const w = worker({ grace: { milliseconds: 20 } }).on("book", async (_, steps) => {
       await steps.transact("book", db, book, { retries: 0, timeout: { milliseconds: 20 } }).catch(failed.resolve);
     });
     await e.start(w);
     await (await e.client.submit("book")).result();
     expect([await failed, await seats()]).toMatchObject([{ category: "step_timeout" }, []]);
-    expect(w.lines.at(-1)).toContain("rolled back");
+    expect(w.lines.join()).toContain("did not finish within its timeout and the grace period");
   });
 
   test("a stale worker is fenced out, and its successor adopts what a stale worker has committed", async () => {

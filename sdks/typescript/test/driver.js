@@ -1,4 +1,6 @@
 // The driver of the scenarios in tests/sdks. It uses only the public API.
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { openSync, closeSync } from "node:fs";
 import { createInterface } from "node:readline";
 import * as leasehold from "leasehold";
@@ -97,6 +99,7 @@ const LINES = {
       ...retries(line.retry),
       returns,
       undo,
+      ...option("undoes", line.undoes),
       ...option("timeout", ms(line.timeout_ms ?? line.limit_ms)),
     };
     return [await steps.run(line.run, (step) => this.body(steps, line, step), options)];
@@ -118,6 +121,12 @@ const LINES = {
   },
   async block({ block }) {
     closeSync(openSync(await this.ask({ block })));
+  },
+  async subprocess({ subprocess: effect }) {
+    if ((await this.ask({ effect })) > 1) return;
+    const exited = once(spawn("cat"), "exit");
+    await this.ask({ gate: effect });
+    throw new Error(`the subprocess ended with ${(await exited).join()}`);
   },
   stall(line) {
     void this.ask({ effect: line.stall });
@@ -204,10 +213,15 @@ const LINES = {
     const values = await this.lines(steps, parity);
     return values.concat(await this.lines(steps, then[values.at(-1).at(-1) % 2]));
   },
-  try({ try: lines, then: [passed, caught] }, steps) {
+  try({ try: lines, then: [passed, caught], reraises }, steps) {
     return this.lines(steps, lines).then(
       async (values) => values.concat(await this.lines(steps, passed)),
-      (error) => (error instanceof StepFailed ? this.lines(steps, caught) : Promise.reject(error)),
+      async (error) => {
+        if (!(error instanceof StepFailed)) throw error;
+        const values = await this.lines(steps, caught);
+        if (reraises) throw error;
+        return values;
+      },
     );
   },
   async race({ race, then, awaits_losers }, steps) {
@@ -334,6 +348,7 @@ const CALLS = {
     register(worker, call);
     if (schedules) worker.schedules(schedules.owner, schedules.schedules.map(toSchedule));
     workers.set(call.worker, worker);
+    if (call.handles_signals) return void worker.run().then(() => process.exit(0));
     // `join_worker` answers with the error.
     await Promise.allSettled([worker.start()]);
   },

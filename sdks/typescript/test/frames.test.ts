@@ -5,7 +5,7 @@ import { child, Delay, type Execution, type FollowItem, Transcript, Transient } 
 import { expect, test } from "vitest";
 import type * as Current from "../src/worker/current.js";
 import type * as Writer from "../src/worker/words.js";
-import { engine, root, signal, until, worker } from "./rig.js";
+import { engine, root, signal, worker } from "./rig.js";
 
 // The package exports neither, and only the built modules know the worker's handlers.
 const { current } = (await import(`${root}dist/worker/current.js`)) as typeof Current;
@@ -91,11 +91,11 @@ test.for([
     const body = async ({ retryCount }: { retryCount: number }) => {
       await ctx.emit(String(retryCount));
       if (retryCount) return;
-      await until(() => expect(w.lines.join()).toContain('"talk" failed'));
+      await pause(100); // The earlier timer of the timeout fires first.
       await ctx.emit(" late");
       if (fails) throw new Transient("late");
     };
-    await steps.run("talk", body, { timeout: { milliseconds: 300 }, undo: () => child("undo", null) });
+    await steps.run("talk", body, { timeout: { milliseconds: 20 }, undo: () => child("undo", null) });
   });
   expect((await talk(w)).text).toBe(text);
 });

@@ -1,4 +1,4 @@
-// A task that has used half of its reclaims starts apart from other such tasks, and does not block the rest.
+// A task that was reclaimed twice in a row starts apart from other such tasks, and does not block the rest.
 import { actor, Client, method } from "leasehold";
 import { expect, test } from "vitest";
 import { engine, proxy, signal, until, worker } from "./rig.js";
@@ -81,7 +81,7 @@ async function crashed(client: Client, times: number) {
 
 test("a suspect gets work done by its own worker while another suspect waits", async () => {
   const { client, w } = await watched();
-  const runs = await crashed(client, 8);
+  const runs = await crashed(client, 4);
   const events: unknown[] = [];
   w.on("other", (_) => "done");
   w.on("t", async (_) => {
@@ -96,7 +96,7 @@ test("a suspect gets work done by its own worker while another suspect waits", a
 
 test("new suspects can wait for each other", async () => {
   const { client, w } = await watched();
-  const runs = await crashed(client, 5);
+  const runs = await crashed(client, 2);
   const both = signal<string>();
   let started = 0;
   w.on("t", (_) => {

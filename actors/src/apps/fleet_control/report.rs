@@ -14,7 +14,7 @@ pub enum FleetState {
     Paused,
     /// It is a single fleet, and its node does not own its name.
     Standby,
-    /// Its handlers have panicked too often, or the actor of an `ActorHandler` is not running.
+    /// Its handlers have panicked too often.
     Unhealthy,
     /// It waits for its handlers and then stops.
     Draining,

@@ -90,6 +90,7 @@ impl Reader<'_> {
         let Some(journal) = execution.journal()? else { return Ok(Review::default()) };
         let (id, unread) = (execution.id, journal.entries().saturating_sub(most));
         let (mut review, mut seqs) = (Review::after(unread), journal.floor + unread..=journal.length);
+        review.note_end(execution);
         while !seqs.is_empty() {
             let keys: Vec<_> = seqs.by_ref().take(READ_ENTRIES).map(|seq| StoredStep::key_of(id, seq)).collect();
             let records = self.engine.env.search.read(self.engine.read(self.op, id.home(), &keys)).await?;

@@ -148,7 +148,7 @@ pub(super) fn of_run(create: &CreateExecution) -> Seed {
 #[derive(Clone, Copy, Encode, Decode)]
 pub(super) struct ReminderOrigin {
     sender: Seed,
-    starts_at: TimestampMs,
+    pub starts_at: TimestampMs,
 }
 
 /// The origins of an actor's pending reminders, by name.

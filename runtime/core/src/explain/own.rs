@@ -5,6 +5,7 @@ use super::{
 };
 use crate::approval::lacking;
 use crate::catalogue::Unhandled;
+use crate::command::MAX_RECLAIMS_EXCEEDED;
 use crate::flow::name_list;
 use crate::record::flow::Beneath;
 use crate::record::{Execution, Suspension, SuspensionReason};
@@ -43,7 +44,14 @@ fn ended(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
         }
         state => {
             let cause = Cause::parse(state.as_str()).unwrap_or(Cause::Failed);
-            vec![Blocker::new(cause, OPERATOR, format!("it ended as {state}")).because(last_error(execution))]
+            let mut end = Blocker::new(cause, OPERATOR, format!("it ended as {state}")).because(last_error(execution));
+            if execution.failure_reason.as_deref() == Some(MAX_RECLAIMS_EXCEEDED) {
+                end.detail.push_str(
+                    "; its worker died or lost the lease each time it ran, so check whether it crashes the worker or \
+                     runs out of memory",
+                );
+            }
+            vec![end]
         }
     };
     let flow = facts.flow.as_ref().map(|(flow, _)| flow);

@@ -1,11 +1,14 @@
 //! Folds a journal into what an operator must know before a replay. It keeps no value.
 
+mod failures;
+
 use super::{ReplayFrom, quoted};
 use crate::envelope::readable;
 use crate::ids::ExecutionId;
 use crate::state::PublicState;
 use crate::steps::{EntryKind, NOT_STARTED, STEP_REFUSED, StepEntry, StoredStep};
 use crate::text::fitted;
+use std::cmp::min_by_key;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most steps of one list. A warning has two lists.
@@ -32,6 +35,8 @@ struct Step {
     /// True for the result of a body, and for a child.
     has_acted: bool,
     is_undone: bool,
+    /// The steps that its result has reversed, with `undoes`.
+    reverses: Vec<String>,
     message: Option<u64>,
     child_id: Option<ExecutionId>,
 }
@@ -68,6 +73,10 @@ pub struct Review {
     resumed: BTreeMap<String, Resumed>,
     /// The reasons for which steps and children were refused, by name.
     refused: BTreeMap<String, String>,
+    /// The first final failure of each step that has not succeeded since. Forgetting the step by name keeps it.
+    failures: BTreeMap<String, u64>,
+    /// The execution's failure reason, if it has ended as failed.
+    failure_reason: Option<String>,
 }
 
 impl Review {
@@ -98,7 +107,12 @@ impl Review {
             (EntryKind::Message, ..) => self.untaken.extend(entry.topic.clone().map(|topic| (entry.seq, topic))),
             (EntryKind::Ended, ..) => self.end(entry),
             (EntryKind::Forget, ..) if entry.floor.is_some() => {
-                *self = Self { untaken: std::mem::take(&mut self.untaken), unread: self.unread, ..Self::default() };
+                *self = Self {
+                    untaken: std::mem::take(&mut self.untaken),
+                    unread: self.unread,
+                    failure_reason: self.failure_reason.take(),
+                    ..Self::default()
+                };
             }
             (EntryKind::Forget, ..) => {
                 let from = entry.from.unwrap_or(u64::MAX);
@@ -111,6 +125,7 @@ impl Review {
                 }
                 if entry.from.is_some() {
                     self.resumed.retain(|_, child| child.seq < from);
+                    self.failures.retain(|_, seq| *seq < from);
                 }
             }
             _ => {}
@@ -132,6 +147,12 @@ impl Review {
             self.refused.insert(name.to_owned(), entry.reason.clone().unwrap_or_default());
         }
         let is_result = entry.kind == EntryKind::Result;
+        if is_result {
+            self.failures.remove(name);
+        } else if entry.kind == EntryKind::Error && entry.wake_at.is_none() {
+            self.failures.entry(name.to_owned()).or_insert(entry.seq);
+        }
+
         let step = Step {
             name: name.to_owned(),
             first_seq: before.as_ref().map_or(entry.seq, |step| step.first_seq),
@@ -139,6 +160,7 @@ impl Review {
             // The result of a choice or a wait has no duration.
             has_acted: entry.kind == EntryKind::Spawn || is_result && (entry.took_ms.is_some() || entry.undo.is_some()),
             is_undone: false,
+            reverses: entry.names.clone().unwrap_or_default(),
             message: entry.of.filter(|_| is_result),
             child_id: entry.child_id,
         };
@@ -175,7 +197,8 @@ impl Review {
                 self.failed_undos.insert(result, Undo { failure, ..undo });
             }
             None if entry.by_parent => drop(self.forget(spawn)),
-            _ => {}
+            None => self.note_outcome(spawn, outcome, entry.seq),
+            Some(_) => {}
         }
     }
 
@@ -258,10 +281,20 @@ impl Review {
         self.failed_undos.range(from..).next_back().map(|(_, undo)| undo.id)
     }
 
-    /// Finds the undone steps that a replay repeats while it keeps a later body or child.
+    /// Finds the undone work on which a replay `from` an entry would build.
     ///
-    /// Returns the step from which all of them run again, and a clause that names them.
+    /// Returns the step from which all of that work runs again, and a clause that names it.
     pub(super) fn stale(&self, from: Option<u64>) -> Option<(ReplayFrom, String)> {
+        match (self.undone_before_kept(from), self.reversed_after_failure(from)) {
+            (Some((undone, first)), Some((reversed, second))) => {
+                Some((min_by_key(undone, reversed, |from| from.seq), format!("{first}, and {second}")))
+            }
+            (undone, reversed) => undone.or(reversed),
+        }
+    }
+
+    /// Finds the undone steps that a replay repeats while it keeps a later body or child.
+    fn undone_before_kept(&self, from: Option<u64>) -> Option<(ReplayFrom, String)> {
         let end = from.unwrap_or(u64::MAX);
         let given_up: BTreeSet<_> = self.given_up.range(..end).map(|(_, name)| name.as_str()).collect();
         let steps = || self.steps.iter().filter(|(_, step)| !given_up.contains(&*step.name));
@@ -298,12 +331,15 @@ impl Review {
         let stale = own.into_iter().chain(self.stale_children(from)).map(|(id, first, clause)| {
             let (id, option) = (id.plain(), quoted(&first.option()));
             let remedy = format!("cancel it and run `leasehold replay {id} {option}`");
-            format!("this replay {clause}; if the skipped steps depend on undone work, {remedy}")
+            format!("this replay {clause}; if later steps depend on the undone work, {remedy}")
         });
         let children = self.all_resumed(from).into_iter().filter_map(|(_, child)| child.review.as_ref());
         let undos = self.failed_undos(from).chain(children.flat_map(|review| review.failed_undos(None)));
         let mut undos = undos.map(|(_, text)| text);
-        let mut warnings: Vec<_> = stale.chain(undos.by_ref().take(NAMED_MAX)).collect();
+        let followed = self.followed_failures(from).into_iter().map(|clause| {
+            format!("this replay {clause}; if those steps have reversed earlier work, cancel the execution")
+        });
+        let mut warnings: Vec<_> = stale.chain(followed).chain(undos.by_ref().take(NAMED_MAX)).collect();
         warnings.extend(further_undos(undos.count()).into_iter().chain(self.gap()));
         warnings
     }
@@ -331,7 +367,7 @@ mod tests {
 
     /// Folds entries that are written as a kind, a name and the number of the entry that they refer to.
     fn review(entries: &str) -> Review {
-        let mut review = Review::default();
+        let mut review = Review { failure_reason: Some("step \"ship\" failed".to_owned()), ..Review::default() };
         for (text, seq) in entries.split(", ").zip(1..) {
             let words: Vec<_> = text.split(' ').collect();
             let (name, of) = (words.get(1), words.last().unwrap().parse::<u64>().ok());
@@ -345,6 +381,9 @@ mod tests {
                 "from" => json!({"kind": "forget", "from": of}),
                 "names" => json!({"kind": "forget", "names": [name]}),
                 "restart" => json!({"kind": "forget", "floor": 1}),
+                "final" => json!({"kind": "error", "name": name}),
+                "retry" => json!({"kind": "error", "name": name, "wake_at": 1}),
+                "reverse" => json!({"kind": "result", "name": name, "took_ms": 0, "names": [words[2]]}),
                 kind => json!({"kind": kind, "name": name, "topic": name, "of": of}),
             };
             (entry["seq"], entry["at"]) = (json!(seq), json!(0));
@@ -370,6 +409,48 @@ mod tests {
             ("gave_up a, make a, body b, forget 1, undo a 2", None, Some(2)),
         ] {
             assert_eq!(review(entries).stale(from).map(|(from, _)| from.seq), advised, "{entries}");
+        }
+    }
+
+    #[test]
+    fn a_replay_starts_from_a_step_that_the_handler_reversed_after_a_failure() {
+        const REFUNDED: &str = "body z, make charge, final ship, reverse refund charge";
+        for (entries, from, advised) in [
+            (REFUNDED.to_owned(), None, Some(2)),
+            (REFUNDED.to_owned(), Some(3), Some(2)),
+            (REFUNDED.to_owned(), Some(2), None),
+            // Workers of 0.5.0 forget the failure.
+            (format!("{REFUNDED}, names ship"), None, Some(2)),
+            (format!("{REFUNDED}, names ship, final ship"), None, Some(2)),
+            // The handler has gone on, and a plain replay repeats only its last step.
+            (format!("{REFUNDED}, final mail, names mail"), None, None),
+            (format!("{REFUNDED}, body alert"), None, Some(2)),
+            ("make a, final b, reverse refund a, body next".to_owned(), None, None),
+            (format!("{REFUNDED}, from 2, make charge"), None, None),
+            ("make charge, spawn ship, failed 2, reverse refund charge".to_owned(), None, Some(1)),
+            ("make charge, retry ship, body ship, reverse refund charge".to_owned(), None, None),
+            ("final ship, body lock, reverse unlock lock, names ship".to_owned(), None, None),
+        ] {
+            assert_eq!(review(&entries).stale(from).map(|(from, _)| from.seq), advised, "{entries} from {from:?}");
+        }
+    }
+
+    #[test]
+    fn a_replay_names_the_steps_that_followed_a_failure_which_it_repeats() {
+        for (entries, from, named) in [
+            ("body charge, final ship, body refund, names ship", None, Some("\"refund\"")),
+            ("final ship, body refund, names ship, final ship, names ship", None, Some("\"refund\"")),
+            ("spawn ship, body other, failed 1, body refund, names ship", None, Some(": \"refund\";")),
+            ("final ship, body refund, body mail, names ship", Some(3), Some(": \"refund\";")),
+            ("final ship, body refund, names ship", Some(1), None),
+            ("final ship, body fallback", None, None),
+            ("retry ship, body sibling, final ship, names ship", None, None),
+            ("final ship, body alert, names ship, body ship, final mail, names mail", None, None),
+        ] {
+            let mut warnings = review(entries).replay_warnings(ID, from);
+            warnings.retain(|warning| warning.contains("failed step"));
+            assert_eq!(warnings.len(), usize::from(named.is_some()), "{entries}: {warnings:?}");
+            assert!(named.is_none_or(|names| warnings[0].contains(names)), "{warnings:?}");
         }
     }
 

@@ -195,7 +195,7 @@ fn advise(execution: &Execution, tree: &Tree, explanation: &mut Explanation) {
     let replay =
         |blocker: Blocker, id: ExecutionId, from: &ReplayFrom| blocker.help(&["replay", &id.plain(), &from.option()]);
     let skips = |clause: &str| {
-        let detail = format!("a plain replay {clause}; use it only if the skipped steps do not depend on undone work");
+        let detail = format!("a plain replay {clause}; use it only if no later step depends on the undone work");
         Blocker::new(Cause::ReplaySkipsSteps, OPERATOR, detail)
     };
     // Each of these children is replayed first. Its parent's replay then takes its result.
@@ -218,4 +218,10 @@ fn advise(execution: &Execution, tree: &Tree, explanation: &mut Explanation) {
         }
     }
     explanation.warnings.extend(warning);
+
+    // The journal cannot tell a refund from an alert, so the plain replay stays the suggested command.
+    explanation.warnings.extend(tree.review.followed_failures(None).into_iter().map(|clause| {
+        let detail = format!("a plain replay {clause}; do not use it if those steps have reversed earlier work");
+        Blocker::new(Cause::ReplaySkipsSteps, OPERATOR, detail).help(&["steps", &execution.id.plain()])
+    }));
 }

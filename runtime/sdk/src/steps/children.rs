@@ -58,7 +58,7 @@ impl Steps {
             let values = wait.awaiting().await?.end(all(&site, &children).await)?;
             let mut results = Vec::with_capacity(children.len());
             for (value, child) in values.into_iter().zip(&children) {
-                results.push(child.0.decode(value, REMEDY).await?);
+                results.push(child.0.decode_result(value, REMEDY).await?);
             }
             Ok(results)
         }
@@ -122,7 +122,7 @@ impl Spawned {
     /// Waits for the child's result, and reads it as JSON. No result is read as `null`.
     pub fn result<T: DeserializeOwned + 'static>(&self) -> StepFuture<T> {
         let (site, bytes) = (self.0.clone(), self.bytes());
-        async move { site.decode(bytes.await?, REMEDY).await }.boxed()
+        async move { site.decode_result(bytes.await?, REMEDY).await }.boxed()
     }
 
     /// Waits for the child's result, and returns it unchanged.

@@ -9,6 +9,7 @@ use super::options::{OnBug, StepDefaults};
 use super::plan::{Move, Write};
 use super::site::{BODY, Shared};
 use super::state::{Hold, Stop};
+use super::suspend::unread_wait;
 use super::turns::Turns;
 use super::unreadable::{give_back, unreadable};
 use crate::worker::Coded;
@@ -148,6 +149,7 @@ impl Driver<'_> {
         // Outlives the turns of the handler, so that a busy body cannot put the news off.
         let mut event: Option<BoxFuture<'_, EngineResult<Event>>> = None;
         let mut silent_until = None;
+        let mut has_read_wait = false;
         loop {
             self.turns.beside(std::future::ready(())).await;
             if context.is_lingering() && (!run.state().bodies.is_empty() || run.state().is_waiting()) {
@@ -157,6 +159,12 @@ impl Driver<'_> {
             let is_quiet = is_idle && self.turns.settle().await && self.is_idle() && !self.turns.is_woken();
             if is_quiet && run.has_given_up && (self.turns.awaits_more() == Some(false) || !run.expects_timer()) {
                 run.state().lift_unreplaced();
+            }
+            // Once a step is forgotten, the engine may no longer return the wait.
+            if !has_read_wait && run.state().forgetting.is_some() {
+                has_read_wait = true;
+                let entry = self.turns.beside(unread_wait(&run).boxed()).await;
+                run.state().unread_wait = entry;
             }
             let next = run.state().plan(is_quiet);
             let flow = match next {

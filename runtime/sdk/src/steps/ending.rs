@@ -7,6 +7,7 @@ use super::state::{State, Stop};
 use super::suspend::may_have_waited;
 use crate::worker::{category, with_raised};
 use futures::future::{BoxFuture, FutureExt};
+use leasehold_core::backoff::FailureClass;
 use leasehold_fleet::{HandlerOutcome, panic_message};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -69,10 +70,7 @@ fn bug(reason: &str) -> Stop {
 
 /// Returns true if the engine is known to retry a failure.
 fn is_retried(run: &Shared, category: &str) -> bool {
-    run.context.terms().is_some_and(|terms| {
-        let listed = &terms.retryable_categories;
-        run.task.retry_count < terms.max_retries && (listed.is_empty() || listed.iter().any(|one| one == category))
-    })
+    run.context.terms().is_some_and(|terms| terms.allow_retry(run.task.retry_count, FailureClass::Transient, category))
 }
 
 /// Returns true if an extractor refuses a task on which an earlier run has worked.

@@ -66,6 +66,18 @@ impl State {
         failed
     }
 
+    /// Removes the failures after which a step has reversed earlier work. The failed step may rely on that work.
+    pub fn without_compensated(&self, mut failed: BTreeSet<String>) -> BTreeSet<String> {
+        let is_compensated = |seq| self.journal.reversals.range(seq..).any(|(_, reversed)| *reversed < seq);
+        failed.retain(|name| !self.failed_at(name).is_some_and(is_compensated));
+        failed
+    }
+
+    /// Returns true if an earlier run has stored a step after this failure.
+    pub fn was_followed(&self, name: &str) -> bool {
+        self.failed_at(name).is_some_and(|seq| seq < self.inherited_step)
+    }
+
     /// Returns the `seq` of the last stored or marked step that this run has not started, or 0.
     pub fn last_unstarted_step(&self) -> u64 {
         let is_unstarted = |name: &str| !self.has_started(name) && name != DEFAULTS && !name.starts_with(SAVED_WAIT);

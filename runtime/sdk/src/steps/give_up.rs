@@ -106,7 +106,8 @@ impl State {
 
     /// Queues the entries that make a replay run these failed steps again, and the steps that they have cut off.
     pub fn forget(&mut self, names: Vec<String>) {
-        let (journal, mut names) = (&self.journal, self.without_handled(BTreeSet::from_iter(names)));
+        let journal = &self.journal;
+        let mut names = self.without_compensated(self.without_handled(BTreeSet::from_iter(names)));
         let mut lifted = BTreeSet::new();
         for Dropped { name, cause } in &self.dropped {
             let seq = journal.given_up.get(name).map(|given_up| given_up.seq);
@@ -118,13 +119,18 @@ impl State {
                 }
             }
         }
-        let mut names = self.without_handled(names);
+        let mut names = self.without_compensated(self.without_handled(names));
         names.retain(|name| {
             let Some(given_up) = journal.given_up.get(name.as_str()) else { return true };
             lifted.insert(given_up.seq);
             // The engine would skip the undo of a forgotten result.
             !matches!(journal.stored(name), Some(Stored::Result { .. }))
         });
+
+        // A step that others have followed may precede the wait, and its next outcome may change the question.
+        if !names.iter().any(|name| self.was_followed(name)) {
+            self.queue.extend(self.unread_wait.take());
+        }
         self.queue.extend(lifted.into_iter().map(lift_entry));
         self.queue.extend(forget_entries(names));
     }

@@ -41,8 +41,9 @@ impl Write {
 impl State {
     /// Returns the next move. `is_quiet` says that every branch that can run has run.
     pub fn plan(&mut self, is_quiet: bool) -> Move {
-        if self.bodies.is_empty() {
+        if self.bodies.is_empty() && !self.final_errors.is_empty() {
             self.queue.extend(self.final_errors.drain(..));
+            self.must_write = true;
         }
         if let Some(names) = self.forgetting.take_if(|_| self.queue.is_empty()) {
             self.forget(names);

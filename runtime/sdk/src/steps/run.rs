@@ -411,7 +411,7 @@ impl Site {
         let body = super::current::STEP.scope(step.clone(), body);
         let tried = tokio::select! {
             biased;
-            tried = self.as_body(is_shielded, AssertUnwindSafe(body).catch_unwind().instrument(span)) => tried,
+            tried = self.as_body(is_shielded, AssertUnwindSafe(body).catch_unwind().instrument(span.clone())) => tried,
             error = self.time_out(options.timeout, is_shielded) => Ok(Err(error)),
         };
         let tried = tried.unwrap_or_else(panicked);
@@ -425,6 +425,8 @@ impl Site {
             Ok(_) if !is_shielded && context.may_have_stopped_early() => Err(Stop::Leave),
             Ok(entry) => Ok(entry),
             Err(HandlerOutcome::Fail { reason, category, class }) if counts => {
+                leasehold_fleet::mark_failed(&span);
+                tracing::warn!(parent: &span, step = step.name(), category, reason, "a try of a step failed");
                 let failure = FailedTry { reason, category, class, least_ms, is_panic };
                 Ok(self.failure_entry(step, &options.into_policy(), &failure))
             }

@@ -239,7 +239,25 @@ impl Site {
 
     /// Decodes a stored value, where none counts as `null`. A value that does not fit is misuse.
     pub async fn decode<T: DeserializeOwned>(&self, value: Option<Bytes>, remedy: &str) -> Result<T, StepFailed> {
-        let error = match crate::results::decode(value.as_deref()) {
+        self.decode_with(crate::results::decode_value, value, remedy).await
+    }
+
+    /// Acts as [`Self::decode`] for the result of a child.
+    pub async fn decode_result<T: DeserializeOwned>(
+        &self,
+        value: Option<Bytes>,
+        remedy: &str,
+    ) -> Result<T, StepFailed> {
+        self.decode_with(crate::results::decode, value, remedy).await
+    }
+
+    async fn decode_with<T>(
+        &self,
+        read: fn(Option<&[u8]>) -> serde_json::Result<T>,
+        value: Option<Bytes>,
+        remedy: &str,
+    ) -> Result<T, StepFailed> {
+        let error = match read(value.as_deref()) {
             Ok(value) => return Ok(value),
             Err(error) => error,
         };

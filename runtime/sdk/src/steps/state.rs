@@ -9,7 +9,7 @@ use leasehold_core::command::{KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};
 use leasehold_core::steps::{EntryKind, NewEntry, StepEntry};
 use leasehold_fleet::HandlerOutcome;
 use std::any::Any;
-use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::panic::Location;
 use std::sync::Arc;
 use std::task::Waker;
@@ -103,6 +103,8 @@ pub(super) type Ticket = (Option<Name>, u64);
 #[derive(Default)]
 pub(super) struct State {
     pub journal: Journal,
+    /// The `seq` of the last step that an earlier run has stored.
+    pub inherited_step: u64,
     /// The steps that were forgotten before this run, and have written no frame in it.
     pub void_labels: Vec<String>,
     /// True if this run wrote the first frames of its attempt, and so must withdraw `void_labels`.
@@ -115,9 +117,13 @@ pub(super) struct State {
     pub choosing: HashSet<Name>,
     pub queue: VecDeque<NewEntry>,
     /// The final errors that are queued once no body runs. Their place is thus the one at which they are raised.
+    ///
+    /// No further body starts until they are stored. From then on, their turns come first.
     pub final_errors: Vec<NewEntry>,
     /// The failed steps to forget, once the queue is stored.
     pub forgetting: Option<Vec<String>>,
+    /// The outcome of a wait that the failed handler has not reached. It is stored together with that `forget`.
+    pub unread_wait: Option<NewEntry>,
     /// True if the engine takes `gave_up`, `close`, adoptions and writes after the end.
     pub has_version_2: bool,
     /// True once a worker has written to the journal, even without entries.
@@ -143,8 +149,8 @@ pub(super) struct State {
     pub dropped_at: Option<u64>,
     /// The `seq` of each `gave_up` that this run has last lifted. That may not be stored yet.
     pub lifted: Vec<u64>,
-    /// The keys of the suspensions whose outcome this run stores or has found.
-    pub waited: HashSet<String>,
+    /// The name under which this run stores or has found the outcome of each suspension, by its key.
+    pub waited: HashMap<String, Name>,
     /// The call that has last begun to wait.
     pub line: Option<&'static Location<'static>>,
     /// The number of queued entries that are sent one by one, to find the one that the engine refuses.
@@ -172,7 +178,7 @@ pub(super) struct State {
 
 impl State {
     pub fn new(journal: Journal) -> Self {
-        Self { has_journal: journal.is_begun, journal, ..Self::default() }
+        Self { has_journal: journal.is_begun, inherited_step: journal.last_step, journal, ..Self::default() }
     }
 
     /// Ends the run. The first cause counts.
@@ -207,8 +213,10 @@ impl State {
     /// Records that the engine has accepted a write.
     pub fn written(&mut self) {
         self.has_journal = true;
-        let gives_up = |entry: &NewEntry| entry.kind == EntryKind::GaveUp;
-        self.must_write = self.must_write && (self.queue.iter().any(gives_up) || self.has_queued_marker());
+        let precedes_bodies = |entry: &NewEntry| {
+            entry.kind == EntryKind::GaveUp || (entry.kind == EntryKind::Error && entry.sleep_ms.is_none())
+        };
+        self.must_write = self.must_write && (self.queue.iter().any(precedes_bodies) || self.has_queued_marker());
     }
 
     /// Lets the next step of a quiet handler go on. Returns false if nothing can move.
@@ -220,7 +228,7 @@ impl State {
         let is_alone = self.blocked.is_empty() && self.bodies.is_empty();
         let is_granted = self.order.grant(is_alone, |turn| match turn.place {
             _ if self.choices > 0 => false,
-            OutcomePosition::START => !self.must_write,
+            OutcomePosition::START => !self.must_write && self.final_errors.is_empty(),
             // Raising a failure beside a body could cut that body short.
             _ => !turn.is_failure || self.bodies.is_empty(),
         });

@@ -13,6 +13,7 @@ use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::SuspensionView;
 use leasehold_core::ids::SuspensionId;
 use leasehold_core::steps::{EntryKind, NewEntry};
+use uuid::Uuid;
 
 /// Suspends with a pointer, and continues the given suspension of an interrupted run. Returns only if signals came first.
 type Begin<'a> = Box<
@@ -46,7 +47,7 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
     let (mut queued, mut begin) = (None, Some(begin));
     let calls = || WaitCalls(site.run.context.clone());
     let key = site.step(&site.run.state().journal, 0).key();
-    site.run.state().waited.insert(key.clone());
+    site.run.state().waited.insert(key.clone(), site.name.clone());
     loop {
         let step = match site.next_try(queued, false).await? {
             Next::Return(value) => return site.decode(value, RENAME).await,
@@ -66,7 +67,8 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
         let known = match (saved, last) {
             (Some(Stored::Result { value, .. }), _) => Some(Ok(site.decode(value, RENAME).await?)),
             (_, Ok(Some(last))) => {
-                save(site, &last);
+                let saved = saved_outcome(&site.run, &last);
+                site.run.state().queue.extend(saved);
                 resumed(Some(last), &step).map(Ok)
             }
             (_, last) => last.err().map(Err),
@@ -92,12 +94,17 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
     }
 }
 
+/// Returns the wait of an earlier run, if one still applies.
+async fn earlier_wait(run: &Shared) -> Result<Option<SuspensionView>, Halt> {
+    if run.task.suspension.is_some() || !run.task.claimed.may_have_suspension() {
+        return Ok(run.task.suspension.as_deref().cloned());
+    }
+    WaitCalls(run.context.clone()).read_suspension().await
+}
+
 /// Returns true if an earlier run has begun a wait that still applies, or if the engine cannot say.
 pub(super) async fn may_have_waited(run: &Shared) -> bool {
-    if run.task.suspension.is_some() || !run.task.claimed.may_have_suspension() {
-        return run.task.suspension.is_some();
-    }
-    match WaitCalls(run.context.clone()).read_suspension().await {
+    match earlier_wait(run).await {
         Ok(last) => last.is_some(),
         Err(error) => {
             let execution = run.context.execution_id();
@@ -105,6 +112,24 @@ pub(super) async fn may_have_waited(run: &Shared) -> bool {
             true
         }
     }
+}
+
+/// Returns the entry that keeps the votes of a wait which the handler has failed to reach, as after a bad deploy.
+pub(super) async fn unread_wait(run: &Shared) -> Option<NewEntry> {
+    let last = match earlier_wait(run).await {
+        Ok(last) => {
+            // The handler may have failed after it reached the wait, and before the outcome was stored.
+            let state = &mut *run.state();
+            state.waited.retain(|_, name| state.journal.stored(name).is_some());
+            last
+        }
+        Err(error) => {
+            let execution = run.context.execution_id();
+            tracing::warn!(%execution, %error, "could not read the last wait; a replay may start it again");
+            None
+        }
+    };
+    saved_outcome(run, &last?)
 }
 
 /// Returns the outcome of the last suspension, if this step has begun it.
@@ -119,15 +144,17 @@ fn saved_name(key: &str) -> String {
     format!("{SAVED_WAIT}{key}")
 }
 
-/// Queues the outcome of a suspension whose step new code has not reached yet. The next suspension would replace it.
-fn save(site: &Site, last: &SuspensionView) {
-    let (Some(key), Some(closed)) = (&last.continuation_metadata_pointer, last.closed) else { return };
-    let (mut state, name) = (site.run.state(), saved_name(key));
-    if state.journal.reset_at < Some(closed.at)
+/// Returns the outcome of a suspension whose step this run has not reached. The next one or a replay would drop it.
+fn saved_outcome(run: &Shared, last: &SuspensionView) -> Option<NewEntry> {
+    // The pointer of a wait that is not a step holds something else.
+    let key = last.continuation_metadata_pointer.as_ref().filter(|key| Uuid::try_parse(key).is_ok())?;
+    let (mut state, name) = (run.state(), saved_name(key));
+    let is_unread = state.journal.reset_at < Some(last.closed?.at)
         && state.journal.stored(&name).is_none()
-        && state.waited.insert(key.clone())
-        && let Some(Ok(value)) = Resumed::of(last.clone()).map(|resumed| storable(&resumed, &site.run.context.codec))
-    {
-        state.queue.push_back(NewEntry::named(EntryKind::Result, name).with_value(value));
-    }
+        && !state.waited.contains_key(key);
+
+    let resumed = Resumed::of(last.clone()).filter(|_| is_unread)?;
+    state.waited.insert(key.clone(), name.as_str().into());
+    let value = storable(&resumed, &run.context.codec).ok()?;
+    Some(NewEntry::named(EntryKind::Result, name).with_value(value))
 }

@@ -6,6 +6,7 @@ mod receipt;
 use super::category;
 use super::extract::Call;
 use super::handler::{IntoHandler, KindHandler};
+use crate::steps;
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_actors::fleet::{HandlerContext, HandlerOutcome};
 use leasehold_contract::{Engine, GiveBack, Leases, RevokeLease, Task};
@@ -13,11 +14,16 @@ use leasehold_core::backoff::FailureClass;
 use leasehold_core::policy::DEFAULT_MAX_RECLAIM_COUNT;
 use mailbox::Ended;
 use ractor::{ActorRef, ActorStatus, Message, RpcReplyPort};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::time::Instant;
 
-/// The interval at which a fleet checks whether its actor is back.
+/// The interval at which a task checks whether its actor is back.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
+
+/// The time for which a reclaimed task waits for its actor's restart.
+const RESTART_WAIT: Duration = Duration::from_secs(10);
 
 type Resolve<M> = Arc<dyn Fn() -> Option<ActorRef<M>> + Send + Sync>;
 
@@ -36,10 +42,10 @@ pub struct ActorTask {
 ///
 /// If the actor panics or returns an error, the attempts that it was working on fail with `actor_died`. If it is
 /// stopped or killed, they are reclaimed as from a lost worker. Tasks that were still in its mailbox return to their
-/// queue, and the fleet is unhealthy and claims nothing until [`Self::resolving`] finds a running actor again.
+/// queue, which counts as neither a failed attempt nor a lost worker.
 ///
-/// The returned tasks do not count as a failed attempt or a lost worker. The fleet logs an error, and its state is
-/// `Unhealthy`.
+/// Until [`Self::resolving`] finds a running actor again, the worker declines the actor's tasks, and logs one error.
+/// Each task is offered again within five seconds, also to other workers. Tasks of other kinds keep running.
 ///
 /// If your program uses a `log` logger without a `tracing` subscriber, `ActorHandler` cannot tell running tasks from
 /// those still in the mailbox. It then treats a crash of the actor as a lost worker: the oldest task without a reply is
@@ -52,6 +58,8 @@ pub struct ActorTask {
 /// ```
 pub struct ActorHandler<M> {
     resolve: Resolve<M>,
+    /// True if the last task found no running actor.
+    is_missing: Arc<AtomicBool>,
 }
 
 impl<M: Message + From<ActorTask>> ActorHandler<M> {
@@ -63,7 +71,7 @@ impl<M: Message + From<ActorTask>> ActorHandler<M> {
     /// A handler that asks for its actor each time: one that is restarted by
     /// its supervisor comes back under a new reference.
     pub fn resolving(resolve: impl Fn() -> Option<ActorRef<M>> + Send + Sync + 'static) -> Self {
-        Self { resolve: Arc::new(resolve) }
+        Self { resolve: Arc::new(resolve), is_missing: Arc::default() }
     }
 }
 
@@ -80,6 +88,7 @@ impl<M: Message + From<ActorTask>> IntoHandler<ViaActor> for ActorHandler<M> {
 impl<M: Message + From<ActorTask>> KindHandler for ActorHandler<M> {
     fn call(&self, call: Call) -> BoxFuture<'static, HandlerOutcome> {
         let resolve = self.resolve.clone();
+        let is_missing = self.is_missing.clone();
         async move {
             let context = match call.context() {
                 Ok(context) => context.clone(),
@@ -88,15 +97,17 @@ impl<M: Message + From<ActorTask>> KindHandler for ActorHandler<M> {
 
             let reclaims = call.task.lease_reclaim_count;
             let reclaims_max = context.terms().map_or(DEFAULT_MAX_RECLAIM_COUNT, |terms| terms.max_reclaim_count);
-            let ended = match resolve() {
-                Some(actor) => {
-                    let (port, reply) = ractor::concurrency::oneshot();
-                    let message = M::from(ActorTask { task: call.task, context: context.clone(), reply: port.into() });
-                    let cast = || actor.cast(message).err().map(|error| Box::new(error) as _);
-                    mailbox::deliver(actor.get_cell(), Box::new(cast), reply).await
-                }
-                None => Ended::NotReceived,
-            };
+
+            // Declining resets the reclaim count, so a task that keeps stopping its actor would never fail.
+            let patience = if reclaims > 0 { RESTART_WAIT } else { Duration::ZERO };
+            let actor = running_within(&resolve, patience).await;
+            let was_missing = is_missing.swap(actor.is_none(), Ordering::Relaxed);
+            let Some(actor) = actor else { return decline(&call, was_missing).await };
+
+            let (port, reply) = ractor::concurrency::oneshot();
+            let message = M::from(ActorTask { task: call.task, context: context.clone(), reply: port.into() });
+            let cast = || actor.cast(message).err().map(|error| Box::new(error) as _);
+            let ended = mailbox::deliver(actor.get_cell(), Box::new(cast), reply).await;
 
             match ended {
                 Ended::Replied(outcome) => return outcome,
@@ -109,7 +120,7 @@ impl<M: Message + From<ActorTask>> KindHandler for ActorHandler<M> {
                 Ended::ProbablyNotReceived if reclaims_max == 0 => return died(),
                 Ended::NotReceived | Ended::ProbablyNotReceived => return_unstarted(&context).await,
             }
-            match context.requeue_until(restarted(resolve).boxed()).await {}
+            match context.leave().await {}
         }
         .boxed()
     }
@@ -138,13 +149,33 @@ async fn return_unstarted(context: &HandlerContext) {
     }
 }
 
-/// Waits until there is a running actor. A supervisor restarts it in real time, whatever the engine's clock says.
-async fn restarted<M: Message>(resolve: Resolve<M>) {
+/// Waits for a running actor. A supervisor restarts it in real time, whatever the engine's clock says.
+async fn running_within<M: Message>(resolve: &Resolve<M>, patience: Duration) -> Option<ActorRef<M>> {
+    let deadline = Instant::now() + patience;
     loop {
-        tokio::time::sleep_until(tokio::time::Instant::now() + CHECK_EVERY).await;
-        if resolve().is_some_and(|actor| actor.get_status() < ActorStatus::Draining) {
-            return;
+        let actor = resolve().filter(|actor| actor.get_status() < ActorStatus::Draining);
+        if actor.is_some() || Instant::now() >= deadline {
+            return actor;
         }
+        tokio::time::sleep_until(Instant::now() + CHECK_EVERY).await;
+    }
+}
+
+/// Leaves a task without an actor to a later claim or to another worker.
+async fn decline(call: &Call, was_missing: bool) -> HandlerOutcome {
+    if !was_missing {
+        tracing::error!(
+            kind = &*call.task.execution_kind,
+            "the actor for this task kind is not running, so its tasks wait; restart the actor, and register it with \
+             ActorHandler::resolving"
+        );
+    }
+
+    let context = call.erased();
+    match context.decline(None).await {
+        Ok(_) => match context.leave().await {},
+        // An older server lacks the operation.
+        Err(error) => steps::give_back(&context, &call.task, &format!("its actor is not running ({error})")),
     }
 }
 

@@ -65,8 +65,11 @@ def _end_of(timeout: Duration | None) -> float:
 
 
 def _first_seq(entries: list[Json], wanted: str) -> int | None:
-    """Returns the first entry of a step or scope that is not forgotten, or else of the one that was forgotten last."""
-    kept, forgotten = dict[str, int](), None
+    """Returns the first entry of a step or scope that is not forgotten, or else of the one that was forgotten last.
+
+    Tries that were retried do not count, because the steps that finished between them do not depend on this one.
+    """
+    kept, retried, forgotten = dict[str, int](), set[str](), None
     for entry in entries:
         if entry["kind"] == "forget":
             names, since = set(entry.get("names") or ()), entry.get("from") or math.inf
@@ -75,7 +78,12 @@ def _first_seq(entries: list[Json], wanted: str) -> int | None:
         elif (
             entry["kind"] != "ended" and "undoes" not in entry and f"{entry.get('name', '')}/".startswith(f"{wanted}/")
         ):
-            kept.setdefault(entry["name"], entry["seq"])
+            name = entry["name"]
+            if name not in kept or name in retried:
+                kept[name] = entry["seq"]
+                retried.discard(name)
+                if entry["kind"] == "error" and entry.get("wake_at") is not None:
+                    retried.add(name)
     return min(kept.values(), default=forgotten)
 
 

@@ -259,14 +259,19 @@ export class Execution<Out = unknown> {
 /** Returns the first entry of a step or a scope that is not forgotten, or else that of the last forgotten ones. */
 function firstSeq(entries: Wire["StepEntry"][], wanted: string): number {
   const kept = new Map<string, number>();
+  // Tries that were retried do not count, because the steps that finished between them do not depend on this one.
+  const retried = new Set<string>();
   let forgotten: number | undefined;
-  for (const { kind, name, names, from, seq, undoes } of entries) {
+  for (const { kind, name, names, from, seq, undoes, wake_at } of entries) {
     if (kind === "forget") {
       const gone = [...kept].filter(([name, seq]) => names?.includes(name) || seq >= (from ?? Infinity));
       for (const [name] of gone) kept.delete(name);
       forgotten = gone[0]?.[1] ?? forgotten;
-    } else if (name && !undoes && kind !== "ended" && !kept.has(name) && `${name}/`.startsWith(`${wanted}/`)) {
+    } else if (name && !undoes && kind !== "ended" && `${name}/`.startsWith(`${wanted}/`)) {
+      if (retried.delete(name)) kept.delete(name);
+      if (kept.has(name)) continue;
       kept.set(name, seq);
+      if (kind === "error" && typeof wake_at === "number") retried.add(name);
     }
   }
   const first = kept.values().next().value ?? forgotten;

@@ -7,7 +7,7 @@ import { ifNegative, toMs, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import { UndecodedSignal } from "../worker/coding.js";
 import { isLockout } from "../worker/lease.js";
-import { checkRetryOn, type Failure, LEAVE, type Outcome, outcomeOf, postpone, TOO_OLD } from "../worker/outcome.js";
+import { checkRetryOn, type Failure, LEAVE, type Outcome, outcomeOf, postpone } from "../worker/outcome.js";
 import { isProgrammingError } from "./bugs.js";
 import { BUG_PREFIX } from "./journal.js";
 import { PATIENCE_MS } from "./order.js";
@@ -111,7 +111,8 @@ export class Attempt {
     const limit = new AbortController();
     body.signal = AbortSignal.any([signalOf(body), limit.signal]);
     const running = start();
-    return (await within(limitMs, running)) ? this.#store(await running) : this.#timeOut(running, limit, limitMs);
+    const hasEnded = (await within(limitMs, running)) || (body.isShielded && (await this.#endsInGrace(running)));
+    return hasEnded ? this.#store(await running) : this.#timeOut(running, limit, limitMs);
   }
 
   #timed(entry: NewEntry): NewEntry {
@@ -208,8 +209,7 @@ export class Attempt {
   /** Keeps the step's final error for the handler. */
   #giveUp({ reason, category }: Failure): Queued {
     const { state, name } = this.site;
-    state.finalErrors.set(name, this.#timed({ kind: "error", name, reason, category }));
-    state.unraised.add(name);
+    state.failStep(name, this.#timed({ kind: "error", name, reason, category }));
     return {};
   }
 
@@ -221,57 +221,31 @@ export class Attempt {
     return { ...failure, reason: fitted(failure.reason.replace(/$/m, hint), 4096) };
   }
 
-  /** Fails the try. The result of a shielded body is still stored, so that its undo counts. */
-  async #timeOut(running: Promise<NewEntry>, limit: AbortController, limitMs: number): Promise<Queued | undefined> {
+  /** Acts as `within`, for the grace period. Its timer must not keep a process alive whose worker has stopped. */
+  #endsInGrace(running: Promise<unknown>): Promise<boolean> {
+    const over = AbortSignal.timeout(Math.min(this.site.state.lease.host.graceMs, 2 ** 31 - 1));
+    const timedOut = new Promise<boolean>((resolve) => over.addEventListener("abort", () => resolve(false)));
+    return Promise.race([running.then(() => true), timedOut]);
+  }
+
+  /** Fails the try. A shielded body has already had its grace period. */
+  #timeOut(running: Promise<NewEntry>, limit: AbortController, limitMs: number): Queued | undefined {
     const { state, log } = this.site;
     const { body } = this.next;
     const error = new Transient(`the step timed out after ${limitMs} ms`, { category: "step_timeout" });
     const queued = this.#fail(error);
     state.endBody(body);
-    state.overdue.add(body);
-    if (!body.isShielded) limit.abort(error);
-    const isFinal = queued !== undefined && queued.errors === undefined;
-    body.hasFailed = isFinal;
-    const finish = async () => {
-      try {
-        // Its timer must not keep a process alive whose worker has stopped.
-        const over = AbortSignal.timeout(Math.min(state.lease.host.graceMs, 2 ** 31 - 1));
-        const result = await Promise.race([
-          running,
-          new Promise<void>((end) => over.addEventListener("abort", () => end())),
-        ]);
-        if (!body.isShielded) return undefined;
-        if (result) return isFinal ? this.#hide(result) : this.#store(result);
-        log.warn(
-          "The step did not finish within its timeout and the grace period, so the undo of this try will not run.",
-        );
-        limit.abort(error);
-      } catch (late) {
-        if (body.isShielded) log.warn(`The step failed after its timeout: ${messageOf(late)}`);
-      } finally {
-        state.endBody(body);
-      }
-      return undefined;
-    };
-    const finished = finish();
-    return body.isShielded && !isFinal ? ((await finished) ?? queued) : queued;
-  }
-
-  /** Stores a result that comes after the step's final error. Every run still sees that error. */
-  #hide(result: NewEntry): Queued | undefined {
-    const { state, name, log } = this.site;
-    if (!result.undo && !result.names)
-      log.warn("The step committed its transaction after its timeout, so the handler still gets the timeout error.");
-    if (!state.lease.hasSteps2)
-      return void state.lease.writer.logLost(
-        [result],
-        `the server is too old to store a result after a timeout; ${TOO_OLD}`,
+    if (body.isShielded) {
+      log.warn(
+        "The step did not finish within its timeout and the grace period, so the undo of this try will not run.",
       );
-    const error = state.finalErrors.get(name);
-    state.finalErrors.delete(name);
-    if (error) state.push(error);
-    state.push({ kind: "gave_up", name });
-    return this.#store(result);
+    } else {
+      state.overdue.add(body);
+      const end = () => state.endBody(body);
+      this.#endsInGrace(running).then(end, end);
+    }
+    limit.abort(error);
+    return queued;
   }
 }
 

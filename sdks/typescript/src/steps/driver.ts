@@ -104,7 +104,7 @@ class Driver {
           if (broken || !state.raised) return state.stop!;
           // This comes first, because a task that returns to the queue must forget no step.
           if (state.stop?.type === "fail" && (await isExcused(this.lease, state.stop))) return LEAVE;
-          forgetFailures(state);
+          await forgetFailures(state);
           continue;
         }
       }

@@ -3,8 +3,9 @@ import type { Encoded } from "../core/codec.js";
 import { StepFailed } from "../core/errors.js";
 import { followsSignal, isRetried, outcomeOf, PAYLOAD_DECODE } from "../worker/outcome.js";
 import { forgetEntries, isDeliberate, isUncaughtStepBug, leaves, withUndelivered } from "./bugs.js";
-import { withoutHandled } from "./fallbacks.js";
+import { wasFollowed, withoutCompensated, withoutHandled } from "./fallbacks.js";
 import type { State } from "./state.js";
+import { saveUnreadWait } from "./wait.js";
 
 /** Makes the end of the handler, or an unhandled rejection, the end of the run. */
 export async function observe(state: State, handler: () => Promise<Encoded>): Promise<void> {
@@ -56,10 +57,14 @@ function checkDelay({ failed: [name], journal, lease }: State): void {
 }
 
 /** Queues what makes a later run repeat the failed steps that the handler has raised, or has not got to see. */
-export function forgetFailures(state: State): void {
+export async function forgetFailures(state: State): Promise<void> {
   const { steps, givenUp } = state.journal;
-  const failed = withoutHandled(state, withUndelivered(state, state.raised!));
+  const failed = withoutCompensated(state, withoutHandled(state, withUndelivered(state, state.raised!)));
   state.raised = undefined;
+
+  // A step that others have followed may precede the wait, and its next outcome may change the question.
+  if (![...failed].some((name) => wasFollowed(state, name))) await saveUnreadWait(state);
+
   for (const [name, { seq, error }] of givenUp) {
     const hasFallback = error
       ? !failed.has(name)

@@ -42,6 +42,18 @@ export function withoutHandled({ journal, named, unstartedWaits }: State, failed
   return new Set([...failed].filter((name) => (failedAt(journal, name) ?? Infinity) >= fallback));
 }
 
+/** Removes the failures after which a step has reversed earlier work. The failed step may rely on that work. */
+export function withoutCompensated({ journal }: State, failed: Set<string>): Set<string> {
+  const reversals = journal.reversals();
+  const isCompensated = (seq = 0) => reversals.some(({ from, to }) => from < seq && seq < to);
+  return new Set([...failed].filter((name) => !isCompensated(failedAt(journal, name))));
+}
+
+/** Returns true if an earlier run has stored a step after this failure. */
+export function wasFollowed({ journal, inheritedStep }: State, name: string): boolean {
+  return (failedAt(journal, name) ?? Infinity) < inheritedStep;
+}
+
 function failedAt(journal: Journal, name: string): number | undefined {
   return journal.endedBy(name) ?? journal.steps.get(name)?.seq;
 }

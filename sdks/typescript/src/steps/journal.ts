@@ -11,8 +11,8 @@ export interface Failure {
 }
 
 export type Stored =
-  /** `of` is the message that it has taken. */
-  | { kind: "result"; value: Encoded; of?: number; hasUndo: boolean }
+  /** `of` is the message that it has taken, and `reverses` has the steps that it named with `undoes`. */
+  | { kind: "result"; value: Encoded; of?: number; hasUndo: boolean; reverses?: string[] }
   | { kind: "close"; topic: string }
   | { kind: "failed"; failure: Failure }
   /** `endedBy` is the first later entry whose time reaches `wakeAt`. */
@@ -80,6 +80,8 @@ interface Generation {
 export class Journal {
   /** The `seq` of the last known entry. */
   length: number;
+  /** The `seq` of the last stored step. */
+  lastStep = 0;
   bytes = 0;
   /** True once a worker has written to it. */
   isBegun = false;
@@ -182,6 +184,14 @@ export class Journal {
     return { seq, wakeAt: step?.kind === "sleep" ? step.wakeAt : undefined };
   }
 
+  /** Returns the `seq` of each step with `undoes`, and that of the step that it has reversed. */
+  reversals(): { from: number; to: number }[] {
+    return [...this.steps.values()].flatMap((step) => {
+      const names = (step.kind === "result" && step.reverses) || [];
+      return names.map((name) => ({ from: this.steps.get(name)?.seq ?? Infinity, to: step.seq }));
+    });
+  }
+
   get untaken(): ReadonlyMap<string, ReadonlySet<number>> {
     return this.#untaken;
   }
@@ -236,6 +246,7 @@ export class Journal {
         value: valueOf(entry),
         of: entry.of ?? undefined,
         hasUndo: !!entry.undo,
+        reverses: entry.names ?? undefined,
       });
     } else if (kind === "close") {
       return this.#store(name, entry, { kind, topic: entry.topic! });
@@ -281,6 +292,7 @@ export class Journal {
     if (kind !== "error" && !step.isBug) this.misuses = 0;
     if (this.#forgottenBugs.size > 0) this.#forgottenBugs.clear();
     this.steps.set(name, step);
+    this.lastStep = seq;
     return name;
   }
 

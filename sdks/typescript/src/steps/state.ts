@@ -72,8 +72,6 @@ export interface Body {
   step?: Step;
   /** Set if it has a time limit. */
   signal?: AbortSignal;
-  /** True once its timeout is the final error of its step. */
-  hasFailed?: boolean;
   /** True if it has returned without knowing of a request to stop. Its frames may still be on their way. */
   hasFinished?: boolean;
   abandon?: () => void;
@@ -99,7 +97,7 @@ export class State {
   /** The messages that this run has chosen. */
   readonly taking = new Set<number>();
   readonly bodies = new Set<Body>();
-  /** The bodies that go on after their time limit, for at most the grace. */
+  /** The unshielded bodies that go on after their time limit, for at most the grace. */
   readonly overdue = new Set<Body>();
   /** For each topic, the first receive that still waits for a message. */
   readonly receiving = new Map<string, string>();
@@ -107,6 +105,8 @@ export class State {
   readonly backoffs = new Map<string, number>();
   readonly rejections: Rejections;
   readonly order: Order;
+  /** The `seq` of the last step that an earlier run has stored. */
+  readonly inheritedStep: number;
   queue: NewEntry[] = [];
   /** The final errors of bodies. They are stored once no body runs, which is when the handler may see them. */
   readonly finalErrors = new Map<string, NewEntry>();
@@ -143,6 +143,8 @@ export class State {
   /** Of the waiters that the handler awaits: those that need a write, and those that need the outside. */
   readonly #writers = new Set<Waiter>();
   readonly #waits = new Set<Waiter>();
+  /** The steps whose final error is not stored yet. No body starts meanwhile. */
+  readonly #failing = new Set<string>();
   readonly #warned = new Set<string>();
   #hasSucceeded = false;
   #change = deferred();
@@ -156,6 +158,7 @@ export class State {
   ) {
     this.rejections = new Rejections(lease);
     this.order = new Order(this);
+    this.inheritedStep = journal.lastStep;
   }
 
   /** True if the handler has returned or restarted. The bodies that it has called still run. */
@@ -164,17 +167,17 @@ export class State {
   }
 
   get mayStartBody(): boolean {
-    return this.#hasSucceeded || !(this.isRaising || this.order.isDelivering);
+    return this.#hasSucceeded || !(this.#failing.size > 0 || this.isRaising || this.order.isDelivering);
   }
 
   get hasWaitingBodies(): boolean {
     return this.#waiters.has(START.name);
   }
 
-  /** True while a body keeps the run open. An overdue one does so if it may be stored, or an undo may overtake it. */
+  /** True while a body keeps the run open. An overdue one does so if an undo may overtake it. */
   get hasBodies(): boolean {
     const mayUnwind = this.lease.mayLinger || (this.hasUndo && this.stop?.type === "fail");
-    return this.bodies.size > 0 || [...this.overdue].some(({ isShielded }) => isShielded || mayUnwind);
+    return this.bodies.size > 0 || (this.overdue.size > 0 && mayUnwind);
   }
 
   /** True if a branch awaits something that this run cannot bring about. */
@@ -288,13 +291,23 @@ export class State {
     this.touch();
   }
 
+  /** Keeps a step's final error until the running bodies have ended. */
+  failStep(name: string, error: NewEntry): void {
+    this.finalErrors.set(name, error);
+    this.unraised.add(name);
+    this.#failing.add(name);
+  }
+
   learn(entries: Entry[]): void {
     for (const { kind, name, reason } of entries) {
       if (kind === "spawn" && reason) {
         this.lease.log.warn(`Step ${JSON.stringify(name)} started a new child: ${reason}`);
       }
     }
-    for (const name of this.journal.extend(entries)) this.wake(name);
+    const changed = this.journal.extend(entries);
+    for (const name of changed) this.wake(name);
+    // An awaited failure has now taken its place in the order, which holds the bodies back from here on.
+    if (changed.filter((name) => this.#failing.delete(name)).length > 0) this.startBodies();
     for (const [name, write] of this.#unstored) {
       if (!this.journal.steps.has(name)) break;
       this.#unstored.delete(name);

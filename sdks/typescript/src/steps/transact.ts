@@ -89,7 +89,8 @@ export class Transact<Tx, T> {
     }
     const entry = await resultEntry(this.site, value, this.options);
     await proof.record(value);
-    if (this.next.body.hasFailed) throw new Error("the step has already failed, so its transaction is rolled back");
+    // The step may have timed out meanwhile.
+    this.next.body.signal?.throwIfAborted();
     return entry;
   }
 

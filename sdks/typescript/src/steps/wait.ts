@@ -1,7 +1,7 @@
 // Suspends an execution for votes or signals, and stores the outcome as a step.
 import type { Wire } from "../api/types.js";
 import { fitted, fromBase64, utf8 } from "../core/codec.js";
-import { isRefused, refuseUnknown, Transient } from "../core/errors.js";
+import { isRefused, messageOf, refuseUnknown, Transient } from "../core/errors.js";
 import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";
 import type { Lease } from "../worker/lease.js";
 import { Attempt } from "./attempt.js";
@@ -9,7 +9,7 @@ import { SAVED_WAIT } from "./journal.js";
 import { stepKey } from "./keys.js";
 import { encodeValue, repeat, resultEntry, type Try } from "./run.js";
 import type { Site } from "./site.js";
-import type { Body } from "./state.js";
+import type { Body, State } from "./state.js";
 import { notifyAndRelease, release, type SuspendRequest, type Waitpoint } from "./suspend.js";
 
 export type { Waitpoint };
@@ -50,6 +50,9 @@ function wait(reason: string, rules: WaitRules = {}, count?: Wait["count"]): Wai
   refuseUnknown(rest, "A wait");
   return { reason, count, rules };
 }
+
+/** The length of a step's key. A pointer of another length does not belong to a step. */
+const KEY_LENGTH = 36;
 
 const SIGNAL = "waiting_for_signal";
 const APPROVAL = "waiting_for_approval";
@@ -162,17 +165,41 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
 
 /** Stores an outcome that no wait has taken, as when new code waits earlier. The next suspension would replace it. */
 async function saveOutcome(site: Site, last: Wire["SuspensionAnswer"] | undefined): Promise<void> {
-  const { journal, lease, named } = site.state;
+  const { journal, named } = site.state;
+  const name = queueOutcome(site.state, last, named);
+  if (name) await site.until(() => (journal.steps.has(name) ? { value: undefined } : { need: "write", name }));
+}
+
+/** Keeps the votes of a wait that the handler has failed to reach, as after a bad deploy. */
+export async function saveUnreadWait(state: State): Promise<void> {
+  const { lease } = state;
+  const { suspension } = lease.task;
+  if (suspension === null) return;
+  try {
+    queueOutcome(state, suspension ?? (await lastSuspension(lease)), []);
+  } catch (error) {
+    lease.log.warn(`Cannot read the last wait, so a replay may start it again: ${messageOf(error)}`);
+  }
+}
+
+/** Queues the outcome of a suspension, unless its step is stored or among `running`. Returns the entry's name. */
+function queueOutcome(
+  state: State,
+  last: Wire["SuspensionAnswer"] | undefined,
+  running: Iterable<string>,
+): string | undefined {
+  const { journal, lease, named } = state;
   const pointer = last?.continuation_metadata_pointer ?? "";
-  const kept = keep(last, pointer);
+  const kept = pointer.length === KEY_LENGTH && keep(last, pointer);
   const name = SAVED_WAIT + pointer;
-  if (!kept || last!.closed!.at <= journal.forgotAt || journal.steps.has(name) || named.has(name)) return;
+  if (!kept || last!.closed!.at <= journal.forgotAt || journal.steps.has(name) || named.has(name)) return undefined;
+
   const { execution_id, created_at } = lease.task;
   const hasKey = (name: string) => stepKey(execution_id, created_at, journal.generation(name).seq, name) === pointer;
-  if ([...journal.steps.keys(), ...named].findLast(hasKey) !== undefined) return;
+  if ([...journal.steps.keys(), ...running].findLast(hasKey) !== undefined) return undefined;
   named.add(name);
-  site.state.push({ kind: "result", name, value: JSON.stringify(kept) });
-  await site.until(() => (journal.steps.has(name) ? { value: undefined } : { need: "write", name }));
+  state.push({ kind: "result", name, value: JSON.stringify(kept) });
+  return name;
 }
 
 function lastSuspension(lease: Lease): Promise<Wire["SuspensionAnswer"] | undefined> {

@@ -1,4 +1,4 @@
-// Keeps tasks apart that have used half their reclaims. One may crash its workers, and must not take the others along.
+// Keeps tasks apart that keep losing their workers. One may be the cause, and must not take the others along.
 // A crash counts against every lease that a worker holds. So a suspect starts only once no poll is open and all other
 // suspects are back at the server. `docs/design/workers.md#poison-tasks` explains the times.
 import { type Deferred, deferred, within } from "../core/time.js";
@@ -6,6 +6,9 @@ import { performance } from "../core/timers.js";
 import type { Lease } from "./lease.js";
 
 type Task = Lease["task"];
+
+/** The reclaims in a row that make a task a suspect. One is enough if the task allows no more than these. */
+const SUSPECT_FROM = 2;
 
 /** The least time for which a suspect with at most one reclaim left runs without another. */
 const LAST_APART_MIN_MS = 60_000;
@@ -20,7 +23,8 @@ const reclaimLimit = (task: Task) => task.terms?.max_reclaim_count ?? 10;
 const isNearLimit = (task: Task) => reclaimLimit(task) - task.lease_reclaim_count <= 1;
 
 /** Returns a negative number for a task that is no suspect. */
-const crashesAsSuspect = (task: Task) => task.lease_reclaim_count - Math.max(Math.ceil(reclaimLimit(task) / 2), 1);
+const crashesAsSuspect = (task: Task) =>
+  task.lease_reclaim_count - (reclaimLimit(task) > SUSPECT_FROM ? SUSPECT_FROM : 1);
 
 export const isSuspect = (task: Task): boolean => crashesAsSuspect(task) >= 0;
 

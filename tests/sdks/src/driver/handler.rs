@@ -285,8 +285,13 @@ impl Driver {
                 let digit = values.last().and_then(|value| value.as_str()?.bytes().last()).expect("a count");
                 values.extend(nested(&then[usize::from(digit % 2)]).await?);
             }
-            Stepped::Try { r#try, then: [passed, caught] } => match nested(r#try).await {
-                Err(Stop::Step(_)) => values.extend(nested(caught).await?),
+            Stepped::Try { r#try, then: [passed, caught], reraises } => match nested(r#try).await {
+                Err(Stop::Step(failed)) => {
+                    values.extend(nested(caught).await?);
+                    if *reraises {
+                        return Err(Stop::Step(failed));
+                    }
+                }
                 other => {
                     values.extend(other?);
                     values.extend(nested(passed).await?);
@@ -341,6 +346,9 @@ impl Driver {
                 let text = undo.to_string().replace("{result}", json!(result).as_str().unwrap_or_default());
                 Child::json(KIND, &text.parse::<Value>().expect("the result needs no escape"))
             });
+        }
+        if let Some(step) = &body.undoes {
+            run = run.undoes(step);
         }
         run.await
     }

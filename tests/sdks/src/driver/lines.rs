@@ -59,7 +59,7 @@ pub enum Stepped {
     Busy { busy: Vec<Line>, #[serde(default, rename = "explicit")] _explicit: bool },
     Join { join: Vec<Vec<Line>> },
     Parity { parity: Vec<Line>, then: [Vec<Line>; 2] },
-    Try { r#try: Vec<Line>, then: [Vec<Line>; 2] },
+    Try { r#try: Vec<Line>, then: [Vec<Line>; 2], #[serde(default)] reraises: bool },
     Race { race: Vec<Line>, then: Vec<Vec<Line>>, #[serde(default)] awaits_losers: bool },
     Repeat { repeat: u32, r#do: Vec<Line>, #[serde(default)] at_once: bool },
     Catch { catch: Vec<Line> },
@@ -95,6 +95,7 @@ pub struct Body {
     #[serde(alias = "limit_ms")]
     pub timeout_ms: Option<u64>,
     pub undo: Option<Value>,
+    pub undoes: Option<String>,
 }
 
 /// Reads `null` as a value.

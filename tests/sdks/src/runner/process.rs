@@ -3,6 +3,7 @@
 use super::world::World;
 use super::{Options, Verdict};
 use futures::future::BoxFuture;
+use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::fmt;
@@ -64,7 +65,7 @@ impl Driver {
 
         let mut command = Command::new(program);
         // With a thread for each core, blocking Rust handlers would delay nothing on a large machine.
-        command.args(args).env("TOKIO_WORKER_THREADS", "2");
+        command.args(args).env("TOKIO_WORKER_THREADS", "2").process_group(0);
         if self.is_older {
             command.env("PYTHONPATH", root.join("sdks/python/src"));
         }
@@ -179,6 +180,12 @@ impl Process {
     /// Waits until the process ends by itself.
     pub async fn exit(&mut self) -> Verdict {
         self.child.wait().await.map(drop).map_err(|error| format!("waiting for the driver failed: {error}"))
+    }
+
+    /// Sends SIGTERM to the process and its subprocesses.
+    pub fn terminate_group(&self) -> Verdict {
+        let group = self.child.id().and_then(|id| Pid::from_raw(id.cast_signed())).ok_or("the driver has ended")?;
+        kill_process_group(group, Signal::TERM).map_err(|error| format!("the driver cannot be signalled: {error}"))
     }
 
     pub async fn kill(&mut self) -> Verdict {

@@ -364,8 +364,8 @@ fn claimed(state: &mut State, worker: &str, task: &Value, is_lost: bool) {
     }
 }
 
-/// Returns true if a task has used half of its reclaims.
+/// Returns true if workers isolate a task: after two reclaims, or after one if it allows no more than two.
 fn is_suspect(task: &Value) -> bool {
     let used = task["lease_reclaim_count"].as_u64().unwrap_or_default();
-    used > 0 && 2 * used >= task["terms"]["max_reclaim_count"].as_u64().unwrap_or(RECLAIMS_DEFAULT)
+    used >= 2 || (used == 1 && task["terms"]["max_reclaim_count"].as_u64().unwrap_or(RECLAIMS_DEFAULT) <= 2)
 }

@@ -37,11 +37,10 @@ fn panel((symbol, tone, word): Look, name: &str, beside: Markup, facts: Markup, 
 async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, step: &Step) -> Markup {
     let is_own = branch.path.is_empty();
     let entry = history::entry(cx, branch.id, step.last_seq).await;
-    let replay = Action::Replay.link(cx, subject).with("step", step.first_seq).maybe("from", cx.query.get("from"));
-    let is_first_read = branch.journal.step(step.first_seq).is_some();
+    let replay = Action::Replay.link(cx, subject).with("step", step.seq).maybe("from", cx.query.get("from"));
     let beside = html! {
         small { (noun(step.kind)) }
-        @if is_own && is_first_read && step.is_replayable() && Action::Replay.is_offered(cx, subject) {
+        @if is_own && step.is_replayable() && Action::Replay.is_offered(cx, subject) {
             a.more href=(replay) data-dialog { "Replay from here…" }
         }
     };

@@ -109,6 +109,8 @@ pub(super) struct Journal {
     pub orphans: HashMap<Name, u64>,
     /// The `seq` of each result that has an undo.
     pub undoable: BTreeSet<u64>,
+    /// The `seq` of each step that was reversed with `undoes`, by the `seq` of the result that has reversed it.
+    pub reversals: BTreeMap<u64, u64>,
     /// The time of the last restart, or of the last replay from a step.
     pub reset_at: Option<TimestampMs>,
     /// The results whose undo has started, by their `seq`, each with the generation of its key.
@@ -262,6 +264,8 @@ impl Journal {
                 self.undoable.extend(entry.undo.as_ref().map(|_| entry.seq));
                 for reversed in entry.names.iter().flatten().filter_map(|name| self.records.get(name.as_str())) {
                     self.undoable.remove(&reversed.seq);
+                    let first = self.reversals.entry(entry.seq).or_insert(reversed.seq);
+                    *first = reversed.seq.min(*first);
                 }
                 return Some(self.store(name, entry, Stored::Result { value: entry.bytes().cloned(), of: entry.of }));
             }
@@ -375,6 +379,7 @@ impl Journal {
     fn remove(&mut self, name: &str) -> Option<Record> {
         let (name, record) = self.records.remove_entry(name)?;
         self.spawns.remove(&record.seq);
+        self.reversals.remove(&record.seq);
         if let Stored::Sleep(timer) | Stored::Backoff(timer) = &record.stored {
             self.timers.remove(&(timer.wake_at, name));
         }

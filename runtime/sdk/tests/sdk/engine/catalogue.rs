@@ -54,7 +54,7 @@ async fn delayed_work_survives_a_worker_without_handlers_and_one_that_waits_for_
 }
 
 #[tokio::test]
-async fn tasks_with_half_their_reclaims_start_apart_and_keep_their_count() {
+async fn tasks_with_several_reclaims_start_apart_and_keep_their_count() {
     let (rig, (stage, mut signals)) = (Rig::start().await, stage());
     let mut ids = Vec::new();
     for _ in 0..3 {
@@ -62,12 +62,12 @@ async fn tasks_with_half_their_reclaims_start_apart_and_keep_their_count() {
     }
     let mut dying = FleetOptions::new(WorkerId::new("w"), WorkerInstanceId::new("w-1"), vec![LaneId::new("default")]);
     dying.lease_ttl = Duration::from_secs(1);
-    for _ in 0..21 {
+    for _ in 0..12 {
         assert_eq!(rig.until(rig.engine.poll_tasks(dying.poll(1, Duration::from_secs(20)))).await.unwrap().len(), 1);
     }
     rig.pass(Duration::from_secs(5)).await;
     let handler = |task: TaskInfo, cancel, stage: Data<Stage>| {
-        assert_eq!(task.lease_reclaim_count, 7);
+        assert_eq!(task.lease_reclaim_count, 4);
         // The first one hangs. The second lets all end.
         stage.gate.add_permits(3 * stage.running.load(std::sync::atomic::Ordering::SeqCst) as usize);
         held(task, cancel, stage)
@@ -102,7 +102,7 @@ async fn a_worker_pauses_its_claims_after_the_start_of_a_task_near_its_reclaim_l
 
 #[tokio::test]
 async fn suspected_poison_tasks_hold_back_no_other_task_and_at_first_not_even_each_other() {
-    for (crashes, slots, suspects_running) in [(5, 3, 2), (8, 2, 1)] {
+    for (crashes, slots, suspects_running) in [(2, 3, 2), (5, 2, 1)] {
         let rig = Rig::start().await;
         let (stage, mut signals) = stage();
         rig.submit("held", &plain()).await;

@@ -11,6 +11,7 @@ pub mod durable;
 mod earned;
 #[cfg(feature = "anyhow")]
 mod error_chains;
+mod failure_log;
 mod fallbacks;
 mod flows;
 mod groups;

@@ -183,7 +183,7 @@ async fn a_replay_takes_up_the_branches_that_a_raised_failure_has_cut_off() {
         let is_down = world.effects().is_empty();
         let flaky = |_| async move { if is_down { Err(HandlerError::permanent("down")) } else { Ok(()) } };
         let booking = world.act(&steps, "book", 300);
-        let joined = tokio::try_join!(steps.run("a", flaky), steps.run("b", flaky), booking, nap(&steps, "nap", 2));
+        let joined = tokio::try_join!(booking, steps.run("a", flaky), steps.run("b", flaky), nap(&steps, "nap", 2));
         world.act(&steps, "report", 0).await?;
         joined.map(drop)
     };

@@ -83,7 +83,8 @@ async fn a_second_delay_on_one_stored_failure_is_logged() {
     let (log, rig) = (Log::start(), Rig::start().await);
     rig.worker().on("job", job).start().await.unwrap();
     begin(&rig, "job").await;
-    log.has(0, &[]);
+    log.has(1, &[]);
+    log.has(1, &["a try of a step failed"]);
     rig.pass(Duration::from_secs(100)).await;
     log.has(1, &["delayed again", "on_error"]);
 }

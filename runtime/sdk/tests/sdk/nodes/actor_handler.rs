@@ -119,7 +119,7 @@ async fn tasks_behind_a_panic_wait_until_the_actor_is_back_and_run_once() {
     }
     assert!(!client.wait(poison, PATIENCE).await.unwrap().is_success());
     pass(Duration::from_secs(10)).await;
-    assert_eq!((worker.status().health, worker.status().running), (FleetHealth::Unhealthy, 0));
+    assert_eq!((worker.status().health, worker.status().running), (FleetHealth::Claiming, 0));
     log.has(1, &["is not running", "odd"]);
 
     let restarted = spawn().await;
@@ -128,6 +128,25 @@ async fn tasks_behind_a_panic_wait_until_the_actor_is_back_and_run_once() {
         assert!(client.wait(id, PATIENCE).await.unwrap().is_success());
     }
     assert_eq!((runs.load(Ordering::SeqCst), worker.status().health), (200, FleetHealth::Claiming));
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_kinds_keep_running_beside_the_tasks_of_a_dead_actor() {
+    let rig = Rig::start(1).await;
+    let client = &rig.nodes[0].client;
+    let (actor, _) = Actor::spawn(None, Clerk(Arc::default()), ()).await.unwrap();
+    let builder = WorkerRuntime::builder(rig.nodes[0].engine.clone());
+    let worker = builder.on("print", ActorHandler::new(actor)).on("mail", || async {}).start().await.unwrap();
+
+    let poison = client.submit("print", "error").await.unwrap().execution_id;
+    assert!(!client.wait(poison, PATIENCE).await.unwrap().is_success());
+    let waiting = client.submit("print", "").await.unwrap().execution_id;
+    pass(Duration::from_mins(11)).await;
+
+    let mail = client.submit("mail", "").await.unwrap().execution_id;
+    assert!(client.wait(mail, PATIENCE).await.unwrap().is_success());
+    assert_eq!(worker.status().health, FleetHealth::Claiming);
+    assert!(client.wait(waiting, Duration::from_secs(1)).await.is_err(), "it waits for another worker");
 }
 
 #[tokio::test(start_paused = true)]

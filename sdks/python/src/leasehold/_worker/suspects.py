@@ -1,4 +1,4 @@
-"""Starts tasks that have used half their reclaims apart, so that only the one that kills workers uses up the rest.
+"""Starts tasks that keep losing their workers apart, so that only the one that kills workers uses up its reclaims.
 
 `docs/design/workers.md#poison-tasks` explains the times.
 """
@@ -13,6 +13,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 
 from .lease import Lease
+
+SUSPECT_FROM = 2
+"""The reclaims in a row that make a task a suspect. One is enough if the task allows no more than these."""
 
 LAST_APART_MIN = 60
 """The least seconds for which a suspect with at most one reclaim left runs without another."""
@@ -35,7 +38,7 @@ def _reclaims(lease: Lease) -> tuple[int, int]:
 def _crashes_as_suspect(lease: Lease) -> int:
     """Returns a negative number for a task that is no suspect."""
     used, limit = _reclaims(lease)
-    return used - max(math.ceil(limit / 2), 1)
+    return used - (SUSPECT_FROM if limit > SUSPECT_FROM else 1)
 
 
 def _is_suspect(lease: Lease) -> bool:

@@ -31,7 +31,9 @@ class Body:
         return self._end in self._run.late
 
     async def outcome(self, work: Coroutine[Any, Any, Outcome], timeout: float | None) -> Outcome | None:
-        """Returns none once the time limit or the run is over."""
+        """Returns none once the time limit or the run is over. A shielded body gets the grace period on top."""
+        if timeout is not None and self._on_late:
+            timeout += self._run.settings.grace
         context = copy_context()
         context.run(current_body.set, self)
         context.run(shield.set, self._shield)
@@ -40,19 +42,19 @@ class Body:
         try:
             await asyncio.wait([self._task], timeout=timeout)
         except asyncio.CancelledError:
-            self._leave()
+            self._leave(has_grace=True)
             if timeout is None and is_called_from_thread():  # The caller's thread runs the body.
                 self._run.outcomes.give_up(self._name)
                 await asyncio.wait([self._task])
             raise
         if self._task.done() and not self._run.is_over:
             return self._task.result()
-        self._leave()
+        self._leave(has_grace=self._run.is_over)
         return None
 
-    def _leave(self) -> None:
+    def _leave(self, *, has_grace: bool) -> None:
         run = self._run
-        if self._on_late and run.lease.reason != "shutdown":
+        if has_grace and self._on_late and run.lease.reason != "shutdown":
             run.late.add(self._end)
             self._timer = run.loop.call_later(run.settings.grace, self._end)
             self._task.add_done_callback(lambda _: self._end())

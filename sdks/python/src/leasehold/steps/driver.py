@@ -13,6 +13,7 @@ from .cache import catch_up, read
 from .entries import VALUE_BYTES_MAX, Ending, Entry, Misuse, Parked, Restart, StepBug, error_entry
 from .parking import Parking
 from .run import Run
+from .suspend import save_unread_wait
 
 ENTRIES_MAX = 256
 SPAWNS_MAX = 96
@@ -92,7 +93,10 @@ class _Driver:
                 if ending := await self.write(entries, park):
                     return ending
             elif run.ending and not (run.bodies or run.late or run.final_errors):
-                run.queue += run.outcomes.forgettings()
+                if run.outcomes.must_forget:
+                    forgets = run.outcomes.forgettings()
+                    await save_unread_wait(run, forgets)
+                    run.queue += forgets
                 if isinstance(run.ending, StepBug):
                     run.queue += run.outcomes.resume_siblings(run.ending)
                 if not run.queue:

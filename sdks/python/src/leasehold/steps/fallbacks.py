@@ -32,6 +32,7 @@ class Fallbacks:
         self._markers: set[str] = set()
         """The names of the markers that this run has queued."""
         self._last_marker: str | None = None
+        self._inherited_step = run.journal.last_step
 
     def note_call(self, name: str) -> None:
         """Notes that the handler calls this step, and so has handled the latest failures and cancelled steps."""
@@ -76,6 +77,15 @@ class Fallbacks:
         """Removes the failures after which an earlier run has started a step that this run has not called."""
         fallback = self.last_uncalled_step()
         return {name for name in failed if not 0 < self._failed_at(name) < fallback}
+
+    def without_compensated(self, failed: set[str]) -> set[str]:
+        """Removes the failures after which a step has reversed earlier work. The failed step may rely on that work."""
+        reversals = self._journal.reversals()
+        return {name for name in failed if not any(self._failed_at(name) in entries for entries in reversals)}
+
+    def was_followed(self, name: str) -> bool:
+        """Returns true if an earlier run has stored a step after this failure."""
+        return 0 < self._failed_at(name) < self._inherited_step
 
     def _failed_at(self, name: str) -> int:
         """Returns the `seq` of a step's failure, or 0 if the step is not stored."""

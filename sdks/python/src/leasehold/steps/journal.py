@@ -6,7 +6,7 @@ import base64
 import heapq
 import math
 from collections import defaultdict
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal, NamedTuple
 
@@ -47,6 +47,8 @@ class Record:
     has_undo: bool = False
     topic: str | None = None
     is_bug: bool = False
+    reverses: Sequence[str] = ()
+    """The steps that a result has reversed, with `undoes`."""
 
 
 class GivenUp(NamedTuple):
@@ -153,6 +155,12 @@ class Journal:
         if not record:
             return 0, 0
         return record.of or record.ended_by or record.seq, math.inf if record.wake_at is None else record.wake_at
+
+    def reversals(self) -> list[range]:
+        """Returns the entries between each step with `undoes` and the step that it has reversed."""
+        records = self.records
+        pairs = ((records.get(name), record) for record in records.values() for name in record.reverses)
+        return [range(undone.seq, reversal.seq) for undone, reversal in pairs if undone]
 
     def has_undos(self) -> bool:
         return any(record.has_undo for record in self.records.values())
@@ -295,6 +303,7 @@ def _identity(entry: Json) -> tuple[object, ...]:
 
 def _result(entry: Json, value: bytes | None) -> Record:
     record = Record("result", entry["seq"], 0, entry["seq"], value, of=entry.get("of"), has_undo="undo" in entry)
+    record.reverses = entry.get("names") or ()
     # A choice stores the name of its branch, or {"unreadable": ...} if it cannot decode its message.
     record.is_bug = record.of is not None and value is not None and value.startswith(b"{")
     return record

@@ -1,7 +1,7 @@
 """Hands outcomes to the branches in the journal's order, so that a race has the same winner on every run.
 
 A branch whose outcome is known takes a turn. The earliest turn is served once the handler is quiet.
-Bodies start when no turn is left. A handler without branches takes no turns.
+Bodies start when no turn is left and no final error is on its way. A handler without branches takes no turns.
 
 A failure waits for running bodies. An earlier attempt may have been lost in that wait, so shielded bodies start
 before a failure that it has left. Their results lie behind that failure, which thus keeps its place in a race.
@@ -110,6 +110,8 @@ class Order:
                 if turn.is_failure and run.bodies:
                     return
                 if turn.place == START:
+                    if run.unraised:
+                        return
                     self._shielded.clear()
                     while self._earliest():
                         heapq.heappop(self._turns).served.set_result(None)

@@ -73,6 +73,9 @@ class Outcomes:
             self.give_up(name)
             raise
         finally:
+            if name in run.unraised:
+                run.unraised.remove(name)
+                run.order.advance()
             run.returns()
         self._undelivered.pop(name, None)
         self.last_failure = ()
@@ -161,15 +164,6 @@ class Outcomes:
                     "", f"%s stopped waiting for step %r, although an earlier run received its outcome; {remedy}", name
                 )
 
-    def hide(self, name: str) -> None:
-        """Keeps the final error of a step in force, although its result follows."""
-        if name in self._unwritten:
-            self._unwritten.remove(name)
-        elif name in self._causes:
-            return
-        self._causes.setdefault(name, [])
-        self._run.queue.append(Entry({"kind": "gave_up", "name": name}))
-
     def flush(self) -> None:
         """Queues the steps that the handler has given up, unless the run just ends."""
         run = self._run
@@ -191,6 +185,11 @@ class Outcomes:
         if not self._run.ending:
             self._fatal = self._run.fallbacks.without_handled({*self.failed, *raised})
 
+    @property
+    def must_forget(self) -> bool:
+        """True if the handler has failed, until `forgettings` is called."""
+        return self._fatal is not None
+
     def forgettings(self) -> list[Entry]:
         """Returns once, when all else is stored, the entries that make a retry or a replay run those steps again."""
         fatal, self._fatal = self._fatal, None
@@ -198,10 +197,12 @@ class Outcomes:
             return []
         records, given_up = self._journal.records, self._journal.given_up
         unseen = {name for name in self._undelivered if name in records and records[name].failure}
-        unseen = self._run.fallbacks.without_handled(unseen)
+        fallbacks = self._run.fallbacks
+        fatal = fallbacks.without_compensated(fatal)
+        unseen = fallbacks.without_compensated(fallbacks.without_handled(unseen))
         void = fatal | unseen | given_up.keys() | {name for name in records if name.startswith(FALLBACK)}
         acted = max((record.seq for name, record in records.items() if name not in void), default=0)
-        acted = max(acted, self._run.fallbacks.last_uncalled_marker())
+        acted = max(acted, fallbacks.last_uncalled_marker())
         # A step stays given up if a fallback has acted, so that the next run takes the same path.
         # A sibling that was called earlier is no fallback, even if it is stored later.
         unfollowed = {name for name, count in self._called_before.items() if count == len(self._run.named)}

@@ -58,6 +58,8 @@ class Run:
         self.queue: deque[Entry] = deque()
         self.final_errors: dict[str, Entry] = {}
         """They are queued once no body runs, so that they follow the results of their siblings."""
+        self.unraised: set[str] = set()
+        """The steps whose final error has not reached the handler yet. No body starts meanwhile."""
         self.taking: set[int] = set()
         """The messages that this run has chosen, until that is stored."""
         self.bodies: dict[object, asyncio.Task[Any] | None] = {}

@@ -8,7 +8,7 @@ from uuid import uuid4
 
 from .._transport import is_outage
 from .._values import Encoded, Json, decode, encode
-from .._worker.lease import is_for_content
+from .._worker.lease import Lease, is_for_content
 from .._worker.outcome import GIVE_BACK, later
 from .._worker.threads import invoke
 from ..errors import LeaseholdError, Permanent, Refused, Transient
@@ -25,6 +25,47 @@ RESTART_DELAY_MS = 5000
 
 END_CHECK_INTERVAL = 5
 """The seconds between two checks whether a wait has ended during its notification."""
+
+KEY_LENGTH = 36
+"""The length of a step's key. A pointer of another length does not belong to a step."""
+
+
+async def _read_last(lease: Lease) -> Json | None:
+    try:
+        return dict(await lease.repeat("read_suspension", {"execution_id": lease.id}))
+    except Refused as refusal:
+        if refusal.status != 404:
+            raise
+        return None
+
+
+def _save_outcome(run: Run, suspension: Json) -> None:
+    """Queues the outcome of a wait that this run has not reached. The next suspension or a replay would drop it."""
+    pointer = suspension.get("continuation_metadata_pointer") or ""
+    name, records = EARLIER_WAIT + pointer, run.journal.records
+    if (
+        len(pointer) == KEY_LENGTH
+        and (outcome := outcome_of(suspension, pointer))
+        and suspension["created_at"] >= run.journal.rewound_at
+        and name not in records
+        and not any(step_of(run, stored).key() == pointer for stored in reversed(records))
+    ):
+        run.write(Entry({"kind": "result", "name": name}, encode(outcome)))
+
+
+async def save_unread_wait(run: Run, forgets: list[Entry]) -> None:
+    """Keeps the votes of a wait that the handler has failed to reach, as after a bad deploy."""
+    # Such a step may precede the wait, and its next outcome may change the question.
+    if any(run.fallbacks.was_followed(name) for entry in forgets for name in entry.members.get("names", ())):
+        return
+
+    lease = run.lease
+    try:
+        suspension = lease.task["suspension"] if "suspension" in lease.task else await _read_last(lease)
+    except LeaseholdError as error:
+        lease.log.warning("cannot read the last wait of %s, so a replay may start it again: %s", lease.id, error)
+    else:
+        _save_outcome(run, suspension or {})
 
 
 class Suspension:
@@ -44,7 +85,7 @@ class Suspension:
         if "suspension" not in task:
             run.bodies[self] = None
             try:
-                task["suspension"] = await self._read()
+                task["suspension"] = await _read_last(self._lease)
             except LeaseholdError as error:
                 run.end(later(self._lease, f"cannot read the execution's suspension: {error}"))
             finally:
@@ -54,33 +95,13 @@ class Suspension:
             self._known = self._known or decode(earlier.value)
         if not (self._known or run.ending):
             self._wait._suspension(self._name, 0)  # Refuses a time without a zone.
-            self._keep_earlier(task["suspension"] or {})
+            _save_outcome(run, task["suspension"] or {})
 
         def alone() -> Need | None:
             is_allowed, run.may_suspend = run.may_suspend, False
             return None if is_allowed else Need("suspension", None, [("suspension", self._name)])
 
         await run.until(self._name, (lambda: None) if self._known else alone)
-
-    def _keep_earlier(self, suspension: Json) -> None:
-        """Stores the outcome of a wait that new code has not reached yet. The next suspension would replace it."""
-        run, pointer = self._run, suspension.get("continuation_metadata_pointer") or ""
-        name, records = EARLIER_WAIT + pointer, run.journal.records
-        if (
-            (outcome := outcome_of(suspension, pointer))
-            and suspension["created_at"] >= run.journal.rewound_at
-            and name not in records
-            and not any(step_of(run, stored).key() == pointer for stored in reversed(records))
-        ):
-            run.write(Entry({"kind": "result", "name": name}, encode(outcome)))
-
-    async def _read(self) -> Json | None:
-        try:
-            return dict(await self._lease.repeat("read_suspension", {"execution_id": self._lease.id}))
-        except Refused as refusal:
-            if refusal.status != 404:
-                raise
-            return None
 
     async def _try(self, step: Step) -> Encoded:
         try:
@@ -112,7 +133,7 @@ class Suspension:
 
         if suspended:
             raise Halt(Parked())
-        return await self._read()
+        return await _read_last(self._lease)
 
     def _interrupted(self, pointer: str) -> str | None:
         """Returns the id of a suspension that an interrupted run has opened for this step."""

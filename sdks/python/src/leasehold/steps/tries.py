@@ -187,7 +187,7 @@ class Tries:
             return record.value
         if record and record.kind != "backoff":
             raise other_kind(name, record)
-        if self.is_decided or (self._body and self._body.is_late):
+        if self.is_decided:
             return Need("write", name)
         if self._queued and (self._queued[0] == (record and record.seq) or not run.journal.ended_by(name)):
             return self._queued[1]
@@ -219,8 +219,7 @@ class Tries:
             self._withdraw()
             await run.halt(outcome)
         self._store(outcome)
-        if not self._body.is_late:
-            self._withdraw()
+        self._withdraw()
 
     def _withdraw(self) -> None:
         """Takes back the frames of the last try, if another will follow."""
@@ -291,6 +290,7 @@ class Tries:
         self.is_decided = "sleep_ms" not in entry.members
         if entry.is_final_error:
             run.final_errors[name] = entry
+            run.unraised.add(name)
         else:
             run.write(entry)
         # A park resets the attempt timeout, so the run stays only if the next try is known to have room too.
@@ -308,24 +308,13 @@ class Tries:
         self._withdraw()
 
     def _store_late(self, outcome: Outcome) -> None:
-        """Stores the outcome of a shielded body that has outlasted its caller or its time limit."""
-        run, name = self._run, self._name
+        """Stores the outcome of a body that has outlasted its caller."""
         if not isinstance(outcome, Entry):
-            run.end(outcome)
-        elif outcome.members["kind"] == "error":
-            if outcome.is_final_error and not (self.is_decided or self.is_abandoned):
-                self._store(outcome)
-        elif not self.is_decided or run.final_errors.pop(name, None) is not None:
+            self._run.end(outcome)
+        elif self.is_decided:
+            return
+        elif outcome.members["kind"] == "result" or (outcome.is_final_error and not self.is_abandoned):
             self._store(outcome)
-        elif run.lease.has_steps_2:
-            run.outcomes.hide(name)
-            self._store(outcome)
-        else:
-            fault = (
-                "finished after its timeout, and the server is too old to store a late result, "
-                "so its undo will not run; upgrade the server"
-            )
-            run.lease.log.warning("step %r of %s %s", name, run.lease.id, fault)
 
     def _result(self, value: Encoded) -> Entry:
         entry = Entry({"kind": "result", "name": self._name}, value)

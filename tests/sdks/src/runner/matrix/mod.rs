@@ -54,6 +54,7 @@ pub async fn matrix(options: Options, selection: Selection) -> Verdict {
         // The sample gives each driver every second real-time case.
         let stride = if options.sample { 2 } else { 1 };
         let cases = real_time::CASES.iter().skip(language as usize % stride).step_by(stride);
+        let cases = cases.filter(|(_, case)| case.applies_to(language));
         let cases = cases.filter(|(name, _)| !is_mixed && is_selected(name, &selection.filters));
         real_time.extend(cases.map(|&(name, case)| (format!("{}: {name}", language.name()), case, language)));
     }

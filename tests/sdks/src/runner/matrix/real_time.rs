@@ -20,7 +20,7 @@ const LEASE_MS: u64 = 6_000;
 /// A lease that neither expires nor needs a renewal during a case.
 const LONG_LEASE_MS: u64 = 600_000;
 
-/// The reclaim limit of a poison task and of its neighbours. Workers isolate tasks that have used half of it.
+/// The reclaim limit of a poison task and of its neighbours. Workers isolate tasks after their second reclaim.
 const RECLAIMS_MAX: usize = 4;
 
 #[derive(Clone, Copy)]
@@ -33,6 +33,7 @@ pub enum Case {
     Block,
     Backlog,
     Hang { blocks: bool },
+    GroupStop,
 }
 
 /// The longest come first.
@@ -47,9 +48,15 @@ pub const CASES: &[(&str, Case)] = &[
     ("real_time/neighbour_blocks", Case::Block),
     ("real_time/hang_times_out/waiting", Case::Hang { blocks: false }),
     ("real_time/hang_times_out/blocking", Case::Hang { blocks: true }),
+    ("real_time/stop_process_group", Case::GroupStop),
 ];
 
 impl Case {
+    /// The Rust SDK leaves signals to the application, so it cannot know that one has caused a failure.
+    pub const fn applies_to(self, language: Language) -> bool {
+        !matches!((self, language), (Self::GroupStop, Language::Rust))
+    }
+
     pub async fn run(self, language: Language, options: &Options) -> Verdict {
         let mut rig = Rig::new(language, options).await?;
         let verdict = match self {
@@ -61,6 +68,7 @@ impl Case {
             Self::Block => block(&mut rig).await,
             Self::Backlog => backlog(&mut rig).await,
             Self::Hang { blocks } => hang(&mut rig, blocks).await,
+            Self::GroupStop => group_stop(&mut rig).await,
         };
         verdict.map_err(|failure| rig.report(&failure))
     }
@@ -291,6 +299,39 @@ async fn hang(rig: &mut Rig<'_>, blocks: bool) -> Verdict {
     rig.start_worker(LONG_LEASE_MS)?;
     rig.expect_end(&id, "expired", Some("attempt_timeout")).await?;
     rig.expect_effects(vec![("start".to_owned(), [1, 1])], 0)
+}
+
+/// SIGTERM reaches a worker and the subprocesses of its handlers. No task has a retry, and none fails.
+async fn group_stop(rig: &mut Rig<'_>) -> Verdict {
+    let lines = |name| json!([{"subprocess": name}]);
+    let timeout = json!({"timeout_policy": {"attempt_timeout_ms": LONG_LEASE_MS}});
+    let pay = json!({"run": "pay", "undo": [{"effect": "refund"}]});
+    let in_step = json!({"run": "convert", "inner": [{"subprocess": "step"}]});
+    let submissions = [
+        ("plain", json!({"kind": "plain", "payload": lines("plain")})),
+        ("timeout", json!({"kind": "plain", "payload": lines("timeout"), "policy": timeout})),
+        ("ordered", json!({"kind": "plain", "payload": lines("ordered"), "ordered_by": "key"})),
+        ("actor", json!({"actor": "a", "payload": lines("actor")})),
+        ("workflow", json!({"kind": KIND, "payload": [pay, {"subprocess": "workflow"}]})),
+        ("step", json!({"kind": KIND, "payload": [in_step]})),
+    ];
+
+    let settings = json!({"lease_ms": LONG_LEASE_MS, "actors": true, "handles_signals": true});
+    rig.start_worker_with(&settings)?;
+    let mut ids = Vec::new();
+    for (name, submission) in &submissions {
+        rig.open(name).await?;
+        ids.push(rig.submit(submission.clone()).await?);
+        rig.reach(name).await?;
+    }
+    rig.stop_process_group().await?;
+    rig.start_worker_with(&settings)?;
+
+    for id in &ids {
+        rig.expect_end(id, "completed", None).await?;
+    }
+    let repeated = submissions.iter().map(|(name, _)| *name).chain(["convert"]).map(|name| (name.to_owned(), [2, 2]));
+    rig.expect_effects(repeated.chain([("pay".to_owned(), [1, 1])]).collect(), 2)
 }
 
 /// Lets real time pass.

@@ -68,6 +68,13 @@ impl<'a> Rig<'a> {
         self.workers.last_mut().ok_or("no worker runs")?.kill().await
     }
 
+    /// Stops the worker as systemd does by default, and waits until it has exited.
+    pub async fn stop_process_group(&mut self) -> Verdict {
+        let worker = self.workers.last_mut().ok_or("no worker runs")?;
+        worker.terminate_group()?;
+        within(self.options.patience(), "the shutdown", worker.exit()).await?
+    }
+
     /// Makes a dead worker's task ready immediately. This uses a reclaim, as an expired lease does.
     pub async fn revoke_lease(&self, id: &str) -> Verdict {
         self.server.post(&format!("/v1/executions/{}/revoke-lease", encoded(id)), &json!({})).await.map(drop)

@@ -104,6 +104,8 @@ impl Operator<'_> {
             is_step && from.is_some() && entry["seq"].as_u64() >= from
         };
         let repeats = end.journal.iter().filter(is_repeated).map(|entry| text(&entry["name"])).collect();
-        Ok(Replay { at, repeats, warnings: items(&answer["warnings"]).iter().map(text).collect() })
+        // No program refunds in an ordinary step, so a warning about the steps after a failure excuses nothing.
+        let warnings = items(&answer["warnings"]).iter().map(text).filter(|text| !text.contains("the failed step"));
+        Ok(Replay { at, repeats, warnings: warnings.collect() })
     }
 }

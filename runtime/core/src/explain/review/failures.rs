@@ -1,0 +1,85 @@
+//! Finds what a handler did after a step had failed. If that was a refund, a replay must not simply try the step again.
+
+use super::{NAMED_MAX, ReplayFrom, Review, listed};
+use crate::record::Execution;
+use crate::state::PublicState;
+use std::collections::BTreeMap;
+
+impl Review {
+    /// Notes how the journal's execution has ended.
+    #[doc(hidden)]
+    pub fn note_end(&mut self, execution: &Execution) {
+        let has_failed = execution.vector().public_state() == PublicState::Failed;
+        self.failure_reason = execution.failure_reason.clone().filter(|_| has_failed);
+    }
+
+    /// Notes that the child of a spawn has ended at the entry `seq`.
+    pub(super) fn note_outcome(&mut self, spawn: u64, outcome: PublicState, seq: u64) {
+        let Some(step) = self.steps.get(&spawn) else { return };
+        if outcome == PublicState::Completed {
+            self.failures.remove(&step.name);
+        } else {
+            self.failures.entry(step.name.clone()).or_insert(seq);
+        }
+    }
+
+    /// Returns the failed steps that run again in a replay from the entry `end`, by their first failure.
+    fn repeated_failures(&self, end: u64) -> BTreeMap<u64, &str> {
+        let is_repeated = |name: &str| self.names.get(name).is_none_or(|seq| *seq >= end);
+        self.failures.iter().filter(|(name, _)| is_repeated(name)).map(|(name, seq)| (*seq, &**name)).collect()
+    }
+
+    /// Finds the first step that a replay keeps, although the handler reversed it with `undoes` after a failure.
+    ///
+    /// That matters if the replay repeats the failed step, or if the handler has ended with that failure and would
+    /// only raise it again.
+    pub(super) fn reversed_after_failure(&self, from: Option<u64>) -> Option<(ReplayFrom, String)> {
+        let end = from.unwrap_or(u64::MAX);
+        let repeated = self.repeated_failures(end);
+        let all: BTreeMap<_, _> = self.failures.iter().map(|(name, seq)| (*seq, &**name)).collect();
+        let last_kept = self.kept().into_keys().next_back();
+
+        let reversals = self.steps.iter().flat_map(|(seq, step)| step.reverses.iter().map(move |it| (*seq, step, it)));
+        let found = reversals.filter_map(|(seq, reversal, name)| {
+            let reversed_at = self.names.get(name).copied().filter(|at| *at < seq.min(end))?;
+            let span = reversed_at..seq;
+            let is_raised = |(_, failed): &(&u64, &&str)| {
+                // The reason may be encrypted, or may be that of a new error.
+                let is_cause = |reason: &str| reason.contains(&format!("step {failed:?}")) || Some(seq) == last_kept;
+                from.is_none()
+                    && all.range(seq..).next().is_none()
+                    && self.failure_reason.as_deref().is_some_and(is_cause)
+            };
+            let (_, failed) =
+                repeated.range(span.clone()).next().or_else(|| all.range(span).next().filter(is_raised))?;
+            Some((self.steps.get(&reversed_at)?, reversal, *failed))
+        });
+
+        let (reversed, reversal, failed) = found.min_by_key(|(reversed, ..)| reversed.first_seq)?;
+        let name = &reversed.name;
+        let clause = format!("skips the step {name:?}, which {:?} reversed after {failed:?} failed", reversal.name);
+        Some((ReplayFrom { seq: reversed.first_seq, name: name.clone() }, clause))
+    }
+
+    /// Returns a clause for this execution and each resumed descendant that ran steps after a repeated failure.
+    pub(in crate::explain) fn followed_failures(&self, from: Option<u64>) -> Vec<String> {
+        let children = self.all_resumed(from).into_iter().filter_map(|(name, child)| {
+            Some(format!("resumes the child {name:?}, which {}", child.review.as_ref()?.followed_failure(None)?))
+        });
+        self.followed_failure(from).into_iter().chain(children).take(NAMED_MAX).collect()
+    }
+
+    fn followed_failure(&self, from: Option<u64>) -> Option<String> {
+        if self.reversed_after_failure(from).is_some() {
+            return None;
+        }
+        let end = from.unwrap_or(u64::MAX);
+        let (failures, kept) = (self.repeated_failures(end), self.kept());
+        let (last_kept, _) = kept.range(..end).next_back()?;
+        let (first_failure, _) = failures.range(..last_kept).next()?;
+
+        let failed = listed(&failures.range(..last_kept).map(|(_, name)| *name).collect::<Vec<_>>());
+        let later = listed(&kept.range(first_failure..=last_kept).map(|(_, name)| *name).collect::<Vec<_>>());
+        Some(format!("repeats the failed step {failed}, but keeps the steps that followed the failure: {later}"))
+    }
+}
