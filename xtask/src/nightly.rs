@@ -29,6 +29,7 @@ const STAGES: &[Stage] = &[
     ("deployment", deployment::files, ""),
     ("alerts", deployment::alerts, ""),
     ("interop", sdks::run, "interop"),
+    ("sentry", outside_workspace, "examples/sentry"),
     ("django", sdks::run, "django"),
     ("s3", sdks::run, "s3"),
     ("scenarios", sdks::run, "scenarios"),
@@ -127,6 +128,18 @@ fn choose(args: &[String]) -> Outcome<(u64, Vec<Stage>)> {
 /// Runs the tests that have a larger size, such as the pages beside a million executions.
 fn at_full_size(workspace: &Workspace, args: &[String]) -> Outcome {
     execute(workspace.cargo(&["test", "--workspace"]).args(args).env("LEASEHOLD_TEST_FULL_SIZE", "1"))
+}
+
+/// Lints and tests crates that are not members of the workspace.
+fn outside_workspace(workspace: &Workspace, folders: &[String]) -> Outcome {
+    for folder in folders {
+        let manifest = format!("--manifest-path={folder}/Cargo.toml");
+        // As in CI, one pass both lints and builds.
+        let mut test = workspace.cargo(&["test", &manifest]);
+        test.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver").env("CLIPPY_ARGS", "-Dwarnings");
+        execute(test.arg("--target-dir").arg(workspace.target().join("outside")))?;
+    }
+    Ok(())
 }
 
 /// Runs four rounds of two minutes and one of ten on three nodes, and one of two minutes on five.
