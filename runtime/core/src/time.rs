@@ -3,6 +3,7 @@
 //! The crate never reads a clock; every rule takes the current time as an argument.
 
 use std::fmt;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
@@ -41,6 +42,17 @@ impl TimestampMs {
     /// because a clock that steps back must not make anything look overdue.
     pub const fn since(self, earlier: Self) -> u64 {
         if self.0 > earlier.0 { self.0.abs_diff(earlier.0) } else { 0 }
+    }
+}
+
+/// The time types of jiff, chrono and time all convert into a `SystemTime`.
+impl From<SystemTime> for TimestampMs {
+    fn from(time: SystemTime) -> Self {
+        let ms = |length: Duration| u64::try_from(length.as_millis()).unwrap_or(u64::MAX);
+        match time.duration_since(UNIX_EPOCH) {
+            Ok(after) => Self(0).plus(ms(after)),
+            Err(before) => Self(0).minus(ms(before.duration())),
+        }
     }
 }
 
@@ -116,7 +128,13 @@ impl serde::de::Visitor<'_> for EitherForm {
 
 #[cfg(test)]
 mod tests {
-    use super::TimestampMs;
+    use super::{Duration, TimestampMs, UNIX_EPOCH};
+
+    #[test]
+    fn a_system_time_converts_on_both_sides_of_1970() {
+        assert_eq!(TimestampMs::from(UNIX_EPOCH + Duration::from_micros(1_500_900)), TimestampMs(1500));
+        assert_eq!(TimestampMs::from(UNIX_EPOCH - Duration::from_secs(2)), TimestampMs(-2000));
+    }
 
     #[test]
     fn arithmetic_saturates_at_both_ends() {

@@ -40,6 +40,7 @@
 //! | `engine` (default) | `Client`, workers and keyed actors of an embedded engine. Turn it off if you use a server |
 //! | `remote` | `RemoteClient` and `RemoteWorker`, which reach a server over HTTP |
 //! | `anyhow` | `anyhow::Result` in handlers, steps and actor methods. The examples use it |
+//! | `eyre` | The same for `eyre::Result` |
 //! | `transact-postgres`, `transact-sqlite` | `Steps::transact`, which commits a step in your own sqlx transaction |
 //! | `codecs`, `s3` | [Codecs](codec) that encrypt values, and store large ones in a folder or in S3 |
 

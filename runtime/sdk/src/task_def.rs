@@ -1,6 +1,6 @@
 //! Defines a task once, for its callers and its workers.
 
-use crate::task_defaults::Definition;
+use crate::task_defaults::{Definition, Quota};
 use crate::{Child, Failure, Hook, TaskOptions};
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::policy::ExecutionPolicy;
@@ -96,7 +96,13 @@ impl<I, O> TaskDef<I, O> {
 
     /// Attaches a quota policy, which limits the task's rate and concurrency.
     pub const fn quota(mut self, id: QuotaPolicyId) -> Self {
-        self.definition.quota = Some(id);
+        self.definition.quota = Some(Quota::Id(id));
+        self
+    }
+
+    /// Attaches the quota policy with this name, as [`Self::quota`] does for an id.
+    pub const fn quota_named(mut self, name: &'static str) -> Self {
+        self.definition.quota = Some(Quota::Named(name));
         self
     }
 

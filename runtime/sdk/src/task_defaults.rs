@@ -13,14 +13,28 @@ pub(crate) struct Definition {
     pub kind: &'static str,
     pub lane: Option<&'static str>,
     pub priority: Option<i32>,
-    pub quota: Option<QuotaPolicyId>,
+    pub quota: Option<Quota>,
     pub retries: Option<u32>,
     pub timeout: Option<Duration>,
     pub policy: Option<fn() -> ExecutionPolicy>,
     pub after_failure: Option<&'static Self>,
 }
 
+/// The quota of a task. A constant cannot derive the id of a name, so that happens at each use.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Quota {
+    Id(QuotaPolicyId),
+    Named(&'static str),
+}
+
 impl Definition {
+    pub fn quota_id(&self) -> Option<QuotaPolicyId> {
+        self.quota.map(|quota| match quota {
+            Quota::Id(id) => id,
+            Quota::Named(name) => QuotaPolicyId::named(name),
+        })
+    }
+
     /// Returns the part of the defaults that a caller's own `policy` replaces.
     pub fn base_policy(&self) -> Option<Value> {
         let mut policy = self.policy.map_or(Value::Null, |policy| inheriting_budgets(&policy()));
@@ -36,7 +50,7 @@ impl Definition {
     /// Returns the policy of a submission that overrides nothing.
     pub fn full_policy(&self) -> Value {
         let mut policy = self.base_policy().unwrap_or_else(|| json!({}));
-        leasehold_input::attach_limits(&mut policy, &[], self.quota);
+        leasehold_input::attach_limits(&mut policy, &[], self.quota_id());
         if let Some(Hook(hook)) = self.failure_hook() {
             policy["after_failure"] = hook;
         }

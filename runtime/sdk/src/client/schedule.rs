@@ -240,7 +240,7 @@ impl Schedule {
     /// Fills in the options that the schedule has not set.
     fn apply_defaults(&mut self, task: &Definition) {
         self.priority = self.priority.or(task.priority);
-        self.quota = self.quota.or(task.quota);
+        self.quota = self.quota.or(task.quota_id());
         if let Some(lane) = task.lane.filter(|_| self.work().lane_id.is_none()) {
             self.work().lane_id = self.checked("lane", LaneId::try_new(lane));
         }

@@ -52,7 +52,7 @@ impl Submission {
 
     pub(super) fn with_defaults(mut self, task: &Definition) -> Self {
         self.draft.args.policy_json = task.base_policy().map(|policy| policy.to_string().into());
-        self.draft.quota = task.quota;
+        self.draft.quota = task.quota_id();
         if let Some(hook) = task.failure_hook() {
             self = self.after_failure(hook);
         }

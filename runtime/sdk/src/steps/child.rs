@@ -169,7 +169,7 @@ impl Child {
     pub(crate) fn with_defaults(mut self, task: &Definition) -> Self {
         self.request.priority = task.priority;
         self.policy = task.base_policy();
-        self.quota = task.quota;
+        self.quota = task.quota_id();
         self.queueing.hook = task.failure_hook();
         match task.lane {
             Some(lane) => self.lane(lane),

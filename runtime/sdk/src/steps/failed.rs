@@ -50,22 +50,27 @@ impl StepFailed {
         let others = self.others.iter().map(|other| &other.name);
         std::iter::once(&self.name).chain(others).chain(&self.choice).cloned().collect()
     }
+
+    fn summary(&self) -> String {
+        match self.others.len() {
+            0 => format!("step {:?} failed: {}", self.name, self.reason),
+            more => format!("step {:?} and {more} more failed: {}", self.name, self.reason),
+        }
+    }
 }
 
 impl Display for StepFailed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.others.len() {
-            0 => write!(f, "step {:?} failed: {}", self.name, self.reason),
-            more => write!(f, "step {:?} and {more} more failed: {}", self.name, self.reason),
-        }
+        // Displaying a `HandlerError` is what carries the class through an application's own error type.
+        HandlerError::from(self.clone()).with_message(self.summary()).fmt(f)
     }
 }
 
 impl From<StepFailed> for HandlerError {
     fn from(failed: StepFailed) -> Self {
         let message = match failed.tries {
-            0 | 1 => failed.to_string(),
-            tries => format!("{failed} (after {tries} tries; the task's retries do not apply to steps)"),
+            0 | 1 => failed.summary(),
+            tries => format!("{} (after {tries} tries; the task's retries do not apply to steps)", failed.summary()),
         };
         Self::permanent(message).raising(failed.names(), failed.is_rejection()).with_category(failed.category)
     }

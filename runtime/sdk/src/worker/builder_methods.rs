@@ -23,8 +23,8 @@ macro_rules! builder_methods {
         ///
         /// By default a worker with handlers of at most 10 ms holds up to 50 ms of a backlog. 0 turns that off.
         ///
-        /// A waiting task is renewed, and goes back when the worker stops or pauses.
-        /// One with a quota or a time limit never waits. At most [`SLOTS_MAX`](crate::SLOTS_MAX).
+        /// A waiting task is renewed, and goes back when the worker stops or pauses. A task with a quota never waits.
+        /// A task with a timeout waits only under the default, and only if the timeout is at least 10 s. At most [`SLOTS_MAX`](crate::SLOTS_MAX).
         #[must_use]
         pub fn prefetch(mut self, count: u32) -> Self {
             self.prefetch = Some(count);
@@ -40,7 +40,7 @@ macro_rules! builder_methods {
 
         /// Sets how long a task that this worker has no handler for waits for another worker. The default is ten
         /// minutes. If a worker has declared the task's kind, the task waits indefinitely. With zero, a plain task of
-        /// an unknown kind fails its attempt immediately.
+        /// an unknown kind fails its attempt immediately, and so does a task whose input has an unknown enum variant.
         ///
         /// A declined task is offered again within 5 s, or within a minute if no live worker has a handler for it. Each
         /// claim counts toward a quota's rate limit.
@@ -58,7 +58,7 @@ macro_rules! builder_methods {
         }
 
         /// Registers the [handler](crate::TaskHandler) of a [task](crate::TaskDef). It replaces an earlier handler of
-        /// the same kind.
+        /// the same kind, and logs a warning if that was also a task's.
         ///
         /// The worker polls the task's lane, unless you set [`Self::lanes`]. It does not start if the handler takes a
         /// `Data<T>` that [`Self::data`] has not supplied.
@@ -93,7 +93,7 @@ macro_rules! builder_methods {
             options: $crate::TaskOptions,
             handler: impl $crate::worker::IntoHandler<Marker>,
         ) -> Self {
-            self.handlers.by_kind.insert(kind.into(), (handler.into_handler(), options));
+            self.handlers.add(kind.into(), handler.into_handler(), options);
             self
         }
 

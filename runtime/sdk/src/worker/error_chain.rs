@@ -3,12 +3,15 @@
 //! The SDK's errors cannot implement [`Error`]: the blanket conversion would then cover them, and lose their class.
 //! So they enter `anyhow` or a box with an [`Original`] as their source, which the conversion back looks for.
 //! It has to be a source, because only the sources of an arbitrary error can be downcast.
+//! They also dereference to `dyn Error`, as `anyhow::Error` does, which is all that thiserror's `#[from]` needs.
 
 use super::{HandlerError, SpendError};
 use crate::{Halt, StepFailed};
+use ref_cast::RefCast;
 use std::cell::OnceCell;
 use std::error::Error;
-use std::fmt::{self, Display, Formatter};
+use std::fmt::{self, Debug, Display, Formatter};
+use std::ops::Deref;
 
 tokio::task_local! {
     /// Set during a conversion, and holds the first `HandlerError` that the chain displays. That is the only way to
@@ -46,7 +49,7 @@ struct Boxed(Original);
 
 impl Display for Boxed {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        self.0.0.fmt(f)
+        Display::fmt(&self.0.0, f)
     }
 }
 
@@ -55,6 +58,19 @@ impl Error for Boxed {
         Some(&self.0)
     }
 }
+
+/// An error of the SDK as the source of an application's error. The conversion back finds it by displaying it.
+#[derive(Debug, RefCast)]
+#[repr(transparent)]
+struct Source<E>(E);
+
+impl<E: Display> Display for Source<E> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        Display::fmt(&self.0, f)
+    }
+}
+
+impl<E: Debug + Display> Error for Source<E> {}
 
 impl HandlerError {
     /// Converts a `Box<dyn Error + Send + Sync>`, for which Rust's coherence rules allow no `From`.
@@ -154,6 +170,14 @@ pub trait ErrorContext<T>: Sized {
 
 macro_rules! into_application_errors {
     ($($error:ty),*) => {$(
+        impl Deref for $error {
+            type Target = dyn Error + Send + Sync;
+
+            fn deref(&self) -> &Self::Target {
+                Source::ref_cast(self)
+            }
+        }
+
         impl From<$error> for Box<dyn Error + Send + Sync> {
             fn from(error: $error) -> Self {
                 Box::new(Boxed(Original(error.into())))
@@ -165,6 +189,13 @@ macro_rules! into_application_errors {
             fn from(error: $error) -> Self {
                 // As a context, the error stays available to `downcast_ref`.
                 Self::new(Original(error.clone().into())).context(error)
+            }
+        }
+
+        #[cfg(feature = "eyre")]
+        impl From<$error> for eyre::Report {
+            fn from(error: $error) -> Self {
+                Self::new(Original(error.clone().into())).wrap_err(error)
             }
         }
 

@@ -199,7 +199,8 @@ pub trait FromCall: Sized + Send {
 }
 
 /// The payload, read as JSON. A payload that does not decode fails the attempt
-/// with `extractor_payload_decode`, and uses the task's retries.
+/// with `extractor_payload_decode`, and uses the task's retries. If the cause is an unknown enum variant, the task
+/// instead waits for a worker with newer code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Payload<P>(pub P);
 
@@ -216,6 +217,15 @@ pub(super) fn decode_payload<P: DeserializeOwned>(payload: &[u8]) -> Result<P, R
         // During a deploy, the retry may reach a worker with newer code.
         class: FailureClass::Transient,
     })
+}
+
+/// Returns the reason of a failure if the input of a task or a method has an enum variant that this worker lacks.
+pub(super) fn unknown_variant(outcome: &HandlerOutcome) -> Option<&str> {
+    let HandlerOutcome::Fail { reason, category, .. } = outcome else { return None };
+    // Serde tells its errors apart only by their text. It quotes any string from the input itself.
+    let (before, _) = reason.split_once(": unknown variant `")?;
+    let is_input = ["the payload is not a ", "the argument is not a "].iter().any(|start| before.starts_with(start));
+    (category == category::EXTRACTOR_PAYLOAD_DECODE && is_input && !before.contains('"')).then_some(reason)
 }
 
 /// The payload as it is.

@@ -1,10 +1,10 @@
 //! Async functions as handlers.
 
-use super::category;
-use super::extract::{Call, DataMap, DataType, FromCall, Origin};
+use super::extract::{Call, DataMap, DataType, FromCall, Origin, unknown_variant};
 use super::middleware::{Middleware, Next};
 use super::options::TaskOptions;
-use super::outcome::{IntoOutcome, in_mailbox};
+use super::outcome::{IntoOutcome, in_mailbox, with_clock};
+use super::{Coded, category};
 use crate::codec::Codec;
 use crate::durable::{Registered, Serving};
 use crate::steps::{self, Cache, OnBug, StepDefaults};
@@ -48,6 +48,7 @@ pub trait KindHandler: Send + Sync + 'static {
     note = "each argument must be an extractor, taken by value: `Payload<T>` where `T` is `Deserialize`, `Data<T>`, `Steps`, `TaskInfo` or another `FromCall`",
     note = "it must return `()`, `Json<T>` where `T` is `Serialize`, `String`, bytes, or a `Result` of one of these",
     note = "its error must convert into `HandlerError`; `anyhow::Error` and `String` need the Cargo feature `anyhow`",
+    note = "convert a `Box<dyn Error + Send + Sync>` with `.map_err(HandlerError::from_boxed)`",
     note = "its future must be `Send`: do not hold an `Rc` or a `std::sync::MutexGuard` across an `.await`",
     note = "a closure must be `Fn + Send + Sync + 'static`: pass shared values as `Data<T>` instead of capturing them",
     note = "with a `TaskDef` and `.task(TASK, handler)`, the compiler names the exact mistake"
@@ -110,6 +111,19 @@ impl Handlers {
         Err(EngineError::invalid_input(format!("{}; {REMEDY}", problems.join("; "))))
     }
 
+    pub fn add(&mut self, kind: Arc<str>, handler: Arc<dyn KindHandler>, options: TaskOptions) {
+        let is_typed = options.definition.is_some();
+        let replaced = self.by_kind.insert(kind.clone(), (handler, options));
+        if is_typed && replaced.is_some_and(|(_, options)| options.definition.is_some()) {
+            let remedy = "give each TaskDef its own kind";
+            tracing::warn!(
+                kind = &*kind,
+                remedy,
+                "two tasks of this worker have the same kind, so the later handler runs both"
+            );
+        }
+    }
+
     pub fn add_method(&mut self, method: Registered) {
         self.methods.insert(method.kind.clone(), method);
     }
@@ -131,7 +145,12 @@ impl Handlers {
             }
             context.leave_if_lost().await;
             let running = AssertUnwindSafe(async { this.dispatch(call).await }).catch_unwind();
-            let ended = running.await.map_err(|panic| panic_message(&*panic));
+            let ended = with_clock(&context, running).await.map_err(|panic| panic_message(&*panic));
+            if let Some(reason) = ended.as_ref().ok().and_then(unknown_variant)
+                && this.patience != Some(Duration::ZERO)
+            {
+                Box::pin(leave_to_newer_code(&context, reason)).await;
+            }
             context.conclude(ended).await
         }
         .boxed()
@@ -238,6 +257,22 @@ async fn without_handler(call: Call, patience: Duration) -> HandlerOutcome {
     }
     // Another worker of the lane may have one.
     HandlerOutcome::Fail { reason, category: category::RUNTIME_NO_HANDLER.to_owned(), class: FailureClass::Transient }
+}
+
+/// Declines a task whose input has an enum variant that this worker lacks. Returns only if the engine refuses that.
+async fn leave_to_newer_code(context: &Coded, reason: &str) {
+    let execution = context.execution_id();
+    match context.decline(None).await {
+        Ok(declined) => {
+            if declined.is_first {
+                let remedy = "finish the deploy, or cancel the task if its input is wrong";
+                tracing::warn!(%execution, reason, remedy, "a task waits for a worker that knows its enum variant");
+            }
+            match context.leave().await {}
+        }
+        // An older server lacks the operation, so the attempt fails as for any other payload.
+        Err(error) => tracing::debug!(%execution, %error, "could not decline a task"),
+    }
 }
 
 /// An async function with its arguments' types.

@@ -5,16 +5,18 @@ use bytes::Bytes;
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::mailbox::{REJECTED, is_rejection};
 use leasehold_core::time::TimestampMs;
-use leasehold_fleet::HandlerOutcome;
+use leasehold_fleet::{HandlerContext, HandlerOutcome};
 use serde::Serialize;
 use std::borrow::Cow;
 use std::cell::Cell;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 tokio::task_local! {
     static RAISED: Cell<Raised>;
     /// Set while the handler of a message is polled.
     static IN_MAILBOX: ();
+    /// Tells the engine's time, which a test can skip.
+    static CLOCK: HandlerContext;
 }
 
 /// The origin of a handler's error. [`HandlerOutcome`] has no room for it.
@@ -69,6 +71,11 @@ pub(crate) async fn with_raised<T>(handler: impl Future<Output = T>) -> (T, Rais
 /// Awaits the handler of a message. Its permanent errors, also in the bodies of steps, become rejections.
 pub(super) fn in_mailbox<F: Future>(handler: F) -> impl Future<Output = F::Output> {
     IN_MAILBOX.scope((), handler)
+}
+
+/// Awaits a handler whose delays count from the time of this context's engine.
+pub(super) fn with_clock<F: Future>(context: &HandlerContext, handler: F) -> impl Future<Output = F::Output> + use<F> {
+    CLOCK.scope(context.clone(), handler)
 }
 
 /// A handler's return value.
@@ -147,7 +154,10 @@ impl<T: IntoOutcome, E: Into<HandlerError>> IntoOutcome for Result<T, E> {
 ///
 /// The Cargo feature `anyhow` also converts `anyhow::Error`, `String` and `Box<dyn Error>`, so handlers, steps and
 /// async actor methods can return `anyhow::Result`. A `HandlerError` keeps its class and category inside `anyhow`,
-/// as in `bail!(HandlerError::permanent("card declined"))`.
+/// as in `bail!(HandlerError::permanent("card declined"))`. The feature `eyre` does the same for `eyre::Result`.
+///
+/// Your own error type keeps the class of a `HandlerError` or a failed step that is its source, as with thiserror's
+/// `#[from]`, or that it displays, as with `#[error("{}", HandlerError::permanent("card declined"))]`.
 ///
 /// ```
 /// use leasehold_sdk::HandlerError;
@@ -196,6 +206,14 @@ impl HandlerError {
             Ok(_) => Self::transient("the handler requested a delay").delayed(until),
             Err(error) => Self::permanent(format!("delay: {error}")).with_category(category::HANDLER_RESULT),
         }
+    }
+
+    /// Runs the handler again after this pause, without using a retry. The pause counts on the engine's clock.
+    pub fn delay_for(pause: Duration) -> Self {
+        #[expect(clippy::disallowed_methods, reason = "a thread that the handler has started has no other clock")]
+        let now = CLOCK.try_with(HandlerContext::now).unwrap_or_else(|_| SystemTime::now().into());
+        let until = now.plus(crate::queueing::ceil_ms(pause)).min(leasehold_core::steps::NEVER);
+        Self::transient("the handler requested a delay").delayed(until)
     }
 
     /// Returns the failure for an error that `?` has converted.

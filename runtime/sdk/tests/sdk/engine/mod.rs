@@ -11,6 +11,8 @@ pub mod durable;
 mod earned;
 #[cfg(feature = "anyhow")]
 mod error_chains;
+#[cfg(feature = "eyre")]
+mod error_types;
 mod failure_log;
 mod fallbacks;
 mod flows;
@@ -44,5 +46,6 @@ mod traces;
 pub mod transact;
 mod trips;
 pub mod typed;
+mod variants;
 mod waits;
 mod warnings;

@@ -246,3 +246,21 @@ async fn a_typed_handler_delays_itself_without_a_retry() {
     let mistaken = rig.client.submit_task(WAKE, &1_700_000_000_000_000).await.unwrap();
     assert!(output(&rig, &mistaken).await.unwrap_err().to_string().contains("microseconds"));
 }
+
+#[tokio::test]
+async fn a_constant_can_name_its_quota() {
+    const NAMED: TaskDef = TaskDef::new("geocode").quota_named("maps");
+    let rig = Rig::start().await;
+    let policy = rig.client.submit_task(NAMED, &()).into_create().unwrap().policy_json.unwrap();
+    let policy: Value = serde_json::from_slice(&policy).unwrap();
+    assert_eq!(policy["quota_policy_id"], json!(QuotaPolicyId::named("maps")));
+}
+
+#[tokio::test]
+async fn two_tasks_of_one_kind_cause_a_warning() {
+    let (rig, log) = (Rig::start().await, Log::start());
+    let worker = rig.worker().task(GREET, greet).task(FLAKY, async |_| ());
+    log.has(0, &["same kind"]);
+    worker.task(TaskDef::<u8>::new("greet"), async |_| ()).start().await.unwrap();
+    log.has(1, &["same kind", "greet"]);
+}
