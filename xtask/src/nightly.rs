@@ -1,6 +1,9 @@
 //! `cargo xtask nightly`: the checks that take hours. All chosen stages run, whatever fails.
 
 use std::hash::{BuildHasher, RandomState};
+use std::process::Command;
+
+use leasehold_services::{Postgres, PostgresConfig};
 
 use crate::failure::{During, Failure, Outcome};
 use crate::steps::{self, OnFailure, Step};
@@ -29,7 +32,8 @@ const STAGES: &[Stage] = &[
     ("deployment", deployment::files, ""),
     ("alerts", deployment::alerts, ""),
     ("interop", sdks::run, "interop"),
-    ("sentry", outside_workspace, "examples/sentry"),
+    ("sentry", sentry, ""),
+    ("drivers", drivers, ""),
     ("django", sdks::run, "django"),
     ("s3", sdks::run, "s3"),
     ("scenarios", sdks::run, "scenarios"),
@@ -130,16 +134,29 @@ fn at_full_size(workspace: &Workspace, args: &[String]) -> Outcome {
     execute(workspace.cargo(&["test", "--workspace"]).args(args).env("LEASEHOLD_TEST_FULL_SIZE", "1"))
 }
 
-/// Lints and tests crates that are not members of the workspace.
-fn outside_workspace(workspace: &Workspace, folders: &[String]) -> Outcome {
-    for folder in folders {
-        let manifest = format!("--manifest-path={folder}/Cargo.toml");
-        // As in CI, one pass both lints and builds.
-        let mut test = workspace.cargo(&["test", &manifest]);
-        test.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver").env("CLIPPY_ARGS", "-Dwarnings");
-        execute(test.arg("--target-dir").arg(workspace.target().join("outside")))?;
-    }
-    Ok(())
+fn sentry(workspace: &Workspace, _: &[String]) -> Outcome {
+    execute(&mut test_outside_workspace(workspace, "examples/sentry"))
+}
+
+/// Runs the tests of the database drivers 20 times, because a test kit that misses a commit does so only sometimes.
+fn drivers(workspace: &Workspace, _: &[String]) -> Outcome {
+    let postgres = Postgres::start(&PostgresConfig::default()).during("PostgreSQL")?;
+    let mut test = test_outside_workspace(workspace, "examples/drivers");
+    test.env("DATABASE_URL", postgres.url()).args(["--test", "sign_up"]);
+    (0..20).try_for_each(|_| execute(&mut test))?;
+
+    // `#[sqlx::test]` only prints a warning if it cannot drop a database.
+    let left = postgres.sql("SELECT count(*) FROM pg_database WHERE datname LIKE '%sqlx_test%'").during("psql")?;
+    if left == "0" { Ok(()) } else { Err(Failure::new(format!("the tests have left {left} databases behind"))) }
+}
+
+/// Returns the command that lints and tests a crate that is not a member of the workspace.
+fn test_outside_workspace(workspace: &Workspace, folder: &str) -> Command {
+    let mut test = workspace.cargo(&["test", &format!("--manifest-path={folder}/Cargo.toml")]);
+    // As in CI, one pass both lints and builds.
+    test.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver").env("CLIPPY_ARGS", "-Dwarnings");
+    test.arg("--target-dir").arg(workspace.target().join("outside"));
+    test
 }
 
 /// Runs four rounds of two minutes and one of ten on three nodes, and one of two minutes on five.

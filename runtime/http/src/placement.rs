@@ -26,6 +26,8 @@ pub(crate) static ROW: Operation = row!(maintenance placement: GET "/v1/placemen
 pub(crate) struct PlacementAnswer {
     /// In a cluster, those that the node owns now. Any node accepts any of them as `partition_id`.
     partitions: Vec<u16>,
+    /// The number of partitions that hold executions, on all nodes together. A server before 0.6.0 omits it.
+    partition_count: u16,
     /// The server's time, from which a client makes ordered ids.
     now_ms: i64,
     /// True if every retention rule keeps finished executions for at least ten minutes. It is then safe to retry a
@@ -45,8 +47,9 @@ pub(crate) async fn handle(State(api): State<Api>) -> Result<Json<PlacementAnswe
     };
     let now_ms = api.engine.server_time_ms().await?.0;
     let own = api.extras.homes.as_ref().map(|homes| homes.get()).filter(|own| !own.is_empty());
-    let partitions = own.unwrap_or_else(|| (0..api.partitions.num_flow_partitions).collect());
-    Ok(Json(PlacementAnswer { partitions, now_ms, keeps_ended }))
+    let partition_count = api.partitions.num_flow_partitions;
+    let partitions = own.unwrap_or_else(|| (0..partition_count).collect());
+    Ok(Json(PlacementAnswer { partitions, partition_count, now_ms, keeps_ended }))
 }
 
 #[cfg(test)]
@@ -77,7 +80,8 @@ mod tests {
         let api = Harness::with_extras(|_, extras| extras.homes = Some(homes.clone())).await;
         for (own, named) in [(vec![], json!([0, 1, 2, 3])), (vec![1, 3], json!([1, 3]))] {
             homes.set(own);
-            assert_eq!(api.send(Method::GET, "/v1/placement", None).await.body["partitions"], named);
+            let answer = api.send(Method::GET, "/v1/placement", None).await.body;
+            assert_eq!((&answer["partitions"], &answer["partition_count"]), (&named, &json!(4)));
         }
     }
 }

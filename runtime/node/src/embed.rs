@@ -72,10 +72,14 @@ impl Store {
 /// Configures a [`Node`]. Choose one store, and add [`Self::cluster`] if several processes share that store.
 ///
 /// ```
-/// # use leasehold::{Node, PostgresOptions};
+/// # use leasehold::{Node, PostgresOptions, cluster};
 /// # async fn example() -> anyhow::Result<()> {
 /// let on_a_file = Node::builder().sqlite("work.db").open().await?;
-/// let on_a_server = Node::builder().postgres(PostgresOptions::new("postgres://shop@db/shop")).open().await?;
+///
+/// // Without `cluster`, a second copy is a standby that rejects all submits, also while a deploy overlaps two copies.
+/// let cluster = cluster::listen("0.0.0.0:7421".parse()?, None).await?;
+/// let store = PostgresOptions::new("postgres://shop@db/shop");
+/// let on_a_server = Node::builder().postgres(store).cluster(cluster).open().await?;
 /// # Ok(())
 /// # }
 /// ```
@@ -199,6 +203,17 @@ impl NodeBuilder {
     /// `invalid_input` without a store; `transport` for what the store
     /// refuses, such as a file that another process has open.
     pub async fn open(self) -> EngineResult<Node> {
+        // The server, which shares its runtime, has its own message that names its settings.
+        let runs_alone = self.cluster.is_none() && !self.shares_runtime;
+        let node = self.open_on_runtime().await?;
+        if runs_alone {
+            warn_if_standby(&node.engine);
+        }
+        Ok(node)
+    }
+
+    /// Opens the node on its own runtime, where the store allows that.
+    async fn open_on_runtime(self) -> EngineResult<Node> {
         let may_move = self.clock.is_none() && !self.shares_runtime;
         let store = self.store.as_ref().and_then(Store::opened_by_node).filter(|_| may_move);
         let opening = Box::pin(self.open_here());
@@ -306,6 +321,16 @@ async fn start(
         );
     }
     Ok((engine, address))
+}
+
+fn warn_if_standby(engine: &EngineHandle) {
+    if !engine.router().routes().unserved().is_empty() {
+        tracing::warn!(
+            "this node is a standby and rejects submits, because another node holds the store. It takes over once that \
+             node has stopped, or its lease has expired after a crash. To run several copies at once, as a rolling \
+             deploy does, add `.cluster(..)` to the builder of each"
+        );
+    }
 }
 
 impl std::fmt::Debug for NodeBuilder {

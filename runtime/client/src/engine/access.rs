@@ -1,17 +1,33 @@
-//! The calls about the caller itself, which are no operations of an engine.
+//! The calls about the caller and the server, which are no operations of an engine.
 
 use super::HttpEngine;
 use crate::call::Call;
 use hyper::Method;
-use leasehold_contract::EngineResult;
+use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::ids::ExecutionId;
 use leasehold_wire::{READ_TOKEN_PATH, ReadTokenAnswer, ReadTokenRequest, WHOAMI_PATH, WhoamiAnswer, millis};
+use serde::Deserialize;
+use std::num::NonZeroU16;
 use std::time::Duration;
 
 impl HttpEngine {
     /// Returns the name, the scopes and the namespace that the server gives this client's token.
     pub async fn whoami(&self) -> EngineResult<WhoamiAnswer> {
         self.call(Call::route("whoami", Method::GET, WHOAMI_PATH, &[]).reading()).await
+    }
+
+    /// Returns the store's number of flow partitions, or `unavailable` from a server before 0.6.0.
+    #[doc(hidden)]
+    pub async fn partition_count(&self) -> EngineResult<u16> {
+        #[derive(Deserialize)]
+        struct Placement {
+            partition_count: Option<NonZeroU16>,
+        }
+
+        let placement: Placement =
+            self.call(Call::route("placement", Method::GET, "/v1/placement", &[]).reading()).await?;
+        let too_old = || EngineError::Unavailable { op: "into_insert" }.with_context("upgrade the server to 0.6.0");
+        placement.partition_count.map(NonZeroU16::get).ok_or_else(too_old)
     }
 
     /// Returns a token with which a browser follows one execution. It lasts 15 minutes by default, and a day at most.

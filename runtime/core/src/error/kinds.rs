@@ -245,7 +245,7 @@ code_table! {
     BugKind: Bug {
         "attempt_not_in_created_state" AttemptNotInCreatedState "an attempt to be started is not a new one";
         beyond {
-            "panic" Panic "a decision panicked and was discarded";
+            "panic" Panic "a call ended with a panic";
         }
     }
 }

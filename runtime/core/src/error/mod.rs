@@ -125,7 +125,10 @@ pub enum EngineError {
         op: crate::encoding::Word,
     },
     /// This node does not own the partition at the moment.
-    #[error("partition_unavailable: partition {partition} is served by another node or is changing owner")]
+    #[error(
+        "partition_unavailable: partition {partition} is served by another node or is changing owner; a second node on \
+         the same store is only a standby unless both have `.cluster(..)` or `cluster.listen`"
+    )]
     PartitionUnavailable {
         /// The index of the partition.
         partition: u16,

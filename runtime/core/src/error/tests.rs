@@ -96,7 +96,7 @@ fn every_error_begins_with_its_code() {
         (StateKind::StaleLease.into(), "stale_lease: the lease is no longer the current one"),
         (
             EngineError::bug(BugKind::Panic, "index out of bounds"),
-            "panic: a decision panicked and was discarded: index out of bounds",
+            "panic: a call ended with a panic: index out of bounds",
         ),
         (transport(BackendErrorKind::BusyLoading), "transport: sqlite reports busy_loading: gone"),
         (
@@ -116,7 +116,8 @@ fn every_error_begins_with_its_code() {
         (EngineError::OutcomeUnknown { op: "complete" }, "outcome_unknown: complete may or may not have taken effect"),
         (
             EngineError::PartitionUnavailable { partition: 3, retry_after_ms: 50 },
-            "partition_unavailable: partition 3 is served by another node or is changing owner",
+            "partition_unavailable: partition 3 is served by another node or is changing owner; a second node on the \
+             same store is only a standby unless both have `.cluster(..)` or `cluster.listen`",
         ),
         (transport(BackendErrorKind::Auth).with_context("opening the store"), "transport: opening the store"),
     ] {

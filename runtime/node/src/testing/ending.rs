@@ -1,6 +1,7 @@
 //! Finds out what is left to do for an execution that has ended, so that a wait for it also covers its undos.
 
 use crate::EngineHandle;
+use leasehold_backend::StoreError;
 use leasehold_contract::{EngineError, EngineResult, Maintenance, Streams};
 use leasehold_core::error::BackendErrorKind;
 use leasehold_core::ids::ExecutionId;
@@ -78,10 +79,14 @@ async fn open_undo(engine: &EngineHandle, id: ExecutionId) -> EngineResult<Optio
 async fn load(engine: &EngineHandle, id: ExecutionId) -> EngineResult<Option<Execution>> {
     let keys = [RecordKey::Execution(id.uuid())];
     let loaded = engine.env().backend.load(id.home(), &keys, &[]).await;
-    let loaded = loaded.map_err(|error| EngineError::Transport {
+    let loaded = loaded.map_err(|error| store_failed(engine, &error))?;
+    Ok(loaded.records.iter().flatten().find_map(Record::as_execution).map(|found| Execution::clone(found)))
+}
+
+pub(super) fn store_failed(engine: &EngineHandle, error: &StoreError) -> EngineError {
+    EngineError::Transport {
         backend: engine.backend_label(),
         kind: BackendErrorKind::Other,
         message: error.to_string(),
-    })?;
-    Ok(loaded.records.iter().flatten().find_map(Record::as_execution).map(|found| Execution::clone(found)))
+    }
 }

@@ -98,6 +98,21 @@ pub struct TestNode {
     patience: Duration,
     allows_poison: bool,
     codec: Codec,
+    /// Only a node on the application's database has this, because that database is about to be dropped.
+    _closer: Option<ShutdownOnDrop>,
+}
+
+#[derive(Debug)]
+struct ShutdownOnDrop(Node);
+
+impl Drop for ShutdownOnDrop {
+    fn drop(&mut self) {
+        // Without a runtime, the node's connections have already ended with it.
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            let node = self.0.clone();
+            runtime.spawn(async move { node.shutdown().await });
+        }
+    }
 }
 
 impl Deref for TestNode {
@@ -120,6 +135,28 @@ impl TestNode {
         opened.unwrap_or_else(|error| panic!("could not start the test node: {error}"))
     }
 
+    /// Starts a node on your test's own PostgreSQL or SQLite database, so that you can submit in a transaction.
+    ///
+    /// Give each test a new database, as `#[sqlx::test]` does, because the store keeps the skipped time. The node
+    /// replaces the builder's options and clock. Dropping it closes its connections, so the database can be dropped.
+    ///
+    /// ```
+    /// # use leasehold::{Node, PostgresOptions, testing::TestNode};
+    /// # async fn example(url: &str) {
+    /// let node = TestNode::start_on(Node::builder().postgres(PostgresOptions::new(url))).await;
+    /// # }
+    /// ```
+    pub async fn start_on(builder: NodeBuilder) -> Self {
+        let opened = Self::open(builder, SystemClock::default().now(), true).await;
+        let test = opened.unwrap_or_else(|error| panic!("could not start the test node: {error}"));
+        let test = Self { _closer: Some(ShutdownOnDrop(test.node.clone())), ..test };
+        assert!(
+            test.engine().router().routes().unserved().is_empty(),
+            "another node has used this store and was not shut down; give each test a new database"
+        );
+        test
+    }
+
     /// Opens a node on the builder's store, which no other node may use. Replaces the builder's options and clock.
     /// Unless the clock `runs`, it stands between its jumps.
     ///
@@ -140,7 +177,7 @@ impl TestNode {
         let node = builder.options(options).clock(clock.clone()).open().await?;
         node.actors().check_encoding();
         let skipper = Skipper::new(node.engine().clone(), clock);
-        Ok(Self { node, skipper, patience: PATIENCE, allows_poison: false, codec: Codec::new() })
+        Ok(Self { node, skipper, patience: PATIENCE, allows_poison: false, codec: Codec::new(), _closer: None })
     }
 
     /// Sets the real time after which a call gives up. The default is 30 seconds.
@@ -149,7 +186,8 @@ impl TestNode {
         Self { patience, ..self }
     }
 
-    /// Sets the codec with which [`Self::outcome`] and [`Self::result`] read. Workers and clients get their own.
+    /// Sets the codec with which [`Self::outcome`], [`Self::result`] and [`Self::enqueued`] read.
+    /// Workers and clients get their own.
     #[must_use]
     pub fn codec(self, codec: Codec) -> Self {
         Self { codec, ..self }

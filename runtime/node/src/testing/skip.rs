@@ -5,7 +5,7 @@
 //! partition, and the node settles again. No jump passes an alarm, so timers fire in order and none is late.
 
 use super::clock::SkippingClock;
-use super::ending::{Declines, Ending, Endings};
+use super::ending::{Declines, Ending, Endings, store_failed};
 use super::look::Look;
 pub use super::look::{Held, held_leases};
 use crate::EngineHandle;
@@ -150,7 +150,7 @@ impl Skipper {
         let mut moved = began;
         loop {
             let mut unclaimed = self.unclaimed.lock().await;
-            let look = self.look(skip).await;
+            let look = self.look(skip).await?;
             let is_settled = self.is_settled(skip, &look, &mut unclaimed);
             match self.turn(&mut course, &look, is_settled).await? {
                 SkipOutcome::Stop(stop) => {
@@ -177,12 +177,35 @@ impl Skipper {
     }
 
     /// Looks twice, because an effect may pass from a partition that is asked later to one that was asked earlier.
-    async fn look(&self, skip: &Skip) -> Look {
+    async fn look(&self, skip: &Skip) -> EngineResult<Look> {
+        // The inbox comes first, because an entry leaves it in the commit that creates its execution.
+        let is_inbox_empty = self.is_inbox_empty().await?;
         let first = Look::at(&self.engine).await;
         let mut look = Look::at(&self.engine).await;
-        look.is_idle &= first.is_idle && first.versions == look.versions;
+        look.is_idle &= is_inbox_empty && first.is_idle && first.versions == look.versions;
         look.ready.retain(|lane| skip.lanes.as_ref().is_none_or(|lanes| lanes.contains(lane)));
-        look
+        Ok(look)
+    }
+
+    /// Waits until every committed transactional submit has become an execution.
+    pub async fn empty_inbox(&self) -> EngineResult<()> {
+        while !self.is_inbox_empty().await? {
+            tokio::time::sleep_until(Instant::now() + PAUSES.0).await;
+        }
+        Ok(())
+    }
+
+    /// Returns false if the inbox has an entry, and then tells the node about it.
+    async fn is_inbox_empty(&self) -> EngineResult<bool> {
+        let env = self.engine.env();
+        if !env.outside_writers {
+            return Ok(true);
+        }
+        let entries = env.backend.inbox(None, 1).await.map_err(|error| store_failed(&self.engine, &error))?;
+        if !entries.is_empty() {
+            self.engine.announce();
+        }
+        Ok(entries.is_empty())
     }
 
     fn is_settled(&self, skip: &Skip, look: &Look, unclaimed: &mut Unclaimed) -> bool {

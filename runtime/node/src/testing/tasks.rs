@@ -3,6 +3,7 @@
 use super::skip::Skip;
 use super::{KIND, TestNode};
 use crate::{TaskDef, TaskError, TaskHandle, TaskHandler};
+use leasehold_contract::{EngineResult, Reads, SearchExecutions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -42,6 +43,54 @@ pub async fn run_task<I: Serialize, O: DeserializeOwned + 'static, Args>(
 }
 
 impl TestNode {
+    /// Returns the inputs of all submitted tasks of this kind, including finished ones. It needs no worker.
+    ///
+    /// The inputs are sorted by their JSON text, because tasks that are submitted together have no defined order.
+    ///
+    /// ```
+    /// # use leasehold::{TaskDef, testing::TestNode};
+    /// const WELCOME: TaskDef<String> = TaskDef::new("welcome");
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> anyhow::Result<()> {
+    /// let node = TestNode::start().await;
+    /// node.client().submit_task(WELCOME, &"Ann".into()).await?;
+    /// assert_eq!(node.enqueued(WELCOME).await, ["Ann"]);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn enqueued<I: DeserializeOwned, O>(&self, task: TaskDef<I, O>) -> Vec<I> {
+        let kind = task.kind();
+        let payloads = tokio::time::timeout(self.patience, self.payloads(kind)).await;
+        let payloads = payloads.unwrap_or_else(|_| panic!("timed out while reading the tasks of {kind:?}"));
+        let payloads = payloads.unwrap_or_else(|error| panic!("could not read the tasks of {kind:?}: {error}"));
+
+        let decode = |json: Vec<u8>| {
+            let input = serde_json::from_slice(if json.is_empty() { b"null" } else { &json });
+            input.unwrap_or_else(|error| panic!("a task of {kind:?} does not have the expected input: {error}"))
+        };
+        payloads.into_iter().map(decode).collect()
+    }
+
+    async fn payloads(&self, kind: &str) -> EngineResult<Vec<Vec<u8>>> {
+        self.skipper.empty_inbox().await?;
+
+        let mut search = SearchExecutions { kind: Some(kind.to_owned()), ..SearchExecutions::default() };
+        let mut payloads = Vec::new();
+        loop {
+            let page = self.client().search(search.clone()).await?;
+            for found in page.items {
+                let stored = self.engine().read_execution_context(found.execution_id).await?;
+                payloads.push(self.codec.decode(stored.input_payload).await?.to_vec());
+            }
+            search.cursor = page.next;
+            if search.cursor.is_none() {
+                payloads.sort();
+                return Ok(payloads);
+            }
+        }
+    }
+
     /// Skips time as [`Self::outcome`] does, and returns the task's output or its failure.
     pub async fn output<O: DeserializeOwned>(&self, task: &TaskHandle<O>) -> Result<O, TaskError> {
         self.insist(Skip { until: Some(task.id()), ..Skip::default() }).await;

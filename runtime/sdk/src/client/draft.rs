@@ -4,9 +4,11 @@ use super::keys::Keys;
 use super::outbox::Destination;
 use super::{CREATOR, DEFAULT_LANE, DEFAULT_NAMESPACE};
 use bytes::Bytes;
+use leasehold_backend::Entropy;
 use leasehold_contract::{CreateExecution, EngineError, EngineResult, FlowEdgeSpec, FlowNodeSpec, FlowSpec};
 use leasehold_core::flow::EdgeGroupPolicy;
-use leasehold_core::ids::{BudgetId, ExecutionId, FlowId, LaneId, Namespace, QuotaPolicyId};
+use leasehold_core::ids::{BudgetId, ExecutionId, FlowId, LaneId, Namespace, QuotaPolicyId, Runs};
+use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::trace::TraceContext;
 use std::collections::{BTreeMap, HashMap};
@@ -85,6 +87,36 @@ impl Draft {
         let mailbox = self.keys.queueing.as_ref()?.mailbox.as_ref()?;
         let namespace = self.names_namespace.then(|| self.args.namespace.clone());
         Some(Destination { namespace, name: mailbox.name.clone(), key: mailbox.key.clone() })
+    }
+
+    /// Rejects the option that needs an answer before the application's transaction commits.
+    pub fn check_for_inbox(&self) -> EngineResult<()> {
+        if self.refuses_different {
+            return Err(EngineError::invalid_input(
+                "refuse_different: the inbox does not support this option; remove it",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the arguments with an id, in the partition where a duplicate or the rest of its mailbox is.
+    pub fn place(
+        self,
+        now: TimestampMs,
+        entropy: &dyn Entropy,
+        partitions: &PartitionConfig,
+        runs: &Runs,
+    ) -> EngineResult<CreateExecution> {
+        let has_id = self.has_id();
+        let mut args = self.finish(now)?;
+        if !has_id {
+            let uuid = entropy.ordered_uuid(now.0);
+            args.execution_id = match args.mailbox()? {
+                Some(mailbox) => mailbox.address(&args.namespace)?.place(uuid, partitions),
+                None => runs.execution_id(&args.namespace, args.idempotency_key.as_deref(), uuid),
+            };
+        }
+        Ok(args)
     }
 
     /// Makes it a node of a flow: under this id, and in this

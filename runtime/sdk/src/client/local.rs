@@ -155,19 +155,14 @@ impl Client {
 }
 
 impl<T> Submission<T> {
-    /// The arguments it would be sent with, under an id of its own, for a
-    /// transactional create: the application leaves them in the store's inbox
-    /// inside its own transaction.
+    /// Returns the arguments for `postgres_inbox::create` or `sqlite_inbox::create`, which need sqlx 0.9 and an
+    /// embedded node. Prefer [`Self::into_insert`], which needs neither.
     ///
     /// # Errors
     ///
     /// A validation error such as `invalid_input`, or `unavailable` if the builder comes from a remote client.
     pub fn into_create(mut self) -> EngineResult<CreateExecution> {
-        if self.draft.refuses_different {
-            return Err(EngineError::invalid_input(
-                "refuse_different: the inbox does not support this option; remove it",
-            ));
-        }
+        self.draft.check_for_inbox()?;
         let engine = self.target.local().ok_or(EngineError::Unavailable { op: "into_create" })?;
         self.draft.encode_inline(&*self.target, None)?;
         let (args, _) = place(engine, self.draft)?;
@@ -204,15 +199,7 @@ fn declare(engine: &EngineHandle, flow: FlowDraft) -> EngineResult<FlowSpec> {
 /// Returns the arguments with an id, and true if that was minted just now.
 fn place(engine: &EngineHandle, submission: Draft) -> EngineResult<(CreateExecution, bool)> {
     let (env, minted) = (engine.env(), !submission.has_id());
-    let now = env.time.now();
-    let mut args = submission.finish(now)?;
-    if minted {
-        let uuid = env.entropy.ordered_uuid(now.0);
-        args.execution_id = match args.mailbox()? {
-            Some(mailbox) => mailbox.address(&args.namespace)?.place(uuid, &env.options.partitions),
-            None => env.new_executions.execution_id(&args.namespace, args.idempotency_key.as_deref(), uuid),
-        };
-    }
+    let args = submission.place(env.time.now(), &*env.entropy, &env.options.partitions, &env.new_executions)?;
     Ok((args, minted))
 }
 
@@ -261,6 +248,11 @@ impl Target for Local {
             lost_response::resolve(&self.0, &creates, &mut replies).await;
         }
         replies.remove(0).map(created)
+    }
+
+    async fn place_in_inbox(&self, submission: Draft) -> EngineResult<(CreateExecution, u16)> {
+        // Every submission fits format 6, which is the oldest that a node serves.
+        Ok((place(&self.0, submission)?.0, self.0.env().options.partitions.num_flow_partitions))
     }
 
     async fn create_batch(&self, mut submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {

@@ -17,15 +17,17 @@ use leasehold_client::wire::{
     CreateExecutionAnswer, CreateExecutionRequest, CreateFlowAnswer, CreateFlowRequest, ReadTokenAnswer, unreadable,
 };
 use leasehold_contract::{
-    DeliverSignal, Engine, EngineError, EngineResult, Maintenance, Reads, SignalOutcome, Suspension, Work,
-    check_result_not_erased,
+    CreateExecution, DeliverSignal, Engine, EngineError, EngineResult, Maintenance, Reads, SignalOutcome, Suspension,
+    Work, check_result_not_erased,
 };
-use leasehold_core::ids::ExecutionId;
+use leasehold_core::ids::{ExecutionId, Runs};
+use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::sync::OnceCell;
 
 /// The bytes of payloads and policies in one request. Its body stays near the 1 MiB that many proxies allow.
 const BATCH_BYTES: usize = 512 << 10;
@@ -87,6 +89,8 @@ pub(super) struct Remote {
     outboxes: Outboxes,
     /// The monotonic second from which submissions carry a token again.
     tokens_from_s: AtomicU64,
+    /// The store's partitions, which never change, once a transactional submit has asked for them.
+    partitions: OnceCell<(PartitionConfig, Runs)>,
 }
 
 impl RemoteClient {
@@ -155,6 +159,7 @@ impl RemoteClient {
                 order,
                 outboxes,
                 tokens_from_s,
+                partitions: OnceCell::new(),
             }),
         }
     }
@@ -298,6 +303,16 @@ impl Target for Remote {
         submission.encode(self, None).await?;
         let plain = self.add_token(&mut submission);
         self.or_without_token(self.send_one(submission).await, plain).await
+    }
+
+    async fn place_in_inbox(&self, submission: Draft) -> EngineResult<(CreateExecution, u16)> {
+        let ask = || async {
+            let num_flow_partitions = self.engine.partition_count().await?;
+            let partitions = PartitionConfig { num_flow_partitions, ..PartitionConfig::default() };
+            EngineResult::Ok((partitions, Runs::new(partitions)))
+        };
+        let (partitions, runs) = self.partitions.get_or_try_init(ask).await?;
+        Ok((submission.place(self.clock.now(), &self.entropy, partitions, runs)?, partitions.num_flow_partitions))
     }
 
     async fn create_batch(&self, mut submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {

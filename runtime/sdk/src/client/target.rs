@@ -7,7 +7,9 @@ use super::seen_limits::SeenLimits;
 use crate::codec::Codec;
 use async_trait::async_trait;
 use leasehold_backend::{Clock, Entropy};
-use leasehold_contract::{ActorMessage, DeliverSignal, Engine, EngineError, EngineResult, SentMessage, SignalOutcome};
+use leasehold_contract::{
+    ActorMessage, CreateExecution, DeliverSignal, Engine, EngineError, EngineResult, SentMessage, SignalOutcome,
+};
 use leasehold_core::ids::ExecutionId;
 use std::time::Duration;
 
@@ -52,6 +54,9 @@ pub(super) trait Target: std::fmt::Debug + Send + Sync {
     fn overload_limit(&self) -> Duration;
 
     async fn create(&self, submission: Draft) -> EngineResult<Created>;
+
+    /// Returns the arguments with their id, for the store's inbox, and the store's number of flow partitions.
+    async fn place_in_inbox(&self, submission: Draft) -> EngineResult<(CreateExecution, u16)>;
 
     /// Returns an answer for each submission, in order.
     async fn create_batch(&self, submissions: Vec<Draft>) -> Vec<EngineResult<Created>>;
