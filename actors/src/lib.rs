@@ -9,7 +9,7 @@
 //!  ├── PartitionActor × n        the only writers of their records
 //!  │    ├── reconcilers          delivery, upkeep of limits, stored timers
 //!  │    ├╌╌ scanners             recovery, scans of queues and timers
-//!  │    └╌╌ workers              attempts under leases, keyed actors under the ownership term
+//!  │    └╌╌ workers              attempts under leases, live actors under the ownership term
 //!  ├── duties × 10               cluster, census, retention and others; they survive a new incarnation
 //!  ├── DispatcherActor           matches ready work with workers' credits
 //!  ├── InboxActor                takes in what outside writers left
@@ -30,14 +30,14 @@
 //! # Failures
 //!
 //! A partition actor that panics restarts under a new epoch and loads as it does at start-up. If the
-//! committer, the dispatcher or the inbox stops, the node begins a new incarnation. A reconciler, a duty or a keyed
+//! committer, the dispatcher or the inbox stops, the node begins a new incarnation. A reconciler, a duty or a live
 //! actor that panics starts again alone. `supervision/` has the policy.
 //!
 //! A fleet survives a new incarnation and registers with the new dispatcher. It stops with its node. Stopping a fleet
 //! stops nothing else.
 //!
 //! In a [`cluster`] the router carries a command to the node that owns its partition. The application's
-//! [keyed](apps::keyed) actors run on the owner of their key.
+//! [live](apps::live) actors run on the owner of their key.
 
 pub mod apps;
 pub mod cluster;
@@ -68,7 +68,7 @@ pub use shared::hub::{Received, Subscription};
 pub use env::observer as sighting;
 #[doc(hidden)]
 pub use {
-    apps::{fleet, fleet_control, keyed},
+    apps::{fleet, fleet_control, keyed, live},
     env::time,
     node::{identity, lease},
     services::inbox::actor as inbox,

@@ -15,7 +15,6 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
-use views::ViewCounter;
 
 /// Limits the wait for open requests, so that one slow client cannot hold up the shutdown.
 const HTTP_GRACE: Duration = Duration::from_secs(5);
@@ -51,8 +50,7 @@ async fn open_node(config: &Config) -> anyhow::Result<Node> {
 
 /// Starts the actors and the fleet, and serves HTTP until the signal arrives.
 async fn serve(config: &Config, node: &Node, database: Database, stop_signal: impl Future) -> anyhow::Result<()> {
-    let for_actors = database.clone();
-    node.actors().on(views::KIND, move |context| ViewCounter::new(context, for_actors.clone()))?;
+    views::register(node, database.clone())?;
 
     node.worker("shop")
         .slots(16)

@@ -1,14 +1,14 @@
 //! The shop's own HTTP routes. Any copy of the service can serve any request.
 
 use crate::orders::{CHECKOUT, Order};
-use crate::views::{Views, counter};
+use crate::views::{ADD, GET, Views};
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use leasehold::ids::ExecutionId;
-use leasehold::{Client, EngineError, TaskError};
+use leasehold::{Client, EngineError, LiveActor, LiveError, TaskError};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -40,30 +40,41 @@ async fn order_status(State(client): State<Client>, Path(id): Path<ExecutionId>)
 }
 
 async fn add_view(State(client): State<Client>, Path(product): Path<String>) -> Result<StatusCode, ApiError> {
-    counter(&client, &product).tell(Views::Add).await?;
+    client.live(Views::at(product)).tell(ADD, ()).await?;
     Ok(StatusCode::ACCEPTED)
 }
 
 async fn total_views(State(client): State<Client>, Path(product): Path<String>) -> Result<Json<i64>, ApiError> {
-    Ok(Json(counter(&client, &product).ask(Views::Get, WAIT).await?))
+    Ok(Json(client.live(Views::at(product)).ask(GET, ()).timeout(WAIT).await?))
 }
 
-struct ApiError(EngineError);
+/// The code of an error.
+struct ApiError(&'static str);
 
 impl From<EngineError> for ApiError {
     fn from(error: EngineError) -> Self {
-        Self(error)
+        tracing::warn!(%error, "a request failed");
+        Self(error.code())
+    }
+}
+
+impl From<LiveError> for ApiError {
+    fn from(error: LiveError) -> Self {
+        if let LiveError::NotRun(error) | LiveError::Unknown(error) = error {
+            return error.into();
+        }
+        tracing::warn!(%error, "an actor failed");
+        Self("actor_failed")
     }
 }
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let status = match self.0.code() {
+        let status = match self.0 {
             "invalid_input" => StatusCode::BAD_REQUEST,
             "execution_not_found" => StatusCode::NOT_FOUND,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
-        tracing::warn!(error = %self.0, "a request failed");
-        (status, self.0.code()).into_response()
+        (status, self.0).into_response()
     }
 }

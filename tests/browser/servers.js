@@ -18,8 +18,8 @@ export const PATIENCE_MS = Number(process.env.PATIENCE_MS ?? 120_000);
 const START = Date.parse("2026-03-10T13:30:00Z");
 
 /** Starts a program, and returns the first address that it prints and that matches. `spawned` gets its kill. */
-export async function start(t, program, args, { env = {}, address = /http:\/\/[^\s"]+/, spawned } = {}) {
-  const child = spawn(program, args, { env: { PATH: process.env.PATH, ...env } });
+export async function start(t, program, args, { cwd, env = {}, address = /http:\/\/[^\s"]+/, spawned } = {}) {
+  const child = spawn(program, args, { cwd, env: { PATH: process.env.PATH, ...env } });
   const closed = once(child, "close");
   const kill = async () => void (child.kill("SIGKILL"), await closed);
   t.after(kill);

@@ -33,8 +33,9 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let tools = Tools::locate(workspace, programs.clone().unwrap_or_else(|| workspace.target().join("debug")))?;
     let mut steps = Vec::new();
     if programs.is_none() {
-        steps
-            .push(Step::new("build", || execute(&mut workspace.build("debug", "--bin leasehold --example dashboard"))));
+        steps.push(Step::new("build", || {
+            execute(&mut workspace.build("debug", "--bin leasehold --example dashboard --example rooms"))
+        }));
     }
     steps.push(Step::new("install", || tools.install_typescript().and_then(|()| tools.install_node_modules(FOLDER))));
     steps.push(Step::new("install the chat example", || tools.install_python()));

@@ -45,10 +45,12 @@ const STAGES: &[Stage] = &[
     ("full-formats", at_full_size, "--test product opens_whole_in_cluster_mode"),
     ("full-size", at_full_size, "--test access --test dashboard"),
     ("full-file", at_full_size, "--test product cli::files"),
+    ("full-rooms", full_rooms, "--test product stores::rooms -- --nocapture"),
     ("full-tags", at_full_size, "--test rules tags::"),
     ("sim", sim::run, "--seeds 2000 --from SEED"),
     ("sim-users", sim::run, "--users --seeds 2000 --from SEED"),
     ("sim-handlers", sim::run, "--handlers --seeds 2000 --from SEED"),
+    ("sim-live", sim::run, "--live --seeds 2000 --from SEED"),
     ("sim-actors", sim::run, "--actors --seeds 2000 --from SEED"),
     ("sim-capacity", sim::run, "--capacity --seeds 2000 --from SEED"),
     ("sim-limits", sim::run, "--limited 5000 --seeds 200 --from SEED"),
@@ -157,6 +159,12 @@ fn test_outside_workspace(workspace: &Workspace, folder: &str) -> Command {
     test.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver").env("CLIPPY_ARGS", "-Dwarnings");
     test.arg("--target-dir").arg(workspace.target().join("outside"));
     test
+}
+
+/// The test of the chat starts the example, which `cargo test` does not build for one test program.
+fn full_rooms(workspace: &Workspace, args: &[String]) -> Outcome {
+    execute(&mut workspace.build("debug", "--example rooms"))?;
+    at_full_size(workspace, args)
 }
 
 /// Runs four rounds of two minutes and one of ten on three nodes, and one of two minutes on five.

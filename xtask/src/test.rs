@@ -90,7 +90,7 @@ const ALL: [Phase; 3] = [
             "browser",
         ],
         // These use the time in which the fault tests and the SDKs' tests wait.
-        background: &["sources", "build-all", "sim", "sim-handlers", "sim-actors", "sim-capacity"],
+        background: &["sources", "build-all", "sim", "sim-handlers", "sim-actors", "sim-live", "sim-capacity"],
         niceness: 15,
     },
     Phase {
@@ -133,7 +133,7 @@ fn stage(workspace: &Workspace, name: &str) -> Outcome {
         "sim" => run_without_servers("sim --seeds 10"),
         "kill" => run_without_servers("proofs kills --from 0 --rounds 1"),
 
-        "build-programs" => execute(&mut workspace.build("debug", "--bins --example dashboard")),
+        "build-programs" => execute(&mut workspace.build("debug", "--bins --example dashboard --example rooms")),
         "build-all" => execute(&mut workspace.build("debug", ALL_TARGETS)),
         "install" => install(workspace),
         "sources" => ci::check_sources(workspace),
@@ -150,6 +150,7 @@ fn stage(workspace: &Workspace, name: &str) -> Outcome {
         "sim-handlers" => run("sim --handlers --seeds 20"),
         "sim-capacity" => run("sim --capacity --seeds 7"),
         "sim-actors" => run("sim --actors --seeds 20"),
+        "sim-live" => run("sim --live --seeds 20"),
         "further-kills" => run("proofs kills --from 1 --rounds 2"),
         "orders" => run("proofs orders --backend sqlite --orders 48 --kills 3"),
         "restore" => run("proofs failovers --only restore --orders 8 --lag-ms 0 --partitions 16"),

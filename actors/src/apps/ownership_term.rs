@@ -1,34 +1,61 @@
-//! Tracks the time for which this node serves a partition under one epoch.
+//! Tracks the time for which this node is the only owner of a partition.
 //!
-//! Keyed actors and single fleets live inside such an *ownership term*. The partition's actor issues it and ends it.
+//! Live actors and single fleets run inside such an *ownership term*. The partition's actor issues it.
+//!
+//! ```text
+//!            the partition reloads, or the node loses its lease
+//!   holds ─────────────────────────────────────────────────────▶ paused
+//!     │   ◀───────────────────────────────────────────────────── │
+//!     │      this node serves it again, and nobody else has      │ another node has taken it
+//!     └── the partition is handed over ──▶ ended ◀───────────────┘
+//! ```
+//!
+//! A term keeps the epoch with which it began. Every later owner has a higher one, so that epoch stays a valid fence.
 
+use super::flag::Flag;
 use crate::node::lease::NodeLease;
+use crate::shared::meters::lock;
+use leasehold_backend::{Owner, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::ops::Deref;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio::sync::Notify;
 
 /// The interval at which a task looks for an ownership term, or for the return of the node's lease.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The previous owner counts as still forwarding for this long after its last message.
 const FORWARDING_GAP: Duration = Duration::from_secs(1);
 
-/// One partition on this node under one epoch.
+/// One partition on this node, from the time it was taken until another node may have it.
 #[derive(Clone)]
-pub struct OwnershipTerm {
+pub struct OwnershipTerm(Arc<Term>);
+
+/// The state that all clones of an [`OwnershipTerm`] share.
+pub struct Term {
     pub(crate) partition: Partition,
     pub(crate) epoch: u64,
-    pub(crate) ended: CancellationToken,
+    pub(crate) ended: Flag,
     pub(crate) lease: Arc<NodeLease>,
-    pub(crate) departure: Arc<Departure>,
-    lease_losses: u64,
+    pub(crate) departure: Departure,
     pub(crate) predecessors: Arc<Predecessors>,
+    is_paused: AtomicBool,
+    /// The number of leases that the node had lost when it last took the partition.
+    lease_losses: AtomicU64,
 }
 
-/// Tracks where keyed actors of earlier epochs may still run.
+impl Deref for OwnershipTerm {
+    type Target = Term;
+
+    fn deref(&self) -> &Term {
+        &self.0
+    }
+}
+
+/// Tracks where live actors of earlier epochs may still run.
 #[derive(Default)]
 pub(crate) struct Predecessors {
     nodes: Mutex<Option<Vec<NodeId>>>,
@@ -37,25 +64,37 @@ pub(crate) struct Predecessors {
 }
 
 impl OwnershipTerm {
-    /// Returns the other nodes that may still run keyed actors of an earlier epoch. `None` means all of them.
-    pub(crate) fn predecessors(&self) -> MutexGuard<'_, Option<Vec<NodeId>>> {
-        self.predecessors.nodes.lock().unwrap_or_else(PoisonError::into_inner)
+    fn new(partition: Partition, epoch: u64, lease: Arc<NodeLease>, predecessors: Arc<Predecessors>) -> Self {
+        Self(Arc::new(Term {
+            partition,
+            epoch,
+            ended: Flag::default(),
+            lease_losses: lease.losses().into(),
+            lease,
+            departure: Departure::default(),
+            predecessors,
+            is_paused: AtomicBool::new(false),
+        }))
     }
 
-    /// Returns true if the node still has the lease under which this ownership term began.
-    /// A node that has rejoined does not.
+    /// Returns the other nodes that may still run live actors of an earlier epoch. `None` means all of them.
+    pub(crate) fn predecessors(&self) -> MutexGuard<'_, Option<Vec<NodeId>>> {
+        lock(&self.predecessors.nodes)
+    }
+
+    /// Returns true if the node still has the lease under which it last took the partition.
     pub(crate) fn has_kept_lease(&self) -> bool {
-        self.lease.holds() && self.lease.losses() == self.lease_losses
+        self.lease.holds() && self.lease.losses() == self.lease_losses.load(Ordering::Acquire)
     }
 
     /// Continues an ended ownership term for one key, whose next actor cannot start yet. The caller must end it.
     pub(crate) fn extended(&self) -> Self {
-        Self { ended: CancellationToken::new(), departure: Arc::default(), ..self.clone() }
+        Self::new(self.partition, self.epoch, self.lease.clone(), self.predecessors.clone())
     }
 
     /// Returns true if no other node can own the partition now.
     pub(crate) fn holds(&self) -> bool {
-        !self.ended.is_cancelled() && self.lease.holds()
+        !self.ended.is_set() && !self.is_paused.load(Ordering::Acquire) && self.has_kept_lease()
     }
 }
 
@@ -73,7 +112,7 @@ pub(crate) struct DepartureTimes {
 
 impl Departure {
     pub fn times(&self) -> MutexGuard<'_, DepartureTimes> {
-        self.times.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.times)
     }
 
     /// Keeps the partition here for a moment. The previous owner has checked only that this node can read its messages.
@@ -82,36 +121,100 @@ impl Departure {
     }
 }
 
-/// An ownership term that ends when this is dropped, also in a panic.
+/// A partition actor's hold on an ownership term. Dropping it pauses the term, also in a panic.
 pub(crate) struct Issued {
     pub term: OwnershipTerm,
-    _ends: DropGuard,
+    terms: Arc<OwnershipTerms>,
+    number: u64,
 }
 
-impl Issued {
-    pub fn new(partition: Partition, epoch: u64, lease: Arc<NodeLease>) -> Self {
-        let ended = CancellationToken::new();
-        Self {
-            term: OwnershipTerm {
-                partition,
-                epoch,
-                ended: ended.clone(),
-                lease_losses: lease.losses(),
-                lease,
-                departure: Arc::default(),
-                predecessors: Arc::default(),
-            },
-            _ends: ended.drop_guard(),
+impl Drop for Issued {
+    fn drop(&mut self) {
+        let entries = lock(&self.terms.entries);
+        // The partition's next actor may have resumed the term already.
+        let is_last = |entry: &Entry| Arc::ptr_eq(&entry.term.0, &self.term.0) && entry.issues == self.number;
+        if entries.get(&self.term.partition).is_some_and(is_last) {
+            self.term.is_paused.store(true, Ordering::Release);
+            self.terms.paused.notify_one();
         }
     }
 }
 
-/// The last ownership term of each partition for which one was requested.
+struct Entry {
+    term: OwnershipTerm,
+    /// The id under which this node last took the partition.
+    holder: NodeId,
+    /// The number of times that the term was issued or resumed.
+    issues: u64,
+}
+
+/// The ownership terms of a node that have not ended.
 #[derive(Default)]
-pub(crate) struct OwnershipTerms(Mutex<BTreeMap<Partition, OwnershipTerm>>);
+pub(crate) struct OwnershipTerms {
+    entries: Mutex<BTreeMap<Partition, Entry>>,
+    /// Is notified when a term is paused.
+    pub paused: Notify,
+    /// Is set when the node ends, which drops its live actors without their stop hooks.
+    pub node_ended: Flag,
+}
 
 impl OwnershipTerms {
-    pub fn lock(&self) -> MutexGuard<'_, BTreeMap<Partition, OwnershipTerm>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Returns the term of a partition if it holds.
+    pub fn holding(&self, partition: Partition) -> Option<OwnershipTerm> {
+        lock(&self.entries).get(&partition).map(|entry| entry.term.clone()).filter(OwnershipTerm::holds)
+    }
+
+    /// Returns the partitions whose term is paused.
+    pub fn paused_partitions(&self) -> Vec<Partition> {
+        let is_paused = |entry: &&Entry| entry.term.is_paused.load(Ordering::Acquire);
+        lock(&self.entries).values().filter(is_paused).map(|entry| entry.term.partition).collect()
+    }
+
+    /// Resumes the partition's term, or else begins one.
+    pub fn issue(self: &Arc<Self>, owner: Owner, lease: &Arc<NodeLease>) -> Option<Issued> {
+        lock(&self.entries).entry(owner.partition).or_insert_with(|| {
+            let term = OwnershipTerm::new(owner.partition, owner.epoch, lease.clone(), Arc::default());
+            Entry { term, holder: owner.node, issues: 0 }
+        });
+        self.resume(owner.partition, owner.node)
+    }
+
+    /// Resumes the partition's term, if it has one that was last taken under this id.
+    pub fn resume(self: &Arc<Self>, partition: Partition, node: NodeId) -> Option<Issued> {
+        let mut entries = lock(&self.entries);
+        let entry = entries.get_mut(&partition).filter(|entry| entry.holder == node)?;
+        entry.issues += 1;
+        entry.term.is_paused.store(false, Ordering::Release);
+        Some(Issued { term: entry.term.clone(), terms: self.clone(), number: entry.issues })
+    }
+
+    /// Keeps the term of a partition that was just taken only if no other node has owned it meanwhile.
+    pub fn note_taken(&self, taken: &Taken, node: NodeId) {
+        self.end_if(taken.partition, |entry| {
+            if taken.previous_owner != Some(entry.holder) {
+                return true;
+            }
+            entry.holder = node;
+            entry.term.lease_losses.store(entry.term.lease.losses(), Ordering::Release);
+            false
+        });
+    }
+
+    /// Ends the term of a partition if the store names a later owner than this node.
+    pub fn note_other_owner(&self, owner: Owner) {
+        self.end_if(owner.partition, |entry| owner.node != entry.holder && owner.epoch > entry.term.epoch);
+    }
+
+    pub fn end(&self, partition: Partition) {
+        self.end_if(partition, |_| true);
+    }
+
+    fn end_if(&self, partition: Partition, is_over: impl FnOnce(&mut Entry) -> bool) {
+        let mut entries = lock(&self.entries);
+        if entries.get_mut(&partition).is_some_and(is_over)
+            && let Some(entry) = entries.remove(&partition)
+        {
+            entry.term.ended.set();
+        }
     }
 }

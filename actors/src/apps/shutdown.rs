@@ -1,6 +1,6 @@
-//! Drains a node's fleets and keyed actors, and shuts the node down gracefully.
+//! Drains a node's fleets and live actors, and shuts the node down gracefully.
 
-use super::keyed::{self, Shutdown};
+use super::live::{self, Shutdown};
 use crate::engine::EngineHandle;
 use futures::future::{join, join_all};
 use leasehold_contract::{EngineResult, Maintenance};
@@ -30,21 +30,21 @@ pub struct ShutdownReport {
     pub given_back: u64,
     /// Handlers that block their thread. Their tasks run again after their leases expire.
     pub stuck: u32,
-    /// Messages that keyed actors had accepted, and that were neither finished nor forwarded.
+    /// Messages that live actors had accepted, and that were neither finished nor forwarded.
     pub dropped_messages: u64,
-    /// Keyed actors whose stop hook failed or did not finish.
+    /// Live actors whose stop hook failed or did not finish.
     pub failed_stop_hooks: u64,
 }
 
 impl EngineHandle {
-    /// Implements `Node::drain`. Keyed actors stay alive, because a program may still ask them to save their state.
+    /// Implements `Node::drain`. Live actors stay alive, because a program may still ask them to save their state.
     #[doc(hidden)]
     pub async fn drain_node(&self, grace: Duration) -> EngineResult<DrainReport> {
         let grace = grace.min(GRACE_MAX);
         let deadline = self.env.clock.monotonic() + grace;
 
         let report = self.drain_fleets(grace).await;
-        keyed::finish_messages(self, deadline.saturating_sub(self.env.clock.monotonic())).await;
+        live::finish_messages(self, deadline.saturating_sub(self.env.clock.monotonic())).await;
         self.shutdown_prepare(grace).await?;
         Ok(report)
     }
@@ -62,7 +62,7 @@ impl EngineHandle {
         let actors = Shutdown::begin(self);
         let leave = async {
             // Finishing is safer than forwarding: the next owner may run another version, or be stopping too.
-            keyed::finish_messages(self, grace / 4).await;
+            live::finish_messages(self, grace / 4).await;
             if let Err(error) = self.leave_cluster(time_left()).await {
                 tracing::warn!(
                     %error,
@@ -79,7 +79,7 @@ impl EngineHandle {
             tracing::warn!(
                 dropped = losses.messages,
                 ?grace,
-                "messages to keyed actors were dropped during the shutdown; allow a longer grace period"
+                "messages to live actors were dropped during the shutdown; allow a longer grace period"
             );
         }
         if losses.stop_hooks > 0 {

@@ -5,10 +5,12 @@ use super::caused::{self, CAUSED_ROUTE};
 use super::member::Member;
 use super::peer::transport_error;
 use super::protocol::{
-    AwaitActors, COMMANDS_ROUTE, Call, CheckMessage, Claim, ClaimedBefore, Ended, FollowLog, Go, LeaseExpiry, Listen,
-    Offer, OpenFeed, OrderFleets, Ping, PingData, ReadHeads, Reload, Report, Request, ToActor, Want, Watch,
+    AwaitActors, COMMANDS_ROUTE, Call, CheckMessage, Claim, ClaimedBefore, Ended, FollowLog, Go, LeaseExpiry, ListHung,
+    Listen, Offer, OpenFeed, OrderFleets, Ping, PingData, ReadHeads, Reload, Report, Request, Subscribe, ToActor, Want,
+    Watch,
 };
 use super::{moves, peer_status, relay, remote_claims};
+use crate::apps::live;
 use crate::engine::remote_answers;
 use crate::write::messages::PartitionMsg;
 use bytes::Bytes;
@@ -28,7 +30,7 @@ pub(super) fn handler(member: Arc<Member>) -> Handler {
             return answer(member.clone(), from, route, &body).unwrap_or_else(failure);
         }
 
-        let has_many = [Listen::ROUTE, FollowLog::ROUTE, OpenFeed::ROUTE].contains(&route);
+        let has_many = [Listen::ROUTE, FollowLog::ROUTE, OpenFeed::ROUTE, Subscribe::ROUTE].contains(&route);
         let answers = answer_unknown(member.clone(), from, route.to_owned(), body).flatten_stream().boxed();
         if has_many {
             let item =
@@ -150,13 +152,13 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
         FollowLog::ROUTE => many(body, |FollowLog {}| relay::stream_entries(member)),
         Call::ROUTE => one(body, |call: Call| remote_answers::answer(engine.clone(), call)),
         OpenFeed::ROUTE => many(body, |open: OpenFeed| remote_answers::feed(engine.clone(), open).try_flatten_stream()),
-        ToActor::ROUTE => one(body, |request: ToActor| crate::apps::keyed::answer(engine.clone(), request)),
-        CheckMessage::ROUTE => {
-            one(body, |request: CheckMessage| crate::apps::keyed::check_message(engine.clone(), request))
+        ToActor::ROUTE => one(body, |request: ToActor| live::answer(engine.clone(), request)),
+        CheckMessage::ROUTE => one(body, |request: CheckMessage| live::check_message(engine.clone(), request)),
+        AwaitActors::ROUTE => {
+            one(body, |request: AwaitActors| async move { Ok(live::await_actors(&member.engine, &request).await) })
         }
-        AwaitActors::ROUTE => one(body, |request: AwaitActors| async move {
-            Ok(crate::apps::keyed::await_actors(&member.engine, &request).await)
-        }),
+        Subscribe::ROUTE => many(body, |request: Subscribe| live::stream_topic(engine.clone(), request)),
+        ListHung::ROUTE => one(body, |ListHung {}| ready(Ok(live::hung_actors(engine)))),
         OrderFleets::ROUTE => {
             one(
                 body,

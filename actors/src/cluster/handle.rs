@@ -80,7 +80,7 @@ impl EngineHandle {
     pub async fn leave_cluster(&self, grace: Duration) -> EngineResult<()> {
         let Some(cluster) = &self.env.cluster else { return Ok(()) };
 
-        crate::apps::keyed::begin_leaving(self, grace);
+        crate::apps::live::begin_leaving(self, grace);
         cluster.is_leaving.store(true, Ordering::Release);
         // Wake the status streams, which tell the peers that this node is leaving.
         cluster.status_changed.note();

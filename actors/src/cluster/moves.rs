@@ -18,7 +18,7 @@ use super::peer::Peer;
 use super::placement::{NodeRole, PlannedMove};
 use super::protocol::{Go, Offer, PartitionEpoch};
 use super::timeouts::{StoreTimeout, move_size};
-use crate::apps::keyed;
+use crate::apps::live;
 #[cfg(any(test, feature = "chaos"))]
 use crate::env::observer::{MoveStep, Observation};
 use crate::supervision::Role;
@@ -48,7 +48,7 @@ const ARRIVING_MOVES: usize = 2;
 /// The first backoff before a receiver gets another offer after an unsuccessful move. It doubles each time.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
-/// The maximum backoff after keyed actors have postponed a move, which is not the receiver's fault.
+/// The maximum backoff after live actors have postponed a move, which is not the receiver's fault.
 const POSTPONED_BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// Runs this node's outgoing moves, one at a time.
@@ -173,7 +173,7 @@ async fn give(
     member.env().sight_move(MoveStep::Accepted, [member.incarnation.node, peer.node], accepted.iter().copied());
 
     let release_when_ready = |partition| async move {
-        if keyed::postpones_move(&member.engine, partition, planned_move.is_needed) {
+        if live::postpones_move(&member.engine, partition, planned_move.is_needed) {
             is_postponed.store(true, Ordering::Relaxed);
             return None;
         }

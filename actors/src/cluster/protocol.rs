@@ -27,6 +27,15 @@ pub(super) const COMMANDS_ROUTE: &str = "commands";
 /// The route at which a node answers an empty map with an encoded `Result` of its [`super::ClusterReport`].
 pub const REPORT_ROUTE: &str = "report";
 
+/// A live actor whose call has run for too long.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct HungActor {
+    pub kind: String,
+    pub key: String,
+    pub method: String,
+    pub running_ms: u64,
+}
+
 /// Declares each request as `Connection Name(route) { fields } -> Response;`.
 macro_rules! requests {
     ($($(#[$doc:meta])* $channel:ident $name:ident($route:expr) {
@@ -90,7 +99,7 @@ requests! {
     Data Call("call") { name: String, arguments: Bytes } -> Bytes;
     /// The same for an operation that waits, or yields items over time.
     Data OpenFeed("feed") { name: String, arguments: Bytes } -> Bytes;
-    /// Delivers a message to a keyed actor. The answer to an ask holds the reply.
+    /// Delivers a message to a live actor. The answer to an ask holds the reply.
     ///
     /// `forwarded_from` is the epoch that first accepted a tell.
     Data ToActor("actor") {
@@ -101,7 +110,7 @@ requests! {
         #[serde(skip_serializing_if = "Option::is_none")]
         forwarded_from: Option<u64>
     } -> Option<Bytes>;
-    /// Waits until the receiver's keyed actors between two epochs have forwarded their messages, or have stopped.
+    /// Waits until the receiver's live actors between two epochs have forwarded their messages, or have stopped.
     ///
     /// `actor` selects one kind and key. The response is true while any earlier actor of the partition is left.
     Data AwaitActors("await-actors") {
@@ -111,8 +120,12 @@ requests! {
         actor: Option<(String, String)>,
         until_stopped: bool
     } -> bool;
-    /// Asks the owner of a partition whether it has a kind of keyed actors, and can decode a message for it.
+    /// Asks the owner of a partition whether it has a kind of live actors, and can decode a message for it.
     Data CheckMessage("check-message") { partition: Partition, kind: String, message: Bytes } -> bool;
+    /// Streams the items of a live actor's topic, where `None` is a gap. The first response confirms the subscription.
+    Data Subscribe("subscribe") { kind: String, key: String, topic: String } -> Vec<Option<Bytes>>;
+    /// Lists the receiver's live actors whose call has run for too long.
+    Control ListHung("hung-actors") {} -> Vec<HungActor>;
     /// Lists or changes the receiver's fleets of one name, or all.
     Control OrderFleets("fleets") { worker_id: Option<WorkerId>, order: FleetOrder } -> Vec<FleetView>;
     /// Reads the receiver's view of the cluster.

@@ -19,8 +19,7 @@ pub struct Node {
     pub(crate) lease: Option<Arc<NodeLease>>,
     pub(crate) events: Option<EventHub>,
     pub(crate) fleets: Arc<Fleets>,
-    pub(crate) kinds: Arc<crate::apps::keyed::Kinds>,
-    pub(crate) terms: Arc<crate::apps::ownership_term::OwnershipTerms>,
+    pub(crate) kinds: Arc<crate::apps::live::Kinds>,
     /// Cancelled when the node ends.
     pub(crate) stopped: CancellationToken,
 }

@@ -62,6 +62,7 @@ impl EngineHandle {
         let engine = Self::new(env, router, node);
         let duties = NodeMsg::Supervise(super::duties::of(&engine));
         actor.cast(duties).map_err(|_| StoreError::busy("the node has stopped"))?;
+        engine.end_lost_terms();
         crate::cluster::first_round(&engine).await;
         Ok(engine)
     }
@@ -71,6 +72,7 @@ impl EngineHandle {
     pub async fn shutdown(&self) {
         self.node.kinds.warn_of_pending();
         self.node.stopped.cancel();
+        self.env.terms.node_ended.set();
         self.node.kinds.clear();
         if let Some(actor) = &self.node.actor {
             let (port, done) = oneshot::channel();
@@ -86,6 +88,7 @@ impl EngineHandle {
     /// the store is left as it is. For tests of recovery.
     pub async fn crash(&self) {
         self.node.stopped.cancel();
+        self.env.terms.node_ended.set();
         self.node.kinds.clear();
         if let Some(actor) = &self.node.actor {
             actor.kill();

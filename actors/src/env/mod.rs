@@ -234,6 +234,8 @@ pub struct Env {
     pub(crate) stalls: stalls::Stalls,
     /// The ids under which this engine has owned partitions. Its fleets outlast each of them.
     pub(crate) incarnations: dashmap::DashSet<NodeId>,
+    /// The times for which this node is the only owner of its partitions.
+    pub(crate) terms: Arc<crate::apps::ownership_term::OwnershipTerms>,
     /// The commits that the store has acknowledged.
     pub(crate) commit_history: CommitHistory,
     /// Finds those that it has lost since.
@@ -303,6 +305,7 @@ impl Env {
             fired_timers: Arc::default(),
             stalls: stalls::Stalls::default(),
             incarnations: dashmap::DashSet::new(),
+            terms: Arc::default(),
             commit_history: CommitHistory::new(&options.partitions),
             loss_check: lost_commits::LossCheck::default(),
             lag_reported_at: tokio::sync::Mutex::default(),

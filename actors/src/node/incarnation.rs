@@ -148,6 +148,7 @@ impl Incarnation {
         taken: Taken,
     ) -> Result<(), SpawnErr> {
         let partition = taken.partition;
+        args.env.terms.note_taken(&taken, self.node);
         if args.routes.get(partition).is_some() {
             // Taken twice by overlapping attempts: the actor that runs finds
             // its epoch refused, ends, and the partition is taken once more.

@@ -198,6 +198,13 @@ impl Actor for NodeActor {
     }
 }
 
+impl Drop for NodeState {
+    /// An actor that panics or is killed skips `post_stop`.
+    fn drop(&mut self) {
+        self.args.env.terms.node_ended.set();
+    }
+}
+
 impl NodeState {
     async fn handle(&mut self, myself: &ActorRef<NodeMsg>, message: NodeMsg) {
         match message {

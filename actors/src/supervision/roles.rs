@@ -12,7 +12,7 @@
 //! `partition/worker/attempt`: Represents an execution that a worker has claimed. A restart here means that a lease
 //! expired. It does not cause a finding.
 //!
-//! `partition/worker/keyed_actor`: One of your keyed actors. After a failure, the next message starts a new instance.
+//! `partition/worker/keyed_actor`: One of your live actors. After a failure, the next message starts a new instance.
 //!
 //! `duty/…`: A background loop, such as retention. After a failure, only this component restarts.
 //!

@@ -84,8 +84,19 @@ impl Scope {
         Task::new(self.start(role, Some(self.0.tree.enter(role, 1)), CancellationToken::new(), work.boxed()))
     }
 
-    /// Like [`Self::spawn`], but does not count the task in the tree, where its child actor is already counted.
-    pub(super) fn spawn_job(&self, role: Role, work: BoxFuture<'static, ()>) {
+    /// Spawns a task on the application's runtime, and records a panic. The work must end by itself with the node.
+    ///
+    /// A node can have millions of these, so they share no cancellation token.
+    pub fn spawn_application(&self, work: BoxFuture<'static, ()>) {
+        let _entered = self.0.background.application().map(Handle::enter);
+        let scope = self.clone();
+        tokio::spawn(AssertUnwindSafe(work).catch_unwind().map(move |ended| {
+            drop(ended.map_err(|panic| scope.record(Role::KeyedActor, &*panic)));
+        }));
+    }
+
+    /// Like [`Self::spawn`], but does not count the task in the tree, where its actor is already counted.
+    pub fn spawn_job(&self, role: Role, work: BoxFuture<'static, ()>) {
         self.start(role, None, self.0.ended.clone(), work);
     }
 
@@ -99,7 +110,6 @@ impl Scope {
         let runtime = match role {
             // The caller has already entered the heartbeat runtime.
             Role::Heartbeat => None,
-            Role::KeyedActor => self.0.background.application(),
             _ => self.0.background.elsewhere(),
         };
         let _entered = runtime.map(Handle::enter);

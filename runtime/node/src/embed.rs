@@ -1,4 +1,4 @@
-//! A node inside your program, with its options, its dashboard and the inboxes for transactional submits.
+//! A node inside your program, with its options, the details of its live actors, its dashboard and the inboxes for transactional submits.
 
 #[cfg(feature = "dashboard")]
 pub mod dashboard;
@@ -11,7 +11,10 @@ pub use leasehold_memory::MemoryStore;
 pub use leasehold_postgres::inbox as postgres_inbox;
 #[cfg(feature = "redis")]
 pub use leasehold_redis::Durability;
-pub use leasehold_sdk::{ActorOptions, Actors, Received, Subscription};
+#[doc(hidden)]
+pub use leasehold_sdk::Actors;
+pub use leasehold_sdk::live::{Gap, LiveActorBuilder, LiveAsk, LiveMethodFn, LiveValue, Subscriber};
+pub use leasehold_sdk::{ActorOptions, Received, Subscription};
 #[cfg(feature = "sqlite")]
 pub use leasehold_sqlite::{Synchronous, inbox as sqlite_inbox};
 
@@ -393,7 +396,13 @@ impl Node {
         WorkerRuntime::builder(self.engine.clone()).worker_id(name)
     }
 
-    /// Returns the registry of this node's keyed actors.
+    /// Begins to register a [`LiveActor`](crate::LiveActor). Add its methods, and then call `start`.
+    pub fn live_actor<A: crate::LiveActor>(&self) -> LiveActorBuilder<A> {
+        LiveActorBuilder::new(self.engine.clone())
+    }
+
+    /// Returns the registry of the deprecated `KeyedActor`s.
+    #[doc(hidden)]
     pub fn actors(&self) -> leasehold_sdk::Actors {
         leasehold_sdk::Actors::new(self.engine.clone())
     }
@@ -452,7 +461,7 @@ impl Node {
     /// Shuts the node down without losing accepted work. Call it once, at the end of your program.
     ///
     /// The node drains its fleets, hands its partitions to the rest of the cluster, finishes or forwards the messages
-    /// of its keyed actors, runs their stop hooks, and closes the store.
+    /// of its live actors, runs their stop hooks, and closes the store.
     ///
     /// Fleets stop claiming tasks, and their running handlers get the `grace` period to finish. Meanwhile, actors work
     /// through their mailboxes. When the mailboxes are empty, or after a quarter of `grace`, the node leaves the
@@ -478,9 +487,9 @@ impl Node {
     }
 
     /// Drains all workers, as [`Worker::drain`](leasehold_sdk::Worker::drain) does, and waits for the messages of
-    /// keyed actors. It then rejects new work and waits for calls in progress. Each of the two phases has `grace`.
+    /// live actors. It then rejects new work and waits for calls in progress. Each of the two phases has `grace`.
     ///
-    /// It neither stops keyed actors nor leaves the cluster. Most programs want [`Self::shutdown_gracefully`].
+    /// It neither stops live actors nor leaves the cluster. Most programs want [`Self::shutdown_gracefully`].
     ///
     /// # Errors
     ///
@@ -489,7 +498,7 @@ impl Node {
         self.engine.drain_node(grace).await
     }
 
-    /// Stops the node immediately and closes its store. Running tasks run again later, but keyed actors lose their
+    /// Stops the node immediately and closes its store. Running tasks run again later, but live actors lose their
     /// queued messages, and their stop hooks do not run. Most programs want [`Self::shutdown_gracefully`].
     pub async fn shutdown(&self) {
         self.engine.shutdown().await;

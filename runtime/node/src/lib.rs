@@ -50,40 +50,40 @@
 //!
 //! # Actor messaging
 //!
-//! A [`KeyedActor`] keeps the state of one key in memory, and handles one message at a time. Its first message starts
-//! it, and its start and stop hooks can load and save the state. If the state and the messages must survive a crash,
-//! use a [`DurableActor`] instead.
+//! A [`LiveActor`] keeps the state of one key in memory, and runs one method at a time. Its first message starts it. It
+//! can have timers, read streams, and publish to subscribers on any node. If the state and the messages must survive a
+//! crash, use a [`DurableActor`] instead, which has the same [`Method`], `ask` and `tell`.
 //!
 //! ```
-//! use leasehold::{ActorMessage, KeyedActor};
-//! use std::time::Duration;
+//! use leasehold::{HookError, Live, LiveActor, LiveContext, Method};
 //!
-//! #[derive(serde::Serialize, serde::Deserialize)]
-//! struct Add(u64);
-//!
-//! impl ActorMessage for Add {
-//!     type Reply = u64;
+//! struct Counter {
+//!     total: u64,
 //! }
 //!
-//! struct Counter(u64);
+//! const ADD: Method<Counter, u64, u64> = Method::new("add");
 //!
-//! impl KeyedActor for Counter {
-//!     type Message = Add;
+//! impl LiveActor for Counter {
+//!     const NAME: &str = "views";
 //!
-//!     async fn handle(&mut self, Add(amount): Add) -> u64 {
-//!         self.0 += amount;
-//!         self.0
+//!     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> {
+//!         Ok(Counter { total: 0 })
 //!     }
+//! }
+//!
+//! async fn add(me: &mut Live<Counter>, amount: u64) -> anyhow::Result<u64> {
+//!     me.total += amount;
+//!     Ok(me.total)
 //! }
 //!
 //! # #[tokio::main]
 //! # async fn main() -> anyhow::Result<()> {
 //! # let node = leasehold::Node::builder().memory().open().await?;
-//! node.actors().on("views", |_context| Counter(0))?;
+//! node.live_actor::<Counter>().method(ADD, add).start()?;
 //!
-//! let views = node.client().actor::<Add>("views", "home-page");
-//! views.tell(Add(1)).await?;
-//! assert_eq!(views.ask(Add(2), Duration::from_secs(30)).await?, 3);
+//! let views = node.client().live(Counter::at("home-page"));
+//! views.tell(ADD, 1).await?;
+//! assert_eq!(views.ask(ADD, 2).await?, 3);
 //! # Ok(())
 //! # }
 //! ```
@@ -124,7 +124,7 @@
 //! | Use a separate server instead of an embedded node | [`RemoteClient`], [`RemoteWorker`] |
 //! | Test a workflow without waiting for its sleeps | [`testing`] |
 //!
-//! The repository has a complete axum service in `examples/service`.
+//! The repository has a complete axum service in `examples/service`, and a chat on live actors in `examples/rooms`.
 //!
 //! # Cargo features
 //!
@@ -133,6 +133,7 @@
 //! | Feature | Default | Adds |
 //! |---|---|---|
 //! | `anyhow` | no | `anyhow::Result` in handlers, steps and actor methods. The examples use it |
+//! | `eyre` | no | The same for `eyre::Result` |
 //! | `sqlite`, `postgres` | yes | That store, and [`Steps::transact`] for that database with sqlx 0.9 |
 //! | `redis` | yes | The Valkey or Redis store |
 //! | `memory` | yes | An in-memory store, and [`testing`] |
@@ -144,7 +145,7 @@
 //!
 //! # Threads and logging
 //!
-//! Handlers and keyed actors run on your tokio runtime, and the engine on [its own threads](NodeBuilder::open). A node
+//! Handlers and live actors run on your tokio runtime, and the engine on [its own threads](NodeBuilder::open). A node
 //! logs through `tracing`. It installs no subscriber, panic hook or signal handler, and registers no global name, so
 //! you can run several nodes in one process.
 
@@ -181,8 +182,8 @@ pub use leasehold_postgres::PostgresOptions;
 pub use leasehold_redis::RedisOptions;
 #[cfg(feature = "anyhow")]
 pub use leasehold_sdk::ErrorContext;
-pub use leasehold_sdk::{ActorAddress, ActorContext, ActorMessage, HookError, KeyedActor};
-pub use leasehold_sdk::{ActorHandle, Address, AskError, DurableActor, Me, Method, Remind};
+pub use leasehold_sdk::live::{Later, Live, LiveActor, LiveContext, LiveError, LiveHandle, Topic};
+pub use leasehold_sdk::{ActorHandle, Address, AskError, DurableActor, HookError, Me, Method, Remind};
 pub use leasehold_sdk::{Cancel, Data, Frames, HandlerError, Spend, TaskInfo, Worker, WorkerBuilder};
 pub use leasehold_sdk::{Child, Issued, OnBug, Step, StepDefaults, StepFailed, Steps, TimeoutBehavior, Wait};
 pub use leasehold_sdk::{Client, EngineError, Failure, Flow, Schedule, Submission, TaskDef, TaskError, TaskHandle};

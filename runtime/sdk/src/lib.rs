@@ -37,7 +37,7 @@
 //!
 //! | Feature | Adds |
 //! |---|---|
-//! | `engine` (default) | `Client`, workers and keyed actors of an embedded engine. Turn it off if you use a server |
+//! | `engine` (default) | `Client`, workers and live actors of an embedded engine. Turn it off if you use a server |
 //! | `remote` | `RemoteClient` and `RemoteWorker`, which reach a server over HTTP |
 //! | `anyhow` | `anyhow::Result` in handlers, steps and actor methods. The examples use it |
 //! | `eyre` | The same for `eyre::Result` |
@@ -52,6 +52,8 @@ pub mod durable;
 mod fair;
 mod hook;
 mod json;
+#[cfg(feature = "engine")]
+pub mod live;
 mod once;
 mod queueing;
 #[cfg(feature = "remote")]
@@ -101,9 +103,11 @@ pub use leasehold_actors::fleet::HandlerContext;
 #[cfg(feature = "engine")]
 pub use leasehold_actors::fleet_control::{FleetControl, FleetReport, FleetState, FleetView, SilentNode};
 #[cfg(feature = "engine")]
-pub use leasehold_actors::keyed::{
-    ActorAddress, ActorContext, ActorMessage, ActorOptions, Actors, HookError, KeyedActor,
-};
+#[doc(hidden)]
+#[expect(deprecated, reason = "released programs import it")]
+pub use leasehold_actors::keyed::{ActorAddress, ActorContext, ActorMessage, Actors, KeyedActor};
+#[cfg(feature = "engine")]
+pub use leasehold_actors::live::{ActorOptions, HookError};
 pub use leasehold_contract as contract;
 pub use leasehold_contract::{CatchUp, Overlap, ScheduleOutcome, ScheduledExecution, ScheduledFlow, ScheduledMember};
 pub use leasehold_contract::{

@@ -1,8 +1,9 @@
-//! `sim --seeds N [--from S] [--cluster | --alone] [--users | --handlers | --actors | --capacity] [--trace]`: simulates.
+//! `sim --seeds N [--from S] [--cluster | --alone] [--users | --handlers | --actors | --live | --capacity] [--trace]`.
 //!
 //! One seed in two has several nodes. `--cluster` gives every seed several, and `--alone` one.
 //! `--users` plays only the act that is judged as users would judge it, `--handlers` only the act of
-//! steps, schedules and keys, and `--actors` only that of durable actors. `--capacity` plays slow stores and outages.
+//! steps, schedules and keys, and `--actors` only that of durable actors. `--live` plays live actors, and
+//! `--capacity` slow stores and outages.
 //!
 //! Prints commands by operation and faults by kind, fails on a violation and
 //! on a kind of fault that never occurred, and prints the command that
@@ -110,8 +111,8 @@ fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().collect();
     let Some(seeds) = argument(&args, "--seeds") else {
         println!(
-            "usage: sim --seeds N [--from S] [--cluster | --alone] [--users | --handlers | --actors | --capacity] \
-             [--trace] [--limited EXECUTIONS | --totals KEYS]"
+            "usage: sim --seeds N [--from S] [--cluster | --alone] [--users | --handlers | --actors | --live | \
+             --capacity] [--trace] [--limited EXECUTIONS | --totals KEYS]"
         );
         return ExitCode::from(2);
     };
@@ -137,6 +138,7 @@ fn main() -> ExitCode {
         (true, _) => (" --users", sim::run_users, USER_CASES, SEEDS_FOR_USERS),
         (_, true) => (" --handlers", sim::run_handlers, HANDLER_CASES, SEEDS_FOR_HANDLERS),
         _ if has("--actors") => (" --actors", sim::run_actors, ACTOR_CASES, SEEDS_FOR_HANDLERS),
+        _ if has("--live") => (" --live", sim::run_live, sim::LIVE_CASES, SEEDS_FOR_HANDLERS),
         _ if has("--capacity") => (" --capacity", sim::run_capacity, sim::CAPACITY_CASES, SEEDS_FOR_HANDLERS),
         _ => ("", sim::run, USER_CASES, SEEDS_FOR_USERS),
     };

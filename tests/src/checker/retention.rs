@@ -43,6 +43,11 @@ fn may_have_settled_late(execution: &Execution) -> bool {
     matches!(execution.vector().terminal_outcome(), TerminalOutcome::Cancelled | TerminalOutcome::Expired)
 }
 
+/// Returns true for a marker that a sweep has left, ten seconds before it is due, for an earlier execution of this id.
+fn is_older(marker: &CleanupMarker, execution: &Execution) -> bool {
+    marker.due_at.minus(10_000) < execution.spec.created_at
+}
+
 /// Returns true if the next fact about an id can only be the first of an execution, so that the id was used again.
 fn begins_anew(id: ExecutionId, later: &[LoggedEvent]) -> bool {
     let mut facts = later.iter().filter(|logged| logged.event.execution_id == id).flat_map(|one| &one.event.facts);
@@ -106,7 +111,9 @@ pub async fn check(backend: &dyn Backend, contents: &mut Contents, assumptions: 
                     }) || stored(id.uuid()).and_then(|owner| CleanupMarker::derived(&owner)).as_ref()
                         == Some(reminder);
                     // Any other must go. It is a step of a removal if its execution is gone, or had yet to settle.
-                    let is_step = owner.is_none_or(|owner| may_have_settled_late(&owner.execution));
+                    let is_step = owner.is_none_or(|owner| {
+                        may_have_settled_late(&owner.execution) || is_older(reminder, &owner.execution)
+                    });
                     report.half_removed += usize::from(!belongs && is_step);
                     belongs
                 }

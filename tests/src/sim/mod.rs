@@ -14,7 +14,7 @@
 //! In one seed of four, the act of [`users`] judges holders, holds, budgets and priorities by their answers.
 //! In one seed of five, the act of [`totals`] judges a limit over all keys of a quota.
 //! The act of [`handlers`] runs apart, and judges steps, schedules and keys. So does that of durable actors.
-//! The act of [`capacity`] runs apart too, on a store whose calls take time.
+//! The act of [`capacity`] runs apart too, on a store whose calls take time. So does that of [`live`] actors.
 //!
 //! One seed in two plays the program on a [`cluster`], after an act with fleets that has exact accounts.
 
@@ -27,6 +27,7 @@ mod handlers;
 mod judge;
 pub(crate) mod kept;
 pub mod limits;
+mod live;
 mod oracle;
 mod program;
 mod retention;
@@ -43,6 +44,7 @@ use cluster::Invariant;
 pub use handlers::HANDLER_CASES;
 pub use handlers::actors::ACTOR_CASES;
 pub use judge::Judged;
+pub use live::{LIVE_CASES, run_live};
 use oracle::Oracle;
 use program::Program;
 use std::collections::BTreeMap;

@@ -29,6 +29,13 @@ const KEPT: &[(&str, &str)] = &[
     // The same line gives the type its stored form.
     ("runtime/core/src/record/kinds.rs", "runtime/core/src/codec.rs"),
     ("runtime/core/src/record/kinds.rs", "runtime/core/src/wire/stored.rs"),
+    // The engine holds its kinds of live actors, and their methods call the engine. A kind holds its mailboxes, and a
+    // mailbox its envelopes. Both point back, so that a message needs no lookup.
+    ("actors/src/apps/live/kind.rs", "actors/src/apps/live/"),
+    ("actors/src/apps/live/kind.rs", "actors/src/engine/mod.rs"),
+    ("actors/src/apps/live/mailbox.rs", "actors/src/apps/live/"),
+    // An actor's hooks take its context, which is generic over the actor.
+    ("runtime/sdk/src/live/actor.rs", "runtime/sdk/src/live/context.rs"),
     // Users match on `DependencyAlreadyExists(Box<Edge>)`, so the error keeps that type.
     ("runtime/core/src/error/kinds.rs", "runtime/core/src/record/flow/edge.rs"),
 ];

@@ -134,7 +134,7 @@ pub(crate) async fn follow_name(engine: EngineHandle, fleet: FleetHandle) {
                 while term.holds() {
                     tokio::select! {
                         biased;
-                        () = term.ended.cancelled() => {}
+                        () = term.ended.wait() => {}
                         () = engine.env.clock.sleep(term.lease.left()) => {}
                     }
                 }

@@ -1,59 +1,22 @@
-//! Runs the application's actors: one for each kind and key, on the node that owns the key's partition.
-//!
-//! # Model
-//!
-//! ```text
-//! ActorAddress ── at the owner ──▶ Kind ──▶ mailbox of the key ──▶ ractor actor ◀── starts, stops ── supervisor
-//! ```
-//!
-//! The supervisor keeps the mailbox, so a panic loses only the message that caused it.
-//!
-//! # Authority
-//!
-//! An actor belongs to one epoch of its partition. A message starts only while that epoch stands and the node's lease
-//! holds. A running message may outlast both, so the actor passes the epoch to outside systems as a fence.
-//!
-//! # Failures
-//!
-//! Messages that have not started follow their partition. One that may have arrived is never sent again.
-//! The next owner waits for those messages and for the stop hook (`handover.rs`). If it cannot read the messages, the
-//! old owner runs them under its old epoch, and the next actor waits for that too.
+//! The first API for in-memory actors, as a layer over [live actors](super::live).
 
-mod activity;
-mod adapter;
+#![expect(deprecated, reason = "this module implements the deprecated trait")]
+
 mod address;
-mod delivery;
-mod departure;
-mod envelope;
-mod handover;
-mod inbox;
-mod kind;
-mod payload;
-mod shutdown;
 
+pub use super::live::{ActorContext, ActorOptions, HookError};
 pub use address::ActorAddress;
-pub(crate) use delivery::{answer, check_message};
-pub(crate) use departure::{begin_leaving, postpones_move};
-pub(crate) use handover::await_actors;
-pub(crate) use kind::Kinds;
-pub(crate) use shutdown::{Shutdown, finish_messages};
 
-use crate::apps::ownership_term::OwnershipTerm;
+use super::live::{self, Definition, Inputs, Instance, Message, Payload, Reply, StartFailure};
 use crate::engine::EngineHandle;
-use kind::Kind;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use leasehold_contract::{EngineError, EngineResult};
+use leasehold_fleet::panic_message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::sync::Arc;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering;
-use std::time::Duration;
-
-/// The longest kind or key.
-const NAME_BYTES_MAX: usize = 256;
-/// The largest value of each bound in [`ActorOptions`].
-const BOUND_MAX: usize = 1 << 24;
-/// The longest idle time.
-const IDLE_MAX: Duration = Duration::from_hours(24 * 365);
 
 /// A message to a keyed actor. It is encoded only on its way to another node. A `TestNode` warns if that would fail.
 ///
@@ -64,55 +27,8 @@ pub trait ActorMessage: Serialize + DeserializeOwned + Send + 'static {
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 }
 
-/// The error of a start or stop hook. The `?` operator converts other errors to it, including `anyhow::Error`.
-pub type HookError = Box<dyn std::error::Error + Send + Sync>;
-
 /// An in-memory actor that exists once per key in the whole cluster. Register it with [`Actors::on`].
-///
-/// Messages and hooks run in a `keyed_actor` tracing span with the fields `kind` and `key`. On the same node, a
-/// message's span is a child of the sender's span. For a `tell` from one actor to another, the two spans are linked
-/// instead of nested.
-///
-/// ```
-/// # use leasehold_actors::keyed::{ActorContext, ActorMessage, Actors, HookError, KeyedActor};
-/// # async fn load(_: &str) -> std::io::Result<u64> { Ok(0) }
-/// # async fn save(_: &str, _: u64) -> std::io::Result<()> { Ok(()) }
-/// #[derive(serde::Serialize, serde::Deserialize)]
-/// struct Add(u64);
-///
-/// impl ActorMessage for Add {
-///     type Reply = u64;
-/// }
-///
-/// struct Counter {
-///     context: ActorContext,
-///     total: u64,
-/// }
-///
-/// impl KeyedActor for Counter {
-///     type Message = Add;
-///
-///     async fn on_start(&mut self) -> Result<(), HookError> {
-///         self.total = load(self.context.key()).await?;
-///         Ok(())
-///     }
-///
-///     async fn handle(&mut self, Add(amount): Add) -> u64 {
-///         self.total += amount;
-///         self.total
-///     }
-///
-///     async fn on_stop(&mut self) -> Result<(), HookError> {
-///         Ok(save(self.context.key(), self.total).await?)
-///     }
-/// }
-///
-/// # fn register(actors: Actors) -> Result<(), HookError> {
-/// // `actors` is `node.actors()`. Send with `node.client().actor::<Add>("counter", key)`.
-/// actors.on("counter", |context| Counter { context, total: 0 })?;
-/// # Ok(())
-/// # }
-/// ```
+#[deprecated(note = "use `LiveActor`, which has typed methods, timers, streams and subscriptions")]
 pub trait KeyedActor: Send + 'static {
     /// The messages that it takes.
     type Message: ActorMessage;
@@ -148,85 +64,6 @@ pub trait KeyedActor: Send + 'static {
     /// An error is logged, and the actor is dropped.
     fn on_stop(&mut self) -> impl Future<Output = Result<(), HookError>> + Send {
         async { Ok(()) }
-    }
-}
-
-/// The key of an actor and its right to act for it.
-#[derive(Clone)]
-pub struct ActorContext {
-    key: Arc<str>,
-    term: OwnershipTerm,
-}
-
-impl ActorContext {
-    /// Returns the actor's key.
-    pub fn key(&self) -> &str {
-        &self.key
-    }
-
-    /// Returns the epoch of the key's partition. Each later owner has a higher one.
-    pub const fn fence(&self) -> u64 {
-        self.term.epoch
-    }
-
-    /// Returns true if no actor of this key can have a higher fence now. That may change at any moment.
-    pub fn is_current(&self) -> bool {
-        self.term.holds()
-    }
-
-    /// Waits until the actor's partition moves or reloads.
-    ///
-    /// To stop early when another node takes over, a long-running `handle` can check `context.is_current()` or await
-    /// `context.superseded()`. You still need the fence, because the takeover can happen right after your check.
-    pub async fn superseded(&self) {
-        self.term.ended.cancelled().await;
-    }
-}
-
-impl std::fmt::Debug for ActorContext {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ActorContext").field("key", &self.key).field("fence", &self.fence()).finish_non_exhaustive()
-    }
-}
-
-/// The limits for one actor kind on one node.
-///
-/// At a limit, the sender gets `resource_exhausted`, and the error's `pool` field names the limit.
-#[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
-pub struct ActorOptions {
-    /// The time without a message after which an actor stops; 2 minutes.
-    pub idle: Duration,
-    /// The maximum number of queued messages per actor, 1,024 by default. At the limit, the sender waits for the
-    /// engine's `permit_wait` (1 second), and then gets an error with the pool `actor_mailbox`.
-    pub mailbox: usize,
-    /// The maximum number of queued or running messages across all actors, 65,536 by default. The error's pool is
-    /// `actor_messages`.
-    pub messages_max: usize,
-    /// The maximum number of actors, 65,536 by default. A message that would start another actor gets an error with the
-    /// pool `actors`.
-    pub actors_max: usize,
-}
-
-impl Default for ActorOptions {
-    fn default() -> Self {
-        Self { idle: Duration::from_mins(2), mailbox: 1024, messages_max: 65_536, actors_max: 65_536 }
-    }
-}
-
-impl ActorOptions {
-    fn validate(&self) -> EngineResult<()> {
-        let bounds = [("mailbox", self.mailbox), ("messages_max", self.messages_max), ("actors_max", self.actors_max)];
-        if let Some((name, bound)) = bounds.into_iter().find(|(_, bound)| !(1..=BOUND_MAX).contains(bound)) {
-            return Err(EngineError::invalid_input(format!("{name}: must be from 1 to {BOUND_MAX}, but is {bound}")));
-        }
-        if self.idle.is_zero() || self.idle > IDLE_MAX {
-            return Err(EngineError::invalid_input(format!(
-                "idle: must be above zero and at most a year, but is {:?}",
-                self.idle
-            )));
-        }
-        Ok(())
     }
 }
 
@@ -275,19 +112,45 @@ impl Actors {
         options: ActorOptions,
         start: impl Fn(ActorContext) -> A + Send + Sync + 'static,
     ) -> EngineResult<&Self> {
-        check_name("kind", kind)?;
-        options.validate()?;
-        self.engine.node.kinds.add(Kind::new(kind, options, start))?;
+        live::register(&self.engine, kind, options, Box::new(Constructor(start)), &[])?;
         Ok(self)
     }
 }
 
-fn check_name(what: &str, name: &str) -> EngineResult<()> {
-    if (1..=NAME_BYTES_MAX).contains(&name.len()) {
-        return Ok(());
+struct Constructor<F>(F);
+
+impl<A: KeyedActor, F: Fn(ActorContext) -> A + Send + Sync> Definition for Constructor<F> {
+    fn prepare(&self, message: &mut Message) -> EngineResult<()> {
+        match message {
+            Message::Plain(value) => live::convert::<A::Message>(value),
+            _ => Err(EngineError::invalid_input("it is a KeyedActor, which has no methods or topics")),
+        }
     }
-    Err(EngineError::invalid_input(format!(
-        "{what}: must be 1 to {NAME_BYTES_MAX} bytes long, but has {} bytes",
-        name.len()
-    )))
+
+    fn start(&self, inputs: Inputs) -> BoxFuture<'_, Result<Box<dyn Instance>, StartFailure>> {
+        let constructed = catch_unwind(AssertUnwindSafe(|| (self.0)(inputs.context().clone())));
+        async move {
+            let mut actor = constructed.map_err(|panic| StartFailure::Constructor(panic_message(&*panic)))?;
+            actor.on_start().await.map_err(StartFailure::Hook)?;
+            Ok(Box::new(Keyed(actor)) as Box<dyn Instance>)
+        }
+        .boxed()
+    }
+}
+
+struct Keyed<A>(A);
+
+impl<A: KeyedActor> Instance for Keyed<A> {
+    fn call(&mut self, message: Message) -> BoxFuture<'_, Reply> {
+        let Message::Plain(value) = message else { unreachable!("the definition accepts no other message") };
+        self.0.handle(live::take(value)).map(|reply| Reply::Now(Ok(Box::new(reply) as Payload))).boxed()
+    }
+
+    fn stop(&mut self) -> BoxFuture<'_, Result<(), HookError>> {
+        self.0.on_stop().boxed()
+    }
+
+    fn inputs(&mut self) -> Option<&mut Inputs> {
+        None
+    }
 }

@@ -30,6 +30,7 @@ impl EngineHandle {
         self.write_lanes(&mut samples);
         self.write_cluster(&mut samples);
         self.write_node(&mut samples);
+        crate::apps::live::write_metrics(self, &mut samples);
         meters.scraped.notify_one();
         for (labels, count) in &*lock(&meters.findings) {
             samples.count(Metric::Findings, &labels.each_ref().map(String::as_str), *count);

@@ -70,6 +70,9 @@ metrics! {
     CommandTime "command_seconds" Histogram(CALL) [operation] "The time from accepting a write until it is durable"
     HttpTime "http_request_seconds" Histogram(CALL) [route status]
         "The time until the response headers are sent, including long polls"
+    LiveActors "live_actors" Gauge [kind] "Live actors that are running on this node"
+    LiveMessages "live_actor_messages" Gauge [kind] "Messages to live actors that are queued or running"
+    LivePanics "live_actor_panics" Counter [kind] "Panics in live actors"
     Partitions "partitions" Gauge [state] "Partitions: served, counting (served, with gauges still too low), unserved"
     Takeovers "partition_takeovers" Counter [] "Partitions taken over from a previous owner"
     TakeoverReasons "takeovers" Counter [reason]

@@ -124,7 +124,11 @@ impl State {
             PartitionMsg::ReadLanes(tickets) => tickets.into_iter().for_each(|ticket| self.read_lane(ticket)),
             // Start reading the lanes that workers asked for before the router knew this partition.
             PartitionMsg::Routed => self.open_wanted(),
-            PartitionMsg::Give(port) => self.handover.port = Some(port),
+            PartitionMsg::Give(port) => {
+                // The ownership term must end before another node can take the partition.
+                self.env.terms.end(self.partition);
+                self.handover.port = Some(port);
+            }
             PartitionMsg::OwnershipTerm(port) => self.issue_term(port),
             PartitionMsg::Reload => self.reload_asked = true,
             PartitionMsg::Census { page, edge, port } => {
@@ -167,8 +171,7 @@ impl State {
     /// Starts all work that has become possible. Runs after every message, and after a reconciler fails.
     pub(super) fn make_progress(&mut self) {
         loop {
-            // Phase changes come first, because the steps below only act while the partition serves. The ownership term
-            // must end before a handover or a reload lets another epoch begin.
+            // Phase changes come first, because the steps below only act while the partition serves.
             self.review_term();
             self.hand_over();
             self.reload_if_asked();

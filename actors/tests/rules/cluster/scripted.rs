@@ -1,5 +1,7 @@
 //! A node meets a scripted peer, which sends and answers what a sound one would not.
 
+#![expect(deprecated, reason = "released programs use keyed actors")]
+
 use super::{ALL, Cluster, LEASE_MS, SETTLE_MS};
 use crate::fixture::{cancellation, settle, spawn};
 use bytes::Bytes;

@@ -25,7 +25,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use self::reader::Reader;
+use self::reader::{Reader, Skips};
 use crate::error::{BackendErrorKind, EngineError};
 
 /// The version of the protocol that this build speaks.
@@ -55,7 +55,7 @@ fn encode_erased(value: &dyn erased_serde::Serialize) -> Result<Bytes, EngineErr
 ///
 /// A transport error of the kind `protocol`. The request may have taken effect.
 pub fn decode_answer<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError> {
-    decode(bytes, false).map_err(|error| unreadable(&error))
+    decode(bytes, Skips::All).map_err(|error| unreadable(&error))
 }
 
 /// Decodes a request.
@@ -64,11 +64,22 @@ pub fn decode_answer<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError
 ///
 /// `invalid_input` that names the unknown field, the unknown variant or what else is wrong.
 pub fn decode_request<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError> {
-    decode(bytes, true).map_err(|error| refused(&error))
+    decode(bytes, Skips::Nothing).map_err(|error| refused(&error))
 }
 
-fn decode<T: DeserializeOwned>(bytes: &[u8], refuses_unknown: bool) -> Result<T, serde::de::value::Error> {
-    T::deserialize(&mut Reader::new(bytes, refuses_unknown)?)
+/// Decodes a message to an application's actor. It skips an unknown field that is nil, because serde also sends a new
+/// optional field while it is unused.
+///
+/// # Errors
+///
+/// Those of [`decode_request`].
+#[doc(hidden)]
+pub fn decode_message<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError> {
+    decode(bytes, Skips::Nil).map_err(|error| refused(&error))
+}
+
+fn decode<T: DeserializeOwned>(bytes: &[u8], skips: Skips) -> Result<T, serde::de::value::Error> {
+    T::deserialize(&mut Reader::new(bytes, skips)?)
 }
 
 fn refused(error: &dyn std::fmt::Display) -> EngineError {

@@ -12,18 +12,26 @@ use super::shape::{self, Head};
 
 type Names = &'static [&'static str];
 
+/// The unknown fields that a reader skips. Any other is an error.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Skips {
+    Nothing,
+    Nil,
+    All,
+}
+
 /// The rest of a message whose shape is checked.
 pub(super) struct Reader<'de> {
     rest: &'de [u8],
-    refuses_unknown: bool,
+    skips: Skips,
     /// The open arrays and maps: the number of their unread entries, and the name of the present one.
     open: Vec<(u64, &'de str)>,
 }
 
 impl<'de> Reader<'de> {
-    pub fn new(message: &'de [u8], refuses_unknown: bool) -> Result<Self, Error> {
+    pub fn new(message: &'de [u8], skips: Skips) -> Result<Self, Error> {
         shape::check(message).map_err(Error::custom)?;
-        Ok(Self { rest: message, refuses_unknown, open: Vec::new() })
+        Ok(Self { rest: message, skips, open: Vec::new() })
     }
 
     fn head(&mut self) -> Result<Head<'de>, Error> {
@@ -81,7 +89,10 @@ impl<'de> Reader<'de> {
     }
 
     fn ignore(&mut self) -> Result<(), Error> {
-        if self.refuses_unknown {
+        if self.skips == Skips::Nil && self.nil() {
+            return Ok(());
+        }
+        if self.skips != Skips::All {
             return Err(Error::custom(format_args!("unknown field `{}`", self.path())));
         }
         shape::skip(&mut self.rest).map_err(Error::custom)

@@ -42,12 +42,12 @@ pub async fn members(config: &Config) -> Vec<Finding> {
     findings
 }
 
-/// Finds the nodes that own partitions, but lack a kind of keyed actor or a `single` fleet that another node has.
+/// Finds the nodes that own partitions, but lack a kind of live actor or a `single` fleet that another node has.
 fn missing_code(nodes: &[(String, &ClusterReport)]) -> Vec<Finding> {
     const REMEDY: &str = "unless a rollout is in progress, run the same application on that node, or set `weight = 0` \
                           in its cluster settings";
     let code = |report: &ClusterReport| -> Option<BTreeSet<String>> {
-        let kinds = report.actor_kinds.as_ref()?.iter().map(|kind| format!("the keyed actor {kind:?}"));
+        let kinds = report.actor_kinds.as_ref()?.iter().map(|kind| format!("the live actor {kind:?}"));
         let fleets = report.single_fleets.as_ref()?.iter().map(|name| format!("the single fleet {name:?}"));
         Some(kinds.chain(fleets).collect())
     };
@@ -89,7 +89,7 @@ mod tests {
         let details: Vec<_> = findings.iter().map(|finding| &finding.detail).collect();
         assert_eq!(
             details,
-            [r#"server owns partitions, but cannot run the keyed actor "cart" or the single fleet "cart""#]
+            [r#"server owns partitions, but cannot run the live actor "cart" or the single fleet "cart""#]
         );
     }
 }

@@ -50,6 +50,8 @@ pub(super) struct Look {
     pub alarm: Option<Duration>,
     pub leases: Vec<Held>,
     pub ready: BTreeSet<LaneId>,
+    /// The name of a live actor that has work.
+    pub busy_actor: Option<String>,
 }
 
 impl Look {
@@ -71,6 +73,7 @@ impl Look {
             alarm: outlooks.iter().filter_map(|one| one.alarm).min(),
             leases: leases.collect(),
             ready: outlooks.iter().flat_map(|one| &one.ready).cloned().collect(),
+            busy_actor: None,
         }
     }
 }

@@ -198,12 +198,15 @@ impl TestNode {
         self.engine().env().clock.now()
     }
 
-    /// Waits until all has happened that needs no time: no handler runs, and no worker has work left.
+    /// Waits until all has happened that needs no time: no handler or live actor runs, and no worker has work left.
     pub async fn settle(&self) {
         self.advance(Duration::ZERO).await;
     }
 
     /// Settles, and skips this time. On the way each timer fires in order, and the work that it starts runs.
+    ///
+    /// That includes the timers of live actors. The methods that wait for an execution skip over those instead, and an
+    /// overdue timer fires once after each jump of the clock.
     pub async fn advance(&self, time: Duration) {
         self.insist(Skip { by: Some(time), ..Skip::default() }).await;
     }

@@ -183,6 +183,15 @@ impl Skipper {
         let first = Look::at(&self.engine).await;
         let mut look = Look::at(&self.engine).await;
         look.is_idle &= is_inbox_empty && first.is_idle && first.versions == look.versions;
+        // A wait for an execution passes over live actors, because one may itself be waiting for that execution.
+        if skip.until.is_none() {
+            let actors = leasehold_actors::live::outlook(&self.engine);
+            look.is_idle &= actors.busy.is_none();
+            look.alarm = look.alarm.into_iter().chain(actors.next_timer).min();
+            look.busy_actor = actors.busy;
+            // An actor that has just finished may have submitted a task.
+            look.is_idle &= actors.is_unused || Look::at(&self.engine).await.versions == look.versions;
+        }
         look.ready.retain(|lane| skip.lanes.as_ref().is_none_or(|lanes| lanes.contains(lane)));
         Ok(look)
     }
@@ -322,9 +331,13 @@ impl Course<'_> {
                 held.lease.worker_id, held.execution_id
             ),
             (Stop::Busy, None, Some(lane)) => format!("no worker has claimed the work in lane {lane}; start one"),
-            (Stop::Busy, None, None) => {
-                "timed out in real time while skipping; allow more time, or skip less".to_owned()
-            }
+            (Stop::Busy, None, None) => match &look.busy_actor {
+                Some(actor) => format!(
+                    "the live actor {actor} is still busy, and the clock stops at each of its timers; let its method \
+                     return, or skip less"
+                ),
+                None => "timed out in real time while skipping; allow more time, or skip less".to_owned(),
+            },
         };
         Skipped { stop, to: self.to, jumps: self.jumps, leases: look.leases, ready, message }
     }

@@ -1,5 +1,6 @@
 //! Imports every name that 0.5.0 had at the crate's root. Most are hidden there now, but must keep compiling.
 
+#![expect(deprecated, reason = "released programs import KeyedActor")]
 #![expect(unused_imports, reason = "the test is that they resolve")]
 
 use leasehold::{

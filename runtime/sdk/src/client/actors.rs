@@ -6,6 +6,7 @@ use leasehold_actors::keyed::{ActorAddress, ActorMessage};
 
 impl Client {
     /// Returns the address of the actor of a kind and a key. Its first message starts it.
+    #[deprecated(note = "use `client.live` with a `LiveActor`")]
     pub fn actor<M: ActorMessage>(&self, kind: &str, key: &str) -> ActorAddress<M> {
         ActorAddress::new(self.engine().clone(), kind, key)
     }

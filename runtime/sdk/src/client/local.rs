@@ -129,7 +129,7 @@ impl Client {
     }
 
     /// Sends an engine command, not an actor message, and waits until it is committed or rejected.
-    #[deprecated(note = "use the methods of `client.engine()`, or for actors `client.durable` or `client.actor`")]
+    #[deprecated(note = "use the methods of `client.engine()`, or for actors `client.durable` or `client.live`")]
     pub async fn ask<O: Operation>(&self, operation: O) -> EngineResult<O::Outcome> {
         self.engine().router().submit(operation).await
     }
@@ -137,7 +137,7 @@ impl Client {
     /// Sends an engine command, not an actor message. It runs at most once, and you do not learn its outcome.
     ///
     /// It fails with `resource_exhausted` or `partition_unavailable` if the command could not be sent.
-    #[deprecated(note = "use the methods of `client.engine()`, or for actors `client.durable` or `client.actor`")]
+    #[deprecated(note = "use the methods of `client.engine()`, or for actors `client.durable` or `client.live`")]
     pub async fn tell<O: Operation>(&self, operation: O) -> EngineResult<()> {
         self.engine().router().tell(operation.into_command()).await
     }

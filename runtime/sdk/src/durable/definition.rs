@@ -65,7 +65,9 @@ impl DurableActor for AnyActor {
     const SCHEMA: u32 = u32::MAX;
 }
 
-/// A method of the actor `A`, with the argument `I` and the result `O`. Each has at most 192 KiB as JSON.
+/// A method of the durable or live actor `A`, with the argument `I` and the result `O`.
+///
+/// For a durable actor, each has at most 192 KiB as JSON. Only a durable actor's method can have options.
 ///
 /// ```
 /// # use leasehold_sdk::{Client, DurableActor, Me, Method, WorkerBuilder};
@@ -89,6 +91,7 @@ pub struct Method<A, I = (), O = ()> {
     options: fn(Child) -> Child,
     pub(super) task_options: fn() -> TaskOptions,
     pub(super) holds_key: bool,
+    has_options: bool,
     types: PhantomData<fn(A, I) -> O>,
 }
 
@@ -96,7 +99,14 @@ impl<A, I, O> Method<A, I, O> {
     /// Defines a method. Its messages have the kind `NAME.METHOD`.
     pub const fn new(name: &'static str) -> Self {
         let name = Cow::Borrowed(name);
-        Self { name, options: |message| message, task_options: TaskOptions::new, holds_key: false, types: PhantomData }
+        Self {
+            name,
+            options: |message| message,
+            task_options: TaskOptions::new,
+            holds_key: false,
+            has_options: false,
+            types: PhantomData,
+        }
     }
 
     /// Defines a method whose name is known only at run time.
@@ -107,12 +117,14 @@ impl<A, I, O> Method<A, I, O> {
     /// Sets the options of its messages, after [those of the actor](DurableActor::options).
     pub const fn options(mut self, options: fn(Child) -> Child) -> Self {
         self.options = options;
+        self.has_options = true;
         self
     }
 
     /// Sets the options of its handler, such as the defaults of its steps.
     pub const fn task_options(mut self, options: fn() -> TaskOptions) -> Self {
         self.task_options = options;
+        self.has_options = true;
         self
     }
 
@@ -128,6 +140,17 @@ impl<A, I, O> Method<A, I, O> {
     }
 }
 
+#[cfg(feature = "engine")]
+impl<A, I, O> Method<A, I, O> {
+    pub(crate) fn into_name(self) -> Cow<'static, str> {
+        self.name
+    }
+
+    pub(crate) const fn has_durable_options(&self) -> bool {
+        self.has_options || self.holds_key
+    }
+}
+
 impl<A, I, O> Clone for Method<A, I, O> {
     fn clone(&self) -> Self {
         Self { name: self.name.clone(), ..*self }
@@ -140,10 +163,15 @@ impl<A, I, O> Debug for Method<A, I, O> {
     }
 }
 
-/// One durable actor in the sender's namespace. It is shown as `NAME/KEY`.
+/// One live actor, or one durable actor in the sender's namespace. It is shown as `NAME/KEY`.
+///
+/// It can be serialised, so a message or a task can carry one.
+#[derive(Serialize, Deserialize)]
+#[serde(bound = "")]
 pub struct Address<A> {
     name: String,
     key: String,
+    #[serde(skip)]
     actor: PhantomData<fn() -> A>,
 }
 
@@ -182,6 +210,14 @@ impl<A> Clone for Address<A> {
         Self::named(&self.name, &self.key)
     }
 }
+
+impl<A> PartialEq for Address<A> {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.name, &self.key) == (&other.name, &other.key)
+    }
+}
+
+impl<A> Eq for Address<A> {}
 
 impl<A> Display for Address<A> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {

@@ -24,6 +24,7 @@ use std::sync::{Arc, Once};
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be registered as this actor method",
     note = "write `async fn(me: &mut Me<{A}>, argument: {I}) -> Result<{O}, HandlerError>`",
+    note = "a method takes no extractors; call `me.ctx::<Data<T>>()` for a shared value",
     note = "to return `anyhow::Result` or another error type, enable the feature `anyhow`"
 )]
 pub trait MethodFn<'a, A: 'a, I, O>: Send + Sync + 'static {
@@ -35,6 +36,7 @@ pub trait MethodFn<'a, A: 'a, I, O>: Send + Sync + 'static {
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be registered as this actor method",
     note = "write `async fn(me: &mut Me<{A}>, argument: {I}, steps: Steps) -> Result<{O}, HandlerError>`",
+    note = "a method takes no extractors; call `me.ctx::<Data<T>>()` for a shared value",
     note = "to return `anyhow::Result` or another error type, enable the feature `anyhow`"
 )]
 pub trait StepsMethodFn<'a, A: 'a, I, O>: Send + Sync + 'static {
@@ -64,6 +66,7 @@ impl<E: Into<Self>> FromMethodError<E> for HandlerError {
     }
 }
 
+#[diagnostic::do_not_recommend]
 impl<'a, A: 'a, I, O, E, F, Fut> MethodFn<'a, A, I, O> for F
 where
     F: Fn(&'a mut Me<A>, I) -> Fut + Send + Sync + 'static,
@@ -75,6 +78,7 @@ where
     }
 }
 
+#[diagnostic::do_not_recommend]
 impl<'a, A: 'a, I, O, E, F, Fut> StepsMethodFn<'a, A, I, O> for F
 where
     F: Fn(&'a mut Me<A>, I, Steps) -> Fut + Send + Sync + 'static,

@@ -34,6 +34,8 @@ pub(crate) use coded::Coded;
 pub(crate) use coded::TRANSFERRING;
 #[cfg(feature = "anyhow")]
 pub use error_chain::ErrorContext;
+#[cfg(feature = "engine")]
+pub(crate) use extract::DataMap;
 pub use extract::{Call, Cancel, Data, FenceOf, FromCall, Payload, PayloadBytes, Rejection, TaskInfo};
 pub use frames::Frames;
 pub use handler::{IntoHandler, KindHandler};

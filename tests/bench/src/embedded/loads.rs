@@ -2,6 +2,8 @@
 //!
 //! This file uses only the public API of 0.4.0 and nothing else of the bench, so it also compiles against that release.
 
+#![expect(deprecated, reason = "older releases have only keyed actors")]
+
 use leasehold::{ActorMessage, HandlerError, KeyedActor, Node, PayloadBytes};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -7,6 +7,7 @@ mod capacity;
 mod failovers;
 mod failures;
 mod last_runs;
+mod live_actors;
 mod losses;
 mod mailboxes;
 pub(crate) mod overdue;
@@ -86,6 +87,7 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
         "Waiting work",
         "Running work",
         "Mailboxes",
+        "Live actors",
         "Failures",
         "Lost work",
         "Failovers",
@@ -100,6 +102,7 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
         in_time(engine, waits::check(scope).boxed()),
         in_time(engine, overdue::check(scope).boxed()),
         in_time(engine, mailboxes::check(scope).boxed()),
+        in_time(engine, live_actors::check(scope).boxed()),
         in_time(engine, failures::check(scope).boxed()),
         in_time(engine, losses::check(scope).boxed()),
         in_time(engine, failovers::check(scope).boxed()),

@@ -27,6 +27,7 @@ pub(super) struct Leases {
     pub loaded_at: Duration,
     /// The current ownership term, which is issued on first request.
     pub term: Option<Issued>,
+    could_issue_term: bool,
 }
 
 /// The admission requests of one generation, and their results.
@@ -46,7 +47,7 @@ pub(super) struct Admissions {
 impl Leases {
     pub fn new(env: &Env) -> Self {
         let attempts = env.tree.enter(Role::Attempt, 0);
-        Self { attempts, loaded_at: Duration::ZERO, term: None }
+        Self { attempts, loaded_at: Duration::ZERO, term: None, could_issue_term: false }
     }
 
     /// Shows the number of live leases in the supervision tree.

@@ -1,7 +1,8 @@
-//! Issues the ownership term under which keyed actors run, and ends it before another epoch can begin.
+//! Issues the ownership term under which live actors run, and pauses it while the partition is not served.
 
-use crate::apps::ownership_term::{Issued, OwnershipTerm};
+use crate::apps::ownership_term::OwnershipTerm;
 use crate::write::partition::state::State;
+use leasehold_backend::Owner;
 use tokio::sync::oneshot;
 
 impl State {
@@ -11,25 +12,18 @@ impl State {
 
     /// Replies with the current ownership term. Drops the reply channel if the partition cannot issue one.
     pub(crate) fn issue_term(&mut self, port: oneshot::Sender<OwnershipTerm>) {
-        self.review_term();
         if self.may_issue_term() {
-            let issued = self
-                .leases
-                .term
-                .get_or_insert_with(|| Issued::new(self.partition, self.commit.slot.epoch(), self.node_lease.clone()));
-            drop(port.send(issued.term.clone()));
+            let owner = Owner { partition: self.partition, node: self.node, epoch: self.commit.slot.epoch() };
+            self.leases.term = self.env.terms.issue(owner, &self.node_lease);
+            drop(self.leases.term.as_ref().map(|issued| port.send(issued.term.clone())));
         }
     }
 
-    /// Ends the ownership term if the partition is leaving, is reloading or has a new epoch.
+    /// Pauses the ownership term during a reload, and resumes one that has survived a reload or an outage.
     pub(crate) fn review_term(&mut self) {
-        if self
-            .leases
-            .term
-            .as_ref()
-            .is_some_and(|issued| !self.may_issue_term() || issued.term.epoch != self.commit.slot.epoch())
-        {
-            self.leases.term = None;
+        let may_issue = self.may_issue_term();
+        if may_issue != std::mem::replace(&mut self.leases.could_issue_term, may_issue) {
+            self.leases.term = may_issue.then(|| self.env.terms.resume(self.partition, self.node)).flatten();
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Embedded nodes in real time, with handlers that block their threads or hang.
 
+#![expect(deprecated, reason = "released programs use keyed actors")]
+
 use leasehold::ids::ExecutionId;
 use leasehold::state::PublicState;
 use leasehold::{ActorMessage, Cancel, Data, EngineOptions, KeyedActor, Node, Payload, PostgresOptions, cluster};

@@ -1,5 +1,7 @@
 //! Keyed actors in a test node and in a node with its own threads.
 
+#![expect(deprecated, reason = "released programs use keyed actors")]
+
 use super::PATIENCE;
 use leasehold::testing::TestNode;
 use leasehold::{ActorMessage, Client, HookError, KeyedActor, Node, Payload, ShutdownReport};

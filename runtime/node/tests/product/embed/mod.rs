@@ -5,6 +5,7 @@ pub mod http_api;
 mod keyed;
 pub mod older_sqlite;
 mod shared_file;
+mod twin;
 
 use leasehold::{Client, Node, Payload, TaskInfo};
 use std::time::Duration;

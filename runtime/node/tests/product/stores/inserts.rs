@@ -12,6 +12,7 @@ use std::time::Duration;
 const WELCOME: TaskDef<String, String> = TaskDef::new("welcome");
 
 async fn welcome(name: String, steps: Steps) -> anyhow::Result<String> {
+    // tidy: sleep because the test node skips it
     steps.sleep("trial", Duration::from_hours(14 * 24)).await?;
     Ok(format!("Hello, {name}"))
 }

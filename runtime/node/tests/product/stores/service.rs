@@ -108,7 +108,7 @@ impl Service {
 }
 
 /// Waits for the first line that contains these words.
-async fn logged(log: &watch::Receiver<String>, words: &str) -> String {
+pub async fn logged(log: &watch::Receiver<String>, words: &str) -> String {
     let mut log = log.clone();
     let text = timeout(PATIENCE, log.wait_for(|text| text.contains(words))).await.expect(words).expect(words);
     text.lines().find(|line| line.contains(words)).unwrap().to_owned()
@@ -190,7 +190,6 @@ async fn a_rolling_restart_of_three_copies_loses_no_queued_message() {
     join_all(copies.iter().map(Service::begin_shutdown)).await;
     join_all(copies.into_iter().map(Service::finish_shutdown)).await;
 
-    // At these totals only stop hooks write.
     let totals: Vec<i64> = sqlx::query_scalar("SELECT total FROM views").fetch_all(&pool).await.unwrap();
     assert_eq!(totals, [VIEWS_EACH; 3 * PRODUCTS]);
     let payments: Vec<String> = sqlx::query_scalar("SELECT status FROM payments").fetch_all(&pool).await.unwrap();

@@ -1,5 +1,7 @@
 //! The actor of the tests, and the record of all that it does.
 
+#![expect(deprecated, reason = "released programs use keyed actors")]
+
 use crate::nodes::rig::{Node, PATIENCE, Rig, until};
 use leasehold_contract::EngineResult;
 use leasehold_sdk::{ActorContext, ActorMessage, ActorOptions, Actors, KeyedActor};

@@ -1,5 +1,7 @@
 //! Keyed actors in a cluster.
 
+#![expect(deprecated, reason = "released programs use keyed actors")]
+
 use crate::nodes::cart::CartMsg::{self, Add, Local, Panic};
 use crate::nodes::cart::{Shop, ask};
 use crate::nodes::rig::{LEASE, Rig, pass, until};
@@ -100,8 +102,6 @@ async fn a_message_is_not_repeated_after_a_crash_or_a_broken_connection() {
     rig.crash(1).await;
     assert!(unanswered.failed().await.starts_with("outcome_unknown"));
     pass(Duration::from_millis(10)).await;
-    assert!(ask(&rig.nodes[0], &key, Add(3)).failed().await.starts_with("partition_unavailable"));
-    until("it is taken over", || rig.nodes[0].owns(&key) || rig.nodes[2].owns(&key)).await;
     let after = ask(&rig.nodes[0], &key, Add(4)).seen().await;
     assert!(after.items == [4] && after.fence > before.fence, "{before:?}, {after:?}");
     assert_eq!((shop.added(), shop.holds(), shop.living()), (vec![1, 2, 4], 1, 1));
@@ -119,7 +119,8 @@ async fn a_frozen_node_starts_no_message_and_its_fence_is_lower() {
     shop.gate.cancel();
     let old = running.seen().await;
     assert!(old.fence < new.fence && !old.is_current && new.is_current, "{old:?}, {new:?}");
-    assert!(ask(&rig.nodes[1], &key, Add(3)).failed().await.starts_with("partition_unavailable"));
+    let unowned = rig.nodes[1].client.actor("cart", &key).ask(Add(3), Duration::from_secs(5)).await;
+    assert_eq!(unowned.unwrap_err().code(), "partition_unavailable");
     pass(LEASE).await;
     assert_eq!(shop.added(), [2]);
 

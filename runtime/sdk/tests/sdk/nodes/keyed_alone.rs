@@ -1,5 +1,7 @@
 //! Keyed actors on a node without a cluster.
 
+#![expect(deprecated, reason = "released programs use keyed actors")]
+
 use crate::nodes::cart::CartMsg::{self, Add, Local, Panic};
 use crate::nodes::cart::{Shop, ask};
 use crate::nodes::rig::{PATIENCE, Rig, partition_of, pass, until};
@@ -71,15 +73,15 @@ async fn each_bound_has_its_refusal_and_frees_its_room_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_epoch_on_the_same_node_replaces_the_actor_and_raises_the_fence() {
+async fn a_new_epoch_on_the_same_node_keeps_the_actor_and_its_fence() {
     let rig = Rig::start(1).await;
     let (shop, node) = (Shop::open(&rig, ActorOptions::default()), &rig.nodes[0]);
-    for message in [PartitionMsg::Panic, PartitionMsg::Reload] {
-        let before = ask(node, "a", Add(1)).seen().await;
+    let before = ask(node, "a", Add(0)).seen().await;
+    for (item, message) in [(1, PartitionMsg::Panic), (2, PartitionMsg::Reload)] {
         node.engine.router().routes().get(partition_of("a")).unwrap().send(message).unwrap();
-        until("the actor stops", || shop.living() == 0 && node.owns("a")).await;
-        let after = ask(node, "a", Add(2)).seen().await;
-        assert!(after.items == [2] && after.fence > before.fence, "{before:?}, {after:?}");
+        pass(Duration::from_millis(1)).await;
+        let after = ask(node, "a", Add(item)).seen().await;
+        assert_eq!((after.items, after.fence, shop.living()), ((0..=item).collect(), before.fence, 1));
     }
 }
 

@@ -1,5 +1,7 @@
 //! The hooks of keyed actors, their handover, and the graceful shutdown of a node.
 
+#![expect(deprecated, reason = "released programs use keyed actors")]
+
 use crate::engine::log::Log;
 use crate::nodes::rig::{Node, PATIENCE, Rig, partition_of, pass, until};
 use futures::future::join_all;
@@ -155,7 +157,7 @@ pub async fn shut_down(node: &Node) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_during_an_idle_stop_or_a_reload_waits_for_the_stop_hook() {
+async fn a_message_during_an_idle_stop_waits_for_the_stop_hook_and_a_reload_runs_no_hook() {
     let rig = Rig::start(1).await;
     let node = &rig.nodes[0];
     let database = Database::serve(&rig.nodes);
@@ -170,7 +172,7 @@ async fn a_message_during_an_idle_stop_or_a_reload_waits_for_the_stop_hook() {
     node.engine.router().routes().get(partition_of("a")).unwrap().send(PartitionMsg::Reload).unwrap();
     pass(SECOND).await;
     assert_eq!(read(node, "a").await, up_to(6));
-    assert_eq!(database.row("a"), [0, 1]);
+    assert_eq!(database.row("a"), [0]);
 }
 
 #[tokio::test(start_paused = true)]

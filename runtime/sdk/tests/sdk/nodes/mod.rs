@@ -1,4 +1,4 @@
-//! Keyed actors, fleets and events on nodes that share a memory store and are joined by pipes.
+//! Live and keyed actors, fleets and events on nodes that share a memory store and are joined by pipes.
 
 mod actor_handler;
 mod cart;
@@ -7,6 +7,7 @@ mod fleets;
 mod keyed;
 mod keyed_alone;
 mod lifecycle;
+mod live;
 mod rig;
 mod rollback;
 mod stop_hooks;

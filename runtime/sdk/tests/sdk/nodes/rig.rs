@@ -2,6 +2,7 @@
 
 use leasehold_actors::cluster::ClusterOptions;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
+use leasehold_backend::prelude::*;
 use leasehold_backend::{Clock, SeededEntropy};
 use leasehold_core::partition::{Partition, PartitionConfig, PartitionFamily};
 use leasehold_core::time::TimestampMs;
@@ -123,6 +124,13 @@ impl Rig {
     pub fn freeze(&self, node: usize) {
         self.nodes[node].backend.freeze();
         self.pipes.freeze(&self.nodes[node].address);
+    }
+
+    /// Ends every node's lease, as a restart of PostgreSQL does.
+    pub async fn restart_store(&self) {
+        for node in &self.nodes {
+            node.backend.bury_node(node.engine.identity().unwrap(), true).await.unwrap();
+        }
     }
 
     pub fn thaw(&self, node: usize) {

@@ -1,5 +1,7 @@
 //! Keys that move to a node with older code.
 
+#![expect(deprecated, reason = "released programs use keyed actors")]
+
 use crate::nodes::lifecycle::Message::{Push, Relay};
 use crate::nodes::lifecycle::{Database, SECOND, list, push, shut_down, up_to};
 use crate::nodes::rig::{PATIENCE, Rig, pass, until};

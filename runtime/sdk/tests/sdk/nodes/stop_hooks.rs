@@ -1,5 +1,7 @@
 //! Stop hooks that need another keyed actor.
 
+#![expect(deprecated, reason = "released programs use keyed actors")]
+
 use crate::nodes::lifecycle::Message::{self, Push, Read};
 use crate::nodes::lifecycle::{Database, SECOND, list, shut_down, up_to};
 use crate::nodes::rig::{Node, PATIENCE, Rig, pass};

@@ -12,7 +12,8 @@
 //! If the key moves again while messages are being forwarded, the owner in between holds the oldest of them.
 //! A forwarded message therefore waits for the actors of all epochs after its own.
 
-use super::activity::{Name, Progress};
+use super::activity::Name;
+use super::mailbox::Mailbox;
 use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
 use crate::cluster::Peer;
 use crate::cluster::protocol::AwaitActors;
@@ -66,7 +67,7 @@ async fn wait_for_predecessors(engine: &EngineHandle, term: &OwnershipTerm, acto
         until_stopped: until == Until::Stopped,
     };
     let elsewhere = join_all(peers.iter().map(|peer| wait_at(engine, term, peer, &request)));
-    term.ended.run_until_cancelled(join(await_actors(engine, &request), elsewhere)).await;
+    term.ended.unless(join(await_actors(engine, &request), elsewhere)).await;
 }
 
 fn has_earlier_actors(engine: &EngineHandle, partition: Partition, epoch: u64) -> bool {
@@ -109,7 +110,7 @@ async fn wait_at(engine: &EngineHandle, term: &OwnershipTerm, peer: &Peer, reque
             Err(_) if clock.monotonic() < retry_until => clock.sleep(LOOK_EVERY).await,
             // The node has stopped or is cut off.
             Err(error) => {
-                tracing::debug!(node = %peer.node, %error, "a node did not report its keyed actors");
+                tracing::debug!(node = %peer.node, %error, "a node did not report its live actors");
                 break;
             }
         }
@@ -125,7 +126,7 @@ pub(crate) async fn await_actors(engine: &EngineHandle, request: &AwaitActors) -
     let activity = &engine.node.kinds.activity;
     let name: Option<Name> = request.actor.as_ref().map(|(kind, key)| (kind.as_str().into(), key.as_str().into()));
     let epochs = request.after_epoch.saturating_add(1)..request.before_epoch;
-    let mut awaited: Vec<Arc<Progress>> = Vec::new();
+    let mut awaited: Vec<Arc<Mailbox>> = Vec::new();
     for actors in activity.lock().actors(request.partition, epochs) {
         match &name {
             Some(name) => awaited.extend(actors.get(name).cloned()),
@@ -134,9 +135,10 @@ pub(crate) async fn await_actors(engine: &EngineHandle, request: &AwaitActors) -
     }
 
     let done = async {
-        for progress in awaited {
+        for mailbox in awaited {
+            let progress = &mailbox.progress;
             let step = if request.until_stopped { &progress.stopped } else { &progress.forwarded };
-            step.cancelled().await;
+            step.wait().await;
         }
     };
     tokio::select! {
@@ -145,7 +147,7 @@ pub(crate) async fn await_actors(engine: &EngineHandle, request: &AwaitActors) -
         () = activity.phases.time_limit(&*engine.env.clock, FORWARDING_MAX), if !request.until_stopped => {
             tracing::warn!(
                 actor = ?request.actor,
-                "a keyed actor's handover timed out; the actor may start on its new node before it has stopped on \
+                "a live actor's handover timed out; the actor may start on its new node before it has stopped on \
                  this node"
             );
         }

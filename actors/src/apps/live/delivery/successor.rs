@@ -1,8 +1,8 @@
 //! Finds out whether the next owner of a key can run its queued messages, and whether it waits for the old actor.
 
 use super::Target;
-use crate::apps::keyed::handover::OVERLAP_MAX;
-use crate::apps::keyed::payload::Encoded;
+use crate::apps::live::handover::OVERLAP_MAX;
+use crate::apps::live::payload::{Encoded, Message};
 use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
 use crate::cluster::Peer;
 use crate::cluster::protocol::CheckMessage;
@@ -34,7 +34,7 @@ impl Target {
         while term.has_kept_lease() {
             match engine.router.at_owner(term.partition, once).await {
                 Ok(must_keep) => return must_keep,
-                Err(error) => tracing::debug!(%error, "the next owner of a keyed actor did not check its messages"),
+                Err(error) => tracing::debug!(%error, "the next owner of a live actor did not check its messages"),
             }
             engine.env.clock.sleep(LOOK_EVERY).await;
         }
@@ -75,7 +75,7 @@ pub(super) async fn overlapped(engine: &EngineHandle, term: &OwnershipTerm) {
 /// Returns true if the key's owner cannot start an actor now, because it waits for this node.
 pub(super) fn is_alone(engine: &EngineHandle, term: &OwnershipTerm) -> bool {
     // When a whole cluster stops, the next owner may be gone before this node.
-    if engine.node.kinds.activity.phases.begun.is_cancelled() {
+    if engine.node.kinds.activity.phases.begun.is_set() {
         return true;
     }
     let owner = engine.env.cluster.as_ref().and_then(|cluster| cluster.owner_of(term.partition));
@@ -86,5 +86,5 @@ pub(super) fn is_alone(engine: &EngineHandle, term: &OwnershipTerm) -> bool {
 pub(crate) async fn check_message(engine: EngineHandle, request: CheckMessage) -> EngineResult<bool> {
     engine.term(request.partition).await?.departure.note_forwarding(engine.env.clock.monotonic());
     let kind = engine.node.kinds.get(&request.kind);
-    Ok(kind.is_some_and(|kind| kind.convert(Box::new(Encoded(request.message))).is_ok()))
+    Ok(kind.is_some_and(|kind| kind.prepare(&mut Message::Plain(Box::new(Encoded(request.message)))).is_ok()))
 }

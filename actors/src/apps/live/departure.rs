@@ -1,4 +1,4 @@
-//! Postpones the move of a partition while its previous owner is still forwarding messages to keyed actors.
+//! Postpones the move of a partition while its previous owner is still forwarding messages to live actors.
 //!
 //! That node has checked only that this one can decode the messages. A further owner might reject them.
 
@@ -11,8 +11,7 @@ const POSTPONE_MAX: Duration = Duration::from_secs(30);
 
 /// Returns true if the move should be tried again later. One that only balances can wait indefinitely.
 pub(crate) fn postpones_move(engine: &EngineHandle, partition: Partition, is_needed: bool) -> bool {
-    let term = engine.node.terms.lock().get(&partition).filter(|term| term.holds()).cloned();
-    let Some(term) = term else { return false };
+    let Some(term) = engine.env.terms.holding(partition) else { return false };
 
     let now = engine.env.clock.monotonic();
     let leave_by = engine.node.kinds.activity.lock().leave_by;

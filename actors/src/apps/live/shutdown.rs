@@ -1,4 +1,4 @@
-//! Takes a node's keyed actors through the phases of a graceful shutdown.
+//! Takes a node's live actors through the phases of a graceful shutdown.
 
 use super::activity::{Activity, State};
 use super::handover::{self, Until};
@@ -28,7 +28,7 @@ pub(crate) struct Shutdown<'a> {
 impl<'a> Shutdown<'a> {
     pub fn begin(engine: &'a EngineHandle) -> Self {
         let activity = &*engine.node.kinds.activity;
-        activity.phases.begun.cancel();
+        activity.phases.begun.set();
         let state = activity.lock();
         Self { engine, activity, before: Losses { messages: state.dropped, stop_hooks: state.failed_stop_hooks } }
     }
@@ -39,24 +39,25 @@ impl<'a> Shutdown<'a> {
         let in_time = async {
             // The last messages and the stop hooks of the previous owners may need the actors here.
             within(self.engine, grace / 2, self.wait_for_previous_owners(Until::Stopped)).await;
-            phases.closed.cancel();
+            phases.closed.set();
             self.wait_for_previous_owners(Until::Forwarded { after_epoch: 0 }).await;
             // Actors may message each other, so none stops before all are done.
-            self.activity.until(|state| state.pending == 0).await;
-            phases.stopping.cancel();
+            self.activity.until(|state| state.pending() == 0).await;
+            phases.stopping.set();
             self.activity.until(State::is_empty).await;
+            self.activity.until(|state| state.late() == 0).await;
         };
         within(self.engine, grace, in_time).await;
 
-        phases.closed.cancel();
-        phases.expired.cancel();
+        phases.closed.set();
+        phases.expired.set();
         within(self.engine, OVERTIME, self.activity.until(State::is_empty)).await;
 
         let state = self.activity.lock();
-        phases.aborted.cancel();
+        phases.aborted.set();
         Losses {
-            messages: state.dropped - self.before.messages + state.pending,
-            stop_hooks: state.failed_stop_hooks - self.before.stop_hooks + state.started,
+            messages: state.dropped - self.before.messages + state.pending() + state.late(),
+            stop_hooks: state.failed_stop_hooks - self.before.stop_hooks + state.started(),
         }
     }
 
@@ -82,7 +83,7 @@ impl<'a> Shutdown<'a> {
 
 /// Waits up to `limit` until no accepted message is left on this node.
 pub(crate) async fn finish_messages(engine: &EngineHandle, limit: Duration) {
-    within(engine, limit, engine.node.kinds.activity.until(|state| state.pending == 0)).await;
+    within(engine, limit, engine.node.kinds.activity.until(|state| state.pending() == 0)).await;
 }
 
 async fn within<T>(engine: &EngineHandle, limit: Duration, work: impl Future<Output = T>) -> Option<T> {

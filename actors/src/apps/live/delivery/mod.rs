@@ -1,0 +1,311 @@
+//! Takes a message to the mailbox at the owner of its key, at most once.
+
+mod local;
+mod successor;
+mod supervisor;
+mod upstream;
+
+pub(crate) use local::answer;
+pub(crate) use successor::check_message;
+pub(super) use upstream::Upstream;
+pub(crate) use upstream::stream_topic;
+
+use super::check_name;
+use super::envelope::Envelope;
+use super::mailbox::Mailbox;
+use super::payload::{Encoded, Message, Payload};
+use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
+use crate::cluster::Peer;
+use crate::cluster::protocol::{Subscribe, ToActor};
+use crate::engine::EngineHandle;
+use crate::shared::meters::lock;
+use crate::write::router::unserved;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::partition::{Partition, PartitionFamily};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tracing::{Instrument, Span};
+
+pub(super) const ASK: &str = "ask_actor";
+
+/// The `backend` of the transport error that carries the error of a method.
+pub const METHOD_FAILED: &str = "actor_method";
+
+/// A longer timeout counts as this one.
+pub(super) const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
+
+/// The longest pause between two tries of a message.
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// Identifies the error for a kind or a method that the owner lacks. All releases send these words.
+const NOT_REGISTERED: &str = "kind: the node that owns this key has not registered";
+
+/// Begins the error of a keyed actor for a message that it cannot decode. All releases send these words.
+pub(super) const KEYED_REJECTION: &str = "message: actors of the kind";
+
+/// Identifies the error of a 0.5.0 node for a subscription.
+const NO_SUBSCRIPTIONS: &str = "route \"subscribe\": not supported";
+
+tokio::task_local! {
+    /// The mailbox of the actor whose code this task runs.
+    static CURRENT: Arc<Mailbox>;
+}
+
+fn is_inside_actor() -> bool {
+    CURRENT.try_with(|_| ()).is_ok()
+}
+
+fn not_registered(kind: &str) -> EngineError {
+    EngineError::invalid_input(format!(
+        "{NOT_REGISTERED} {kind:?}; register the actor on every node, and set `weight = 0` in the cluster settings of \
+         a node that runs no actors, such as `leasehold serve`"
+    ))
+}
+
+/// Returns the error for a call to a method that this node has not registered.
+pub fn lacks_method(kind: &str, method: &str) -> EngineError {
+    EngineError::invalid_input(format!(
+        "{NOT_REGISTERED} the method {method:?} of {kind:?}; add it with `.method(..)` on every node"
+    ))
+}
+
+/// Returns true if the owner's program lacks the code for a message, as it may during a deploy.
+pub(super) fn is_missing_code(error: &EngineError) -> bool {
+    let EngineError::Validation { detail, .. } = error else { return false };
+    detail.contains(NOT_REGISTERED) || detail.contains(NO_SUBSCRIPTIONS)
+}
+
+/// Returns true if the owner still runs a keyed actor under the name of the live actor that the message is for.
+fn is_for_newer_actor(error: &EngineError, message: Option<&Message>) -> bool {
+    let EngineError::Validation { detail, .. } = error else { return false };
+    matches!(message, Some(Message::Call { .. } | Message::Subscribe(_))) && detail.contains(KEYED_REJECTION)
+}
+
+pub(super) const fn timed_out(mode: Mode, timeout: Duration) -> EngineError {
+    EngineError::Timeout { op: mode.op(), elapsed_ms: timeout.as_millis() as u64 }
+}
+
+/// The way in which a message is sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    Ask,
+    Tell,
+    /// A tell that the actor of this epoch had accepted.
+    Forward(u64),
+    Subscribe,
+}
+
+impl Mode {
+    pub const fn op(self) -> &'static str {
+        match self {
+            Self::Ask => ASK,
+            Self::Tell | Self::Forward(_) => "tell_actor",
+            Self::Subscribe => "subscribe_to_actor",
+        }
+    }
+
+    const fn forwarded_from(self) -> Option<u64> {
+        if let Self::Forward(epoch) = self { Some(epoch) } else { None }
+    }
+}
+
+/// A kind and a key.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Target {
+    pub kind: Arc<str>,
+    pub key: Arc<str>,
+}
+
+impl Target {
+    /// Hashes the key alone, so the actors of one key share a node. All releases must agree on this.
+    pub fn partition(&self, engine: &EngineHandle) -> Partition {
+        engine.env.options.partitions.partition_of(PartitionFamily::Flow, self.key.as_bytes())
+    }
+
+    /// Returns true in the methods and hooks of this actor itself.
+    pub fn is_caller(&self) -> bool {
+        CURRENT.try_with(|mailbox| mailbox.target == *self).unwrap_or(false)
+    }
+
+    pub fn span(&self, parent: Option<tracing::Id>) -> Span {
+        tracing::info_span!(parent: parent, "keyed_actor", kind = &*self.kind, key = &*self.key)
+    }
+
+    /// Opens the span of a message, below the span of its sender.
+    pub fn message_span(&self, mode: Mode) -> Span {
+        if tracing::level_filters::LevelFilter::current() < tracing::Level::INFO {
+            return Span::none();
+        }
+        let sender = Span::current();
+        if mode == Mode::Ask || !is_inside_actor() {
+            return self.span(sender.id());
+        }
+
+        // Actors that tell each other in a loop would otherwise build an endless chain of open spans.
+        let span = self.span(None);
+        span.follows_from(sender.id());
+        span
+    }
+
+    /// Sends the queued tells of an epoch to the next owner, in their order.
+    ///
+    /// Their senders were told that they arrived, so they are retried for as long as this node runs. All but the one
+    /// being sent still count toward `messages_max`.
+    ///
+    /// Returns the tells that the next owner cannot decode.
+    ///
+    /// The future is boxed because a supervisor both awaits it and is spawned by it.
+    fn forward<'a>(
+        &'a self,
+        engine: &'a EngineHandle,
+        tells: Vec<Envelope>,
+        term: &'a OwnershipTerm,
+    ) -> BoxFuture<'a, Vec<Envelope>> {
+        async move {
+            let mut lost = 0;
+            let mut failure = None;
+            let mut rejected = Vec::new();
+            for Envelope { message, span, receipt } in tells {
+                // The next epoch may be on this node, and takes a place of its own.
+                let counters = receipt.place.mailbox.kind.counters.clone();
+                counters.forwarding.fetch_add(1, Ordering::Relaxed);
+                let mut unsent = Some(message);
+                let began = engine.env.clock.monotonic();
+                let sent = self.send(engine, &mut unsent, Mode::Forward(term.epoch), began, TIMEOUT_MAX);
+                let sent = sent.instrument(span.clone()).await;
+                counters.forwarding.fetch_sub(1, Ordering::Relaxed);
+
+                let Err(error) = sent else {
+                    receipt.place.settle();
+                    continue;
+                };
+                if let Some(message) = unsent.filter(|_| error.code() == "invalid_input") {
+                    rejected.push(Envelope { message, span, receipt });
+                    continue;
+                }
+                lost += 1;
+                failure = Some(error);
+            }
+
+            if let Some(error) = failure {
+                let Self { kind, key } = self;
+                tracing::warn!(
+                    kind = &**kind,
+                    key = &**key,
+                    lost,
+                    %error,
+                    "messages did not reach a live actor after it moved to another node; they will not be sent \
+                     again and may be lost"
+                );
+            }
+            rejected
+        }
+        .boxed()
+    }
+
+    /// Sends a message within `timeout` from `began`. Leaves the message in its place if the owner rejects it.
+    pub async fn send(
+        &self,
+        engine: &EngineHandle,
+        message: &mut Option<Message>,
+        mode: Mode,
+        began: Duration,
+        timeout: Duration,
+    ) -> EngineResult<Option<Payload>> {
+        check_name("kind", &self.kind)?;
+        check_name("key", &self.key)?;
+        let clock = &engine.env.clock;
+        let timeout = timeout.min(TIMEOUT_MAX);
+        let partition = self.partition(engine);
+
+        // Holds the message while it has certainly not started.
+        let unsent = &Mutex::new(message);
+        let once = |peer: Option<Arc<Peer>>| async move {
+            let mut message = lock(unsent).take();
+            let answer = match peer {
+                Some(peer) => Box::pin(self.deliver_at(&peer, &mut message, mode)).await,
+                None => self.deliver_here(engine, &mut message, mode).await,
+            };
+            **lock(unsent) = message;
+            answer
+        };
+        let retrying = async {
+            let mut warn_after = mode.forwarded_from().map(|_| engine.env.options.command_deadline);
+            loop {
+                let error = match engine.router.at_owner(partition, once).await {
+                    Ok(reply) => return Ok(reply),
+                    Err(error) => error,
+                };
+
+                let waited = clock.monotonic().saturating_sub(began);
+                let pause = (waited / 30).clamp(LOOK_EVERY, RETRY_PAUSE_MAX);
+                // Stopping early gives the caller the cause, and not a timeout that leaves the outcome open.
+                let last_try = (timeout / 10).clamp(LOOK_EVERY, RETRY_PAUSE_MAX);
+                let may_retry = self.may_retry(engine, &error, mode, lock(unsent).as_mut());
+                if waited + pause + last_try >= timeout || !may_retry {
+                    return Err(error);
+                }
+                if warn_after.take_if(|limit| waited >= *limit).is_some() {
+                    let Self { kind, key } = self;
+                    tracing::warn!(%kind, %key, %error, "an actor's messages cannot be forwarded; the node keeps retrying");
+                }
+                clock.sleep(pause).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            answer = retrying => answer,
+            () = async { clock.sleep_until(began + timeout).await } => {
+                Err(if lock(unsent).is_some() { unserved(partition) } else { timed_out(mode, timeout) })
+            }
+        }
+    }
+
+    fn may_retry(&self, engine: &EngineHandle, error: &EngineError, mode: Mode, message: Option<&mut Message>) -> bool {
+        // A forwarded message has no caller who could retry it.
+        let is_forwarded = matches!(mode, Mode::Forward(_));
+        let is_stopping = engine.node.kinds.activity.phases.begun.is_set() || engine.env.terms.node_ended.is_set();
+        match error {
+            EngineError::ResourceExhausted { .. } => is_forwarded,
+            EngineError::PartitionUnavailable { .. } => is_forwarded || !is_stopping,
+            // If this node has the code, the owner is probably starting, or about to be replaced in a rollout.
+            _ if is_missing_code(error) || is_for_newer_actor(error, message.as_deref()) => {
+                let known = engine.node.kinds.get(&self.kind).zip(message);
+                known.is_some_and(|(kind, message)| kind.definition.prepare(message).is_ok())
+            }
+            _ => false,
+        }
+    }
+
+    async fn deliver_at(
+        &self,
+        peer: &Peer,
+        message: &mut Option<Message>,
+        mode: Mode,
+    ) -> EngineResult<Option<Payload>> {
+        let op = mode.op();
+        let (kind, key) = (self.kind.to_string(), self.key.to_string());
+        if let Some(Message::Subscribe(topic)) = message {
+            let request = Subscribe { kind, key, topic: topic.to_string() };
+            let mut responses = peer.open(&request).await?;
+            responses.next().await?;
+            return Ok(Some(Box::new(Upstream::Remote(responses))));
+        }
+
+        let request = ToActor {
+            kind,
+            key,
+            message: message.as_ref().ok_or(EngineError::OutcomeUnknown { op })?.encode()?,
+            is_ask: mode == Mode::Ask,
+            forwarded_from: mode.forwarded_from(),
+        };
+        let reply = match mode {
+            Mode::Forward(_) => peer.call_once(op, &request).await?,
+            _ => peer.ask_once(op, &request).await?,
+        };
+        Ok(reply.map(|reply| Box::new(Encoded(reply)) as Payload))
+    }
+}

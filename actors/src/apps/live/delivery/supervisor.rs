@@ -1,0 +1,208 @@
+//! The task of one key. It starts and stops the key's instances, and hands the mailbox over after a move.
+
+mod lifecycle;
+
+use super::successor::overlapped;
+use super::{CURRENT, Target};
+use crate::apps::live::activity::{Phases, Registration};
+use crate::apps::live::envelope::Envelope;
+use crate::apps::live::kind::{Opened, shared};
+use crate::apps::live::mailbox::Mailbox;
+use crate::apps::ownership_term::LOOK_EVERY;
+use crate::engine::EngineHandle;
+use crate::supervision::{Role, RunningGuard};
+use futures::FutureExt;
+use futures::future::join;
+use leasehold_backend::Clock;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
+use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// The longest pause before rejected tells are offered again.
+const OFFER_PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// The supervisor of one key in one ownership term.
+struct Supervisor {
+    engine: Arc<EngineHandle>,
+    mailbox: Arc<Mailbox>,
+    registration: Registration,
+    /// True once the key has moved and this node runs the tells that it kept.
+    is_extended: bool,
+    _running: RunningGuard,
+}
+
+/// Starts the supervisor of a new mailbox.
+pub(super) fn start(engine: &EngineHandle, mailbox: Arc<Mailbox>, opened: Opened) {
+    let Opened { registration, actor_permit } = opened;
+    let running = engine.env.tree.enter(Role::KeyedActor, 1);
+    let supervisor =
+        Supervisor { engine: shared(engine), mailbox, registration, is_extended: false, _running: running };
+    engine.env.tasks.spawn_application(supervisor.run(actor_permit).boxed());
+}
+
+/// Waits for a condition without asking to be woken.
+///
+/// [`Supervisor::run`] registers its task once with each flag that such a condition reads. An idle actor would
+/// otherwise hold a dozen registrations.
+fn when(condition: impl Fn() -> bool) -> impl Future<Output = ()> {
+    poll_fn(move |_| if condition() { Poll::Ready(()) } else { Poll::Pending })
+}
+
+impl Drop for Supervisor {
+    /// The caller of an ask may find the next owner. A tell ends with this node.
+    fn drop(&mut self) {
+        self.mailbox.close();
+    }
+}
+
+impl Supervisor {
+    fn phases(&self) -> &Phases {
+        &self.mailbox.kind.activity.phases
+    }
+
+    fn clock(&self) -> &dyn Clock {
+        &*self.engine.env.clock
+    }
+
+    /// Returns true once the ownership term or the grace period of a shutdown has ended.
+    fn is_over(&self) -> bool {
+        self.mailbox.term.ended.is_set() || self.phases().expired.is_set()
+    }
+
+    /// Runs `work`, unless the ownership term or the grace period of a shutdown ends first.
+    async fn while_open<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = when(|| self.is_over()) => None,
+            done = work => Some(done),
+        }
+    }
+
+    /// Runs until the key is idle, the ownership term ends or the node stops.
+    async fn run(mut self, actor_permit: OwnedSemaphorePermit) {
+        let (engine, mailbox) = (self.engine.clone(), self.mailbox.clone());
+        let phases = &mailbox.kind.activity.phases;
+        tokio::select! {
+            biased;
+            () = engine.env.terms.node_ended.wait() => {}
+            // This branch is polled before the work, so a flag cannot be set unnoticed in between.
+            () = async {
+                tokio::join!(biased; mailbox.term.ended.wait(), phases.stopping.wait(), phases.expired.wait());
+                std::future::pending::<()>().await;
+            } => {}
+            () = async {
+                let kept = self.run_term(Some(actor_permit)).await;
+                if !kept.is_empty() {
+                    Box::pin(self.run_kept(kept)).await;
+                }
+            } => {}
+        }
+    }
+
+    /// Serves the mailbox, and then hands it over. Returns the tells if this node must run them, at most once.
+    async fn run_term(&self, actor_permit: Option<OwnedSemaphorePermit>) -> Vec<Envelope> {
+        let is_served = AtomicBool::new(false);
+        let ((), kept) = tokio::join!(
+            biased;
+            async {
+                CURRENT.scope(self.mailbox.clone(), self.serve()).await;
+                // The forwarded messages may need this permit, if the next actor is on this node too.
+                drop(actor_permit);
+                is_served.store(true, Ordering::Relaxed);
+            },
+            // Forwarding does not wait for the running message, which may itself be sending to the next owner.
+            async {
+                when(|| self.is_over() || is_served.load(Ordering::Relaxed)).await;
+                Box::pin(self.hand_over(&is_served)).await
+            }
+        );
+        kept
+    }
+
+    /// Closes the mailbox, and forwards its tells. Returns them instead if the next owner cannot run them.
+    async fn hand_over(&self, is_served: &AtomicBool) -> Vec<Envelope> {
+        let Mailbox { target, term, .. } = &*self.mailbox;
+        let progress = self.registration.progress();
+        let mut tells = self.mailbox.close();
+        // Without a next owner the tells are dropped, and the shutdown logs their number.
+        if !term.ended.is_set() {
+            tells.clear();
+        }
+        if !self.is_extended && self.must_keep(&mut tells).await {
+            progress.forwarded.set();
+            return tells;
+        }
+
+        let forward = async {
+            let rejected = target.forward(&self.engine, tells, term).await;
+            progress.forwarded.set();
+            self.offer_again(rejected).await;
+        };
+        let stop = async {
+            when(|| is_served.load(Ordering::Relaxed)).await;
+            progress.stopped.set();
+        };
+        join(forward, stop).await;
+        Vec::new()
+    }
+
+    /// Retries rejected tells until an owner accepts them. At the end of a shutdown, the rest counts as dropped.
+    ///
+    /// They cannot run here: the next actor may have started, and the hooks of a second one would overwrite its state.
+    async fn offer_again(&self, mut tells: Vec<Envelope>) {
+        if tells.is_empty() {
+            return;
+        }
+        let target @ Target { kind, key } = &self.mailbox.target;
+        tracing::warn!(
+            %kind,
+            %key,
+            count = tells.len(),
+            "a live actor moved to a node that cannot read some messages; this node will keep trying to deliver \
+             them"
+        );
+
+        let mut pause = LOOK_EVERY;
+        while !tells.is_empty() && self.phases().expired.unless(self.clock().sleep(pause)).await.is_some() {
+            tells = target.forward(&self.engine, tells, &self.mailbox.term).await;
+            pause = (pause * 2).min(OFFER_PAUSE_MAX);
+        }
+    }
+
+    /// The borrow is mutable only because a message need not be `Sync`.
+    async fn must_keep(&self, tells: &mut [Envelope]) -> bool {
+        if tells.is_empty() || self.engine.env.cluster.is_none() {
+            return false;
+        }
+        let messages: Option<Vec<_>> = tells.iter().map(|tell| tell.message.encode().ok()).collect();
+        self.mailbox.target.must_keep(&self.engine, &self.mailbox.term, messages.as_deref()).await
+    }
+
+    /// Runs tells after their key has moved. If a later actor may be running, the rest is soon offered to it again.
+    async fn run_kept(&mut self, tells: Vec<Envelope>) {
+        let Target { kind, key } = &self.mailbox.target;
+        tracing::info!(
+            %kind,
+            %key,
+            count = tells.len(),
+            "a live actor is moving to a node that cannot read its messages, so this node will handle the queued \
+             messages"
+        );
+        self.mailbox = self.mailbox.extended(tells);
+        self.is_extended = true;
+
+        let term = &self.mailbox.term;
+        let mut run = std::pin::pin!(self.run_term(None));
+        tokio::select! {
+            biased;
+            _ = &mut run => term.ended.set(),
+            () = overlapped(&self.engine, term) => {
+                term.ended.set();
+                run.await;
+            }
+        }
+    }
+}

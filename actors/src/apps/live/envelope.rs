@@ -1,0 +1,110 @@
+//! Defines a message in a mailbox, and the ways in which it ends.
+
+use super::activity::Counters;
+use super::kind::full;
+use super::mailbox::Mailbox;
+use super::payload::{Message, Payload};
+use leasehold_contract::EngineResult;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use tokio::sync::oneshot;
+use tracing::Span;
+
+/// The outcome of a message on this node.
+pub(super) enum Delivery {
+    /// An ask has its reply, or a tell is in the mailbox.
+    Done(Option<Payload>),
+    /// The mailbox closed before the message started.
+    Returned(Message),
+}
+
+pub(super) type Port = oneshot::Sender<EngineResult<Delivery>>;
+
+/// A message in a mailbox.
+pub(super) struct Envelope {
+    pub message: Message,
+    pub span: Span,
+    pub receipt: Receipt,
+}
+
+impl Envelope {
+    /// Returns an ask to its caller, who looks for the next owner. A tell has no caller, so it stays.
+    pub fn return_ask(self) -> Option<Self> {
+        if self.receipt.port.is_none() {
+            return Some(self);
+        }
+        self.receipt.respond(Ok(Delivery::Returned(self.message)));
+        None
+    }
+}
+
+/// The reply port of a message, and its place among the messages of its kind.
+pub(super) struct Receipt {
+    /// A tell has none.
+    pub port: Option<Port>,
+    pub place: Place,
+}
+
+impl Receipt {
+    /// Returns true for an ask whose caller no longer waits.
+    pub fn is_abandoned(&self) -> bool {
+        self.port.as_ref().is_some_and(oneshot::Sender::is_closed)
+    }
+
+    pub fn respond(self, outcome: EngineResult<Delivery>) {
+        // The caller may need the place for its next message.
+        self.place.settle();
+        drop(self.port.map(|port| port.send(outcome)));
+    }
+}
+
+/// Counts a message toward `messages_max`, and lets a shutdown wait for it.
+pub(super) struct Place {
+    pub mailbox: Arc<Mailbox>,
+    weight: u64,
+    /// True from the time that the mailbox accepts the message until it is settled. It then counts as dropped.
+    is_owed: bool,
+}
+
+impl Place {
+    /// Takes a place, unless the kind is at its limit.
+    pub fn take(mailbox: Arc<Mailbox>) -> EngineResult<Self> {
+        let kind = &mailbox.kind;
+        let taken = kind.counters.add(Counters::PENDING);
+        let max = kind.options.messages_max;
+        let is_full = taken >= max as u64 + kind.counters.forwarding.load(Ordering::Relaxed);
+
+        let place = Self { mailbox, weight: Counters::PENDING, is_owed: false };
+        if is_full { Err(full("actor_messages", max)) } else { Ok(place) }
+    }
+
+    pub const fn accept(&mut self) {
+        self.is_owed = true;
+    }
+
+    /// Records that the message was handled, forwarded or returned to its caller.
+    pub fn settle(mut self) {
+        self.is_owed = false;
+    }
+
+    /// Keeps the place for a late reply. A shutdown waits for that only after the stop hooks.
+    pub fn make_late(&mut self) {
+        let kind = &self.mailbox.kind;
+        kind.counters.add(Counters::LATE - Counters::PENDING);
+        self.weight = Counters::LATE;
+        kind.activity.note_change();
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        let kind = &self.mailbox.kind;
+        // A shutdown reads both numbers under this lock, and must count the message exactly once.
+        let state = self.is_owed.then(|| kind.activity.lock());
+        kind.counters.remove(self.weight);
+        if let Some(mut state) = state {
+            state.dropped += 1;
+        }
+        kind.activity.note_change();
+    }
+}

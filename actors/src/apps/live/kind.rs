@@ -1,0 +1,162 @@
+//! Holds the registered kinds and the mailboxes of their keys, and bounds the number of actors.
+
+use super::ActorOptions;
+use super::activity::{Activity, Counters, Registration};
+use super::delivery::{KEYED_REJECTION, is_missing_code};
+use super::instance::Definition;
+use super::mailbox::Mailbox;
+use super::payload::Message;
+use super::subscription::Feeds;
+use crate::apps::ownership_term::OwnershipTerm;
+use crate::engine::EngineHandle;
+use crate::shared::meters::lock;
+use dashmap::DashMap;
+use leasehold_contract::{EngineError, EngineResult};
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, Weak};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The kinds of one node.
+#[derive(Default)]
+pub(crate) struct Kinds {
+    by_name: Mutex<BTreeMap<Arc<str>, Arc<Kind>>>,
+    /// The engine's handle is large, so all routes and actors share one.
+    engine: Mutex<Weak<EngineHandle>>,
+    pub(super) activity: Arc<Activity>,
+    pub(super) feeds: Feeds,
+    pub(super) has_watchdog: AtomicBool,
+    pub(crate) checks_encoding: AtomicBool,
+}
+
+impl Kinds {
+    pub(super) fn add(
+        &self,
+        name: &str,
+        options: ActorOptions,
+        definition: Box<dyn Definition>,
+    ) -> EngineResult<Arc<Kind>> {
+        let mut kinds = lock(&self.by_name);
+        if kinds.contains_key(name) {
+            return Err(EngineError::invalid_input(format!("kind: {name:?} is already registered")));
+        }
+
+        let kind = Arc::new(Kind {
+            name: name.into(),
+            options,
+            definition,
+            activity: self.activity.clone(),
+            counters: Arc::default(),
+            mailboxes: DashMap::new(),
+            actors: Arc::new(Semaphore::new(options.actors_max)),
+        });
+        self.activity.lock().kinds.push((kind.name.clone(), kind.counters.clone()));
+        kinds.insert(kind.name.clone(), kind.clone());
+        Ok(kind)
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<Arc<Kind>> {
+        lock(&self.by_name).get(name).cloned()
+    }
+
+    pub(crate) fn names(&self) -> Vec<String> {
+        lock(&self.by_name).keys().map(ToString::to_string).collect()
+    }
+
+    /// Logs the messages that an immediate shutdown is about to drop. A graceful one has logged its own.
+    pub(crate) fn warn_of_pending(&self) {
+        let dropped = self.activity.lock().pending();
+        if dropped > 0 && !self.activity.phases.aborted.is_set() {
+            tracing::warn!(
+                dropped,
+                "messages to live actors were dropped during the shutdown; call shutdown_gracefully to give \
+                 the actors time to handle their queued messages"
+            );
+        }
+    }
+
+    /// Drops the definitions at the node's end. They may hold a client, and so the node itself.
+    pub(crate) fn clear(&self) {
+        let kinds = std::mem::take(&mut *lock(&self.by_name));
+        drop(kinds);
+    }
+}
+
+/// Returns the shared copy of the engine's handle.
+pub(super) fn shared(engine: &EngineHandle) -> Arc<EngineHandle> {
+    let mut known = lock(&engine.node.kinds.engine);
+    known.upgrade().unwrap_or_else(|| {
+        let shared = Arc::new(engine.clone());
+        *known = Arc::downgrade(&shared);
+        shared
+    })
+}
+
+/// One kind of actors.
+pub(super) struct Kind {
+    pub name: Arc<str>,
+    pub options: ActorOptions,
+    pub definition: Box<dyn Definition>,
+    pub activity: Arc<Activity>,
+    pub counters: Arc<Counters>,
+    mailboxes: DashMap<Arc<str>, Arc<Mailbox>>,
+    actors: Arc<Semaphore>,
+}
+
+/// A new mailbox's claim to run. Its supervisor takes it over.
+pub(super) struct Opened {
+    pub registration: Registration,
+    pub actor_permit: OwnedSemaphorePermit,
+}
+
+pub(super) const fn full(pool: &'static str, max: usize) -> EngineError {
+    EngineError::ResourceExhausted { pool, max: max as u64, retry_after_ms: Some(1000) }
+}
+
+impl Kind {
+    /// Converts a message to the kind's types.
+    pub fn prepare(&self, message: &mut Message) -> EngineResult<()> {
+        self.definition.prepare(message).map_err(|error| {
+            if is_missing_code(&error) {
+                return error;
+            }
+            let name = &self.name;
+            let subject = if self.definition.is_live() { "argument: the live actor" } else { KEYED_REJECTION };
+            EngineError::invalid_input(format!("{subject} {name:?} cannot decode it ({error})"))
+        })
+    }
+
+    pub fn find(&self, key: &str) -> Option<Arc<Mailbox>> {
+        self.mailboxes.get(key).map(|mailbox| mailbox.clone())
+    }
+
+    /// Finds the mailbox of a key, or opens one. Returns `None` if the ownership term is over.
+    pub fn mailbox(
+        self: &Arc<Self>,
+        key: &Arc<str>,
+        term: OwnershipTerm,
+    ) -> EngineResult<Option<(Arc<Mailbox>, Option<Opened>)>> {
+        let entry = self.mailboxes.entry(key.clone());
+        if let dashmap::Entry::Occupied(known) = &entry {
+            let known = known.get();
+            if known.term.epoch > term.epoch {
+                return Ok(None);
+            }
+            if known.term.epoch == term.epoch && !known.is_closed() {
+                return Ok(Some((known.clone(), None)));
+            }
+        }
+
+        let actor_permit =
+            self.actors.clone().try_acquire_owned().map_err(|_| full("actors", self.options.actors_max))?;
+        let mailbox = Mailbox::new(self.clone(), key.clone(), term);
+        let Some(registration) = self.activity.register(&mailbox) else { return Ok(None) };
+        entry.insert(mailbox.clone());
+        Ok(Some((mailbox, Some(Opened { registration, actor_permit }))))
+    }
+
+    /// Removes a closed mailbox, unless its key has a new one already.
+    pub fn forget(&self, mailbox: &Arc<Mailbox>) {
+        self.mailboxes.remove_if(&mailbox.target.key, |_, known| Arc::ptr_eq(known, mailbox));
+    }
+}

@@ -1,0 +1,241 @@
+//! The queue of one key, which its senders share with its task.
+
+use super::activity::Progress;
+use super::delivery::Target;
+use super::envelope::Envelope;
+use super::kind::Kind;
+use super::payload::Message;
+use crate::apps::ownership_term::OwnershipTerm;
+use crate::shared::meters::lock;
+use std::borrow::Cow;
+use std::collections::VecDeque;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+/// The room for envelopes that an empty mailbox keeps after a burst.
+const KEPT_CAPACITY: usize = 64;
+
+pub(super) struct Mailbox {
+    pub kind: Arc<Kind>,
+    pub target: Target,
+    pub term: OwnershipTerm,
+    pub progress: Progress,
+    /// True once the key's earlier owners have forwarded their messages, so that a sender need not wait for them.
+    pub is_direct: AtomicBool,
+    /// One permit for each free place. Senders wait for it in their order.
+    pub room: Semaphore,
+    queue: Mutex<Queue>,
+}
+
+#[derive(Default)]
+struct Queue {
+    envelopes: VecDeque<Envelope>,
+    /// True if the first envelope has given its room back already.
+    is_head_free: bool,
+    is_closed: bool,
+    waker: Option<Waker>,
+    /// The subscriptions and late replies, which prevent an idle stop.
+    keepers: u32,
+    /// True if one of them has ended since the last pop.
+    was_released: bool,
+    status: Status,
+}
+
+/// The current activity of the actor.
+#[derive(Clone, Default)]
+pub(super) enum Status {
+    #[default]
+    Between,
+    Running {
+        method: Cow<'static, str>,
+        /// The time at which the watchdog first saw this call.
+        seen_at: Option<Duration>,
+        is_logged: bool,
+    },
+    /// It has nothing to do before this time. Only a test node records this.
+    Waiting(Option<Duration>),
+    /// Its start hook has failed, and will run again.
+    Retrying,
+}
+
+impl Status {
+    pub const fn running(method: Cow<'static, str>) -> Self {
+        Self::Running { method, seen_at: None, is_logged: false }
+    }
+}
+
+/// The result of [`Mailbox::pop`].
+pub(super) enum Popped {
+    Envelope(Envelope),
+    /// The first message may not start now.
+    Blocked,
+    Empty {
+        is_closed: bool,
+        is_kept: bool,
+        was_released: bool,
+    },
+}
+
+/// The first message of a mailbox without an instance.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Head {
+    Ask,
+    Tell,
+}
+
+impl Mailbox {
+    pub fn new(kind: Arc<Kind>, key: Arc<str>, term: OwnershipTerm) -> Arc<Self> {
+        Arc::new(Self {
+            target: Target { kind: kind.name.clone(), key },
+            term,
+            progress: Progress::default(),
+            is_direct: AtomicBool::new(false),
+            room: Semaphore::new(kind.options.mailbox),
+            queue: Mutex::new(Queue { envelopes: VecDeque::with_capacity(1), ..Queue::default() }),
+            kind,
+        })
+    }
+
+    /// Returns a closed mailbox with these tells, under an extension of this one's ownership term.
+    pub fn extended(&self, tells: Vec<Envelope>) -> Arc<Self> {
+        let mailbox = Self::new(self.kind.clone(), self.target.key.clone(), self.term.extended());
+        *mailbox.queue() = Queue { envelopes: tells.into(), is_closed: true, ..Queue::default() };
+        mailbox
+    }
+
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        lock(&self.queue)
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.queue().is_closed
+    }
+
+    /// Queues an envelope in the room of a permit. Returns its message if the mailbox is closed.
+    pub fn push(&self, room: SemaphorePermit<'_>, mut envelope: Envelope) -> Result<(), Message> {
+        let mut queue = self.queue();
+        if queue.is_closed {
+            return Err(envelope.message);
+        }
+        room.forget();
+        // A subscription is repeated until it succeeds, so it cannot be lost.
+        if !matches!(envelope.message, Message::Subscribe(_)) {
+            envelope.receipt.place.accept();
+        }
+        queue.envelopes.push_back(envelope);
+        wake(queue);
+        Ok(())
+    }
+
+    /// Takes the first envelope if it may start or nobody waits for it. Otherwise the next push wakes the task.
+    pub fn pop(&self, context: &Context<'_>, may_start: bool) -> Popped {
+        let mut queue = self.queue();
+        if let Some(envelope) = self.pop_if(&mut queue, |first| may_start || first.receipt.is_abandoned()) {
+            queue.status = Status::running(envelope.message.method());
+            return Popped::Envelope(envelope);
+        }
+
+        queue.status = Status::Between;
+        if !queue.envelopes.is_empty() {
+            return Popped::Blocked;
+        }
+        queue.envelopes.shrink_to(KEPT_CAPACITY);
+        queue.waker.get_or_insert_with(|| context.waker().clone());
+        let was_released = std::mem::take(&mut queue.was_released);
+        Popped::Empty { is_closed: queue.is_closed, is_kept: queue.keepers > 0, was_released }
+    }
+
+    fn pop_if(&self, queue: &mut Queue, condition: impl FnOnce(&mut Envelope) -> bool) -> Option<Envelope> {
+        let envelope = queue.envelopes.pop_front_if(condition)?;
+        if !std::mem::take(&mut queue.is_head_free) {
+            self.room.add_permits(1);
+        }
+        Some(envelope)
+    }
+
+    /// Takes the first envelope, which fails because its actor cannot start.
+    pub fn take_head(&self) -> Option<Envelope> {
+        self.pop_if(&mut self.queue(), |_| true)
+    }
+
+    /// Returns the sort of the first message that somebody still wants. It stays queued, so that a handover can still
+    /// forward it first, but it takes no room.
+    pub fn poll_head(&self, context: &Context<'_>) -> Poll<Head> {
+        loop {
+            let mut queue = self.queue();
+            if let Some(abandoned) = self.pop_if(&mut queue, |first| first.receipt.is_abandoned()) {
+                drop(queue);
+                abandoned.receipt.place.settle();
+                continue;
+            }
+
+            let Some(first) = queue.envelopes.front() else {
+                queue.waker.get_or_insert_with(|| context.waker().clone());
+                return Poll::Pending;
+            };
+            let head = if first.receipt.port.is_some() { Head::Ask } else { Head::Tell };
+            if !std::mem::replace(&mut queue.is_head_free, true) {
+                self.room.add_permits(1);
+            }
+            return Poll::Ready(head);
+        }
+    }
+
+    /// Closes the mailbox if it is empty.
+    pub fn retire(&self) -> bool {
+        let mut queue = self.queue();
+        queue.is_closed |= queue.envelopes.is_empty();
+        queue.envelopes.is_empty()
+    }
+
+    /// Closes the mailbox. Returns asks to their callers, and collects the tells in their order.
+    pub fn close(self: &Arc<Self>) -> Vec<Envelope> {
+        let envelopes = {
+            let mut queue = self.queue();
+            queue.is_closed = true;
+            std::mem::take(&mut queue.envelopes)
+        };
+        self.room.close();
+        self.kind.forget(self);
+        envelopes.into_iter().filter_map(Envelope::return_ask).collect()
+    }
+
+    pub fn set_status(&self, status: Status) {
+        self.queue().status = status;
+    }
+
+    /// Reads or changes the status. The second argument is true if a message is queued.
+    pub fn inspect<T>(&self, read: impl FnOnce(&mut Status, bool) -> T) -> T {
+        let mut queue = self.queue();
+        let has_messages = !queue.envelopes.is_empty();
+        read(&mut queue.status, has_messages)
+    }
+
+    pub fn keep(self: &Arc<Self>) -> Keeper {
+        self.queue().keepers += 1;
+        Keeper(self.clone())
+    }
+}
+
+fn wake(mut queue: MutexGuard<'_, Queue>) {
+    let waker = queue.waker.take();
+    drop(queue);
+    if let Some(waker) = waker {
+        waker.wake();
+    }
+}
+
+/// Prevents an idle stop. The idle time starts again when it is dropped.
+pub(super) struct Keeper(Arc<Mailbox>);
+
+impl Drop for Keeper {
+    fn drop(&mut self) {
+        let mut queue = self.0.queue();
+        queue.keepers -= 1;
+        queue.was_released = true;
+        wake(queue);
+    }
+}

@@ -1,0 +1,186 @@
+//! Runs the application's in-memory actors: one for each kind and key, on the node that owns the key's partition.
+//!
+//! This module has no types of the application. The SDK's `LiveActor` and [`KeyedActor`](super::keyed) add those.
+//!
+//! # Model
+//!
+//! ```text
+//! Route ── its last mailbox is open ──────────▶ Mailbox ──▶ one task: Supervisor ▶ Running ▶ Instance
+//!   └───── otherwise, through the key's owner ──┘                     timers, streams ──┘
+//! ```
+//!
+//! The mailbox outlives each instance, so a panic loses only the message that caused it.
+//!
+//! # Authority
+//!
+//! An actor belongs to one ownership term of its partition. A call starts only while that term holds. A running call
+//! may outlast it, so the actor passes the term's epoch to outside systems as a fence.
+//!
+//! # Failures
+//!
+//! Messages that have not started follow their partition. One that may have arrived is never sent again.
+//! The next owner waits for those messages and for the stop hook (`handover.rs`). If it cannot read the messages, the
+//! old owner runs them under its old epoch, and the next actor waits for that too.
+
+mod activity;
+mod backoff;
+mod delivery;
+mod departure;
+mod envelope;
+mod handover;
+mod inputs;
+mod instance;
+mod kind;
+mod mailbox;
+mod observe;
+mod payload;
+mod route;
+mod running;
+mod shutdown;
+mod singleton;
+mod subscription;
+mod topics;
+
+pub use delivery::{METHOD_FAILED, lacks_method};
+pub(crate) use delivery::{answer, check_message, stream_topic};
+pub(crate) use departure::{begin_leaving, postpones_move};
+pub(crate) use handover::await_actors;
+pub use inputs::Inputs;
+pub use instance::{Definition, Instance, Reply, StartFailure};
+pub(crate) use kind::Kinds;
+pub(crate) use observe::{HUNG_AFTER, hung_actors, write_metrics};
+pub use observe::{Outlook, outlook};
+pub use payload::{Item, Message, Payload, check_encoding, convert, read_item, take, unpack};
+pub use route::Route;
+pub(crate) use shutdown::{Shutdown, finish_messages};
+pub use subscription::Receiver;
+
+use crate::apps::ownership_term::OwnershipTerm;
+use crate::engine::EngineHandle;
+use leasehold_contract::{EngineError, EngineResult};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The longest kind or key.
+const NAME_BYTES_MAX: usize = 256;
+/// The largest value of each bound in [`ActorOptions`].
+const BOUND_MAX: usize = 1 << 24;
+/// The longest idle time.
+const IDLE_MAX: Duration = Duration::from_hours(24 * 365);
+
+/// The error of an in-memory actor's hook or method. `?` converts other errors to it, including `anyhow::Error`.
+pub type HookError = Box<dyn std::error::Error + Send + Sync>;
+
+/// The key of an actor and its right to act for it.
+#[derive(Clone)]
+pub struct ActorContext {
+    key: Arc<str>,
+    fence: u64,
+    term: OwnershipTerm,
+}
+
+impl ActorContext {
+    /// Returns the actor's key.
+    pub fn key(&self) -> &str {
+        &self.key
+    }
+
+    /// Returns a number that is higher for each later owner of the key.
+    pub const fn fence(&self) -> u64 {
+        self.fence
+    }
+
+    /// Returns true if no actor of this key can have a higher fence now. That may change at any moment.
+    pub fn is_current(&self) -> bool {
+        self.term.holds()
+    }
+
+    /// Waits until the actor's partition moves to another node.
+    ///
+    /// To stop early when another node takes over, a long-running `handle` can check `context.is_current()` or await
+    /// `context.superseded()`. You still need the fence, because the takeover can happen right after your check.
+    pub async fn superseded(&self) {
+        self.term.ended.wait().await;
+    }
+}
+
+impl std::fmt::Debug for ActorContext {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ActorContext").field("key", &self.key).field("fence", &self.fence()).finish_non_exhaustive()
+    }
+}
+
+/// The limits for one actor kind on one node.
+///
+/// At a limit, the sender gets `resource_exhausted`, and the error's `pool` field names the limit.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct ActorOptions {
+    /// The time without a message after which an actor stops; 2 minutes.
+    pub idle: Duration,
+    /// The maximum number of queued messages per actor, 1,024 by default. At the limit, the sender waits for the
+    /// engine's `permit_wait` (1 second), and then gets an error with the pool `actor_mailbox`.
+    pub mailbox: usize,
+    /// The maximum number of queued or running messages across all actors, 65,536 by default. The error's pool is
+    /// `actor_messages`.
+    pub messages_max: usize,
+    /// The maximum number of actors, 65,536 by default. A message that would start another actor gets an error with the
+    /// pool `actors`.
+    pub actors_max: usize,
+}
+
+impl Default for ActorOptions {
+    fn default() -> Self {
+        Self { idle: Duration::from_mins(2), mailbox: 1024, messages_max: 65_536, actors_max: 65_536 }
+    }
+}
+
+impl ActorOptions {
+    fn validate(&self) -> EngineResult<()> {
+        let bounds = [("mailbox", self.mailbox), ("messages_max", self.messages_max), ("actors_max", self.actors_max)];
+        if let Some((name, bound)) = bounds.into_iter().find(|(_, bound)| !(1..=BOUND_MAX).contains(bound)) {
+            return Err(EngineError::invalid_input(format!("{name}: must be from 1 to {BOUND_MAX}, but is {bound}")));
+        }
+        if self.idle.is_zero() || self.idle > IDLE_MAX {
+            return Err(EngineError::invalid_input(format!(
+                "idle: must be above zero and at most a year, but is {:?}",
+                self.idle
+            )));
+        }
+        Ok(())
+    }
+}
+
+/// Registers a kind of actors on a node, and keeps the actors of the keys in `always_running` running.
+///
+/// # Errors
+///
+/// `invalid_input` for an empty or long name or key, a name that is registered already, or invalid options.
+pub fn register(
+    engine: &EngineHandle,
+    name: &str,
+    options: ActorOptions,
+    definition: Box<dyn Definition>,
+    always_running: &[String],
+) -> EngineResult<()> {
+    check_name("kind", name)?;
+    always_running.iter().try_for_each(|key| check_name("key", key))?;
+    options.validate()?;
+
+    let kind = engine.node.kinds.add(name, options, definition)?;
+    observe::start_watchdog(engine);
+    for key in always_running {
+        singleton::start(engine, &kind, key);
+    }
+    Ok(())
+}
+
+fn check_name(what: &str, name: &str) -> EngineResult<()> {
+    if (1..=NAME_BYTES_MAX).contains(&name.len()) {
+        return Ok(());
+    }
+    Err(EngineError::invalid_input(format!(
+        "{what}: must be 1 to {NAME_BYTES_MAX} bytes long, but has {} bytes",
+        name.len()
+    )))
+}

@@ -1,0 +1,61 @@
+//! Keeps the actor of a key running on its owner.
+//!
+//! Every node tries to subscribe to the key locally, which only the owner can do. That subscription starts the actor,
+//! prevents its idle stop, and ends with the instance.
+
+use super::backoff::Backoff;
+use super::delivery::{Target, Upstream};
+use super::kind::{Kind, shared};
+use crate::apps::ownership_term::LOOK_EVERY;
+use crate::engine::EngineHandle;
+use futures::FutureExt;
+use leasehold_contract::EngineError;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+pub(super) fn start(engine: &EngineHandle, kind: &Kind, key: &str) {
+    let target = Target { kind: kind.name.clone(), key: key.into() };
+    let counters = kind.counters.clone();
+    counters.unstarted_singletons.fetch_add(1, Ordering::AcqRel);
+
+    let owner = shared(engine);
+    let run = async move {
+        let first_try_ended = move || {
+            counters.unstarted_singletons.fetch_sub(1, Ordering::AcqRel);
+        };
+        owner.env.terms.node_ended.unless(keep_running(&owner, &target, first_try_ended)).await;
+    };
+    engine.env.tasks.spawn_application(run.boxed());
+}
+
+async fn keep_running(engine: &Arc<EngineHandle>, target: &Target, first_try_ended: impl FnOnce()) {
+    let clock = &engine.env.clock;
+    let mut first_try_ended = Some(first_try_ended);
+    let mut backoff = Backoff::default();
+    loop {
+        let subscribed = Upstream::here(engine, target, "".into()).await;
+        if let Some(notify) = first_try_ended.take() {
+            notify();
+        }
+
+        let began = clock.monotonic();
+        let pause = match subscribed {
+            Ok(mut upstream) => {
+                while upstream.next().await.is_some() {}
+                backoff.after(clock.monotonic().saturating_sub(began))
+            }
+            // Another node has the key.
+            Err(EngineError::PartitionUnavailable { .. }) => LOOK_EVERY,
+            // The supervisor has logged a failed start already.
+            Err(error) => {
+                if matches!(error, EngineError::ResourceExhausted { .. }) {
+                    let (kind, key) = (&*target.kind, &*target.key);
+                    tracing::warn!(kind, key, %error, "an actor that must always run cannot start");
+                }
+                backoff.after(Duration::ZERO)
+            }
+        };
+        clock.sleep(pause).await;
+    }
+}

@@ -1,0 +1,204 @@
+//! Shares one subscription for each key and topic among a node's subscribers, and renews it whenever it ends.
+
+use super::backoff::Backoff;
+use super::delivery::{Mode, Target, Upstream, timed_out};
+use super::payload::{Item, Message};
+use super::topics::{Buffer, has_reader};
+use crate::apps::flag::Flag;
+use crate::engine::EngineHandle;
+use crate::shared::meters::lock;
+use crate::write::router::unserved;
+use futures::FutureExt;
+use leasehold_contract::{EngineError, EngineResult};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, Weak};
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::sync::Notify;
+
+type Name = (Target, Cow<'static, str>);
+
+/// The feeds of a node that have a subscriber.
+#[derive(Default)]
+pub(super) struct Feeds(Mutex<BTreeMap<Name, Weak<FeedHandle>>>);
+
+/// The items of one key and topic on this node.
+#[derive(Default)]
+struct Feed {
+    state: Mutex<State>,
+    changed: Notify,
+    is_unused: Flag,
+}
+
+#[derive(Default)]
+struct State {
+    subscribers: Vec<Arc<Buffer>>,
+    /// True while the owner has the subscription. A subscriber may join only then.
+    is_registered: bool,
+    /// The number of failed attempts to subscribe, and the last error.
+    failures: u64,
+    last_error: Option<EngineError>,
+    is_closed: bool,
+}
+
+/// Keeps a feed running.
+struct FeedHandle {
+    engine: Arc<EngineHandle>,
+    name: Name,
+    feed: Arc<Feed>,
+}
+
+impl Drop for FeedHandle {
+    fn drop(&mut self) {
+        self.feed.is_unused.set();
+        let mut feeds = lock(&self.engine.node.kinds.feeds.0);
+        // A new subscriber may have started another feed already.
+        if feeds.get(&self.name).is_some_and(|handle| handle.strong_count() == 0) {
+            feeds.remove(&self.name);
+        }
+    }
+}
+
+/// The receiving end of one subscriber.
+pub struct Receiver {
+    buffer: Arc<Buffer>,
+    _feed: Arc<FeedHandle>,
+}
+
+impl Receiver {
+    /// Polls for the next item. The inner `None` is a gap, and the outer one means that this node has stopped.
+    pub fn poll_next(&self, context: &Context<'_>) -> Poll<Option<Option<Item>>> {
+        self.buffer.poll(context, VecDeque::pop_front)
+    }
+}
+
+impl std::fmt::Debug for Receiver {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Receiver").finish_non_exhaustive()
+    }
+}
+
+pub(super) async fn subscribe(
+    engine: &Arc<EngineHandle>,
+    target: &Target,
+    topic: Cow<'static, str>,
+) -> EngineResult<Receiver> {
+    let (handle, earlier_failures) = find_or_start(engine, (target.clone(), topic));
+    let feed = &handle.feed;
+    let timeout = engine.env.options.command_deadline;
+    let mut deadline = engine.env.clock.sleep(timeout);
+    loop {
+        let changed = feed.changed.notified();
+        {
+            let mut state = lock(&feed.state);
+            if state.is_closed {
+                return Err(unserved(target.partition(engine)));
+            }
+            if state.is_registered {
+                return Ok(Receiver { buffer: state.add_subscriber(), _feed: handle.clone() });
+            }
+            if let Some(error) = state.last_error.as_ref().filter(|_| state.failures > earlier_failures) {
+                return Err(error.clone());
+            }
+        }
+
+        tokio::select! {
+            biased;
+            () = changed => {}
+            () = &mut deadline => return Err(timed_out(Mode::Subscribe, timeout)),
+        }
+    }
+}
+
+/// Returns the feed of a name, and its number of failures so far.
+fn find_or_start(engine: &Arc<EngineHandle>, name: Name) -> (Arc<FeedHandle>, u64) {
+    let mut feeds = lock(&engine.node.kinds.feeds.0);
+    if let Some(handle) = feeds.get(&name).and_then(Weak::upgrade) {
+        let failures = lock(&handle.feed.state).failures;
+        return (handle, failures);
+    }
+
+    let handle = Arc::new(FeedHandle { engine: engine.clone(), name: name.clone(), feed: Arc::default() });
+    feeds.insert(name.clone(), Arc::downgrade(&handle));
+    let (owner, pump) = (engine.clone(), Pump(handle.feed.clone()));
+    let run = async move {
+        let run = pump.0.is_unused.unless(pump.run(&owner, &name));
+        owner.env.terms.node_ended.unless(run).await;
+    };
+    engine.env.tasks.spawn_application(run.boxed());
+    (handle, 0)
+}
+
+impl State {
+    fn add_subscriber(&mut self) -> Arc<Buffer> {
+        // Searching for leavers only before the list grows keeps the cost of a join constant on average.
+        if self.subscribers.len() == self.subscribers.capacity() {
+            self.subscribers.retain(has_reader);
+            self.subscribers.reserve(self.subscribers.len());
+        }
+        let buffer = Arc::<Buffer>::default();
+        self.subscribers.push(buffer.clone());
+        buffer
+    }
+
+    fn push(&mut self, events: &[Option<Item>]) {
+        self.subscribers.retain(has_reader);
+        self.subscribers.iter().for_each(|buffer| buffer.push(events));
+    }
+}
+
+/// Moves items from the owner to the subscribers. Dropping it ends their streams.
+struct Pump(Arc<Feed>);
+
+impl Pump {
+    fn change(&self, change: impl FnOnce(&mut State)) {
+        change(&mut lock(&self.0.state));
+        self.0.changed.notify_waiters();
+    }
+
+    async fn run(&self, engine: &EngineHandle, (target, topic): &Name) {
+        let clock = &engine.env.clock;
+        let mut backoff = Backoff::default();
+        loop {
+            let mut message = Some(Message::Subscribe(topic.clone()));
+            let timeout = engine.env.options.command_deadline;
+            let reply = target.send(engine, &mut message, Mode::Subscribe, clock.monotonic(), timeout);
+
+            let mut lasted = Duration::ZERO;
+            match Box::pin(reply).await.and_then(Upstream::of) {
+                Ok(upstream) => {
+                    let began = clock.monotonic();
+                    self.drain(upstream).await;
+                    lasted = clock.monotonic().saturating_sub(began);
+                }
+                Err(error) => self.change(|state| {
+                    state.failures += 1;
+                    state.last_error = Some(error);
+                }),
+            }
+            clock.sleep(backoff.after(lasted)).await;
+        }
+    }
+
+    async fn drain(&self, mut upstream: Upstream) {
+        // The gap comes only now, so that a subscriber who reads the actor's state in response misses nothing.
+        self.change(|state| {
+            state.is_registered = true;
+            state.push(&[None]);
+        });
+        while let Some(events) = upstream.next().await {
+            lock(&self.0.state).push(&events);
+        }
+        lock(&self.0.state).is_registered = false;
+    }
+}
+
+impl Drop for Pump {
+    fn drop(&mut self) {
+        self.change(|state| {
+            state.is_closed = true;
+            state.subscribers.iter().for_each(|buffer| buffer.close());
+        });
+    }
+}

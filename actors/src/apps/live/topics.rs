@@ -1,0 +1,104 @@
+//! Passes published items on without ever waiting: from an instance to each node, and from a node to its subscribers.
+
+use super::payload::Item;
+use crate::shared::meters::lock;
+use std::borrow::Cow;
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Waker};
+
+/// The number of items by which a reader may fall behind.
+const BUFFER_ITEMS: usize = 1024;
+
+/// An item, or `None` for a gap.
+pub(super) type Event = Option<Item>;
+
+/// The unread events of one reader.
+#[derive(Default)]
+pub(super) struct Buffer(Mutex<Unread>);
+
+#[derive(Default)]
+struct Unread {
+    events: VecDeque<Event>,
+    waker: Option<Waker>,
+    is_closed: bool,
+}
+
+impl Buffer {
+    /// Appends events. A full buffer drops all its items, and starts again with a gap.
+    pub fn push(&self, events: &[Event]) {
+        self.change(|unread| {
+            for event in events {
+                if unread.events.len() >= BUFFER_ITEMS {
+                    unread.events.clear();
+                    unread.events.push_back(None);
+                }
+                if event.is_some() || !matches!(unread.events.back(), Some(None)) {
+                    unread.events.push_back(event.clone());
+                }
+            }
+        });
+    }
+
+    pub fn close(&self) {
+        self.change(|unread| unread.is_closed = true);
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Unread)) {
+        let mut unread = lock(&self.0);
+        change(&mut unread);
+        let waker = unread.waker.take();
+        drop(unread);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
+    }
+
+    /// Lets `read` take some events, once there is one. Returns `None` when the buffer is closed and empty.
+    pub fn poll<T>(
+        &self,
+        context: &Context<'_>,
+        read: impl FnOnce(&mut VecDeque<Event>) -> Option<T>,
+    ) -> Poll<Option<T>> {
+        let mut unread = lock(&self.0);
+        if !unread.events.is_empty() {
+            return Poll::Ready(read(&mut unread.events));
+        }
+        if unread.is_closed {
+            return Poll::Ready(None);
+        }
+        unread.waker = Some(context.waker().clone());
+        Poll::Pending
+    }
+}
+
+/// Returns true if a buffer's reader still exists. Its writer has the other reference.
+pub(super) fn has_reader(buffer: &Arc<Buffer>) -> bool {
+    Arc::strong_count(buffer) > 1
+}
+
+/// The subscriptions of one instance, one for each node and topic. They end when this is dropped.
+#[derive(Default)]
+pub(super) struct Topics(Vec<(Cow<'static, str>, Arc<Buffer>)>);
+
+impl Topics {
+    pub fn subscribe(&mut self, topic: Cow<'static, str>) -> Arc<Buffer> {
+        let buffer = Arc::<Buffer>::default();
+        self.0.retain(|(_, buffer)| has_reader(buffer));
+        self.0.push((topic, buffer.clone()));
+        buffer
+    }
+
+    pub fn publish(&self, topic: &str, item: Item) {
+        let events = [Some(item)];
+        for (_, buffer) in self.0.iter().filter(|(name, buffer)| name == topic && has_reader(buffer)) {
+            buffer.push(&events);
+        }
+    }
+}
+
+impl Drop for Topics {
+    fn drop(&mut self) {
+        self.0.iter().for_each(|(_, buffer)| buffer.close());
+    }
+}

@@ -1,0 +1,95 @@
+//! Defines the trait of a live actor's state.
+
+use super::{Live, LiveContext};
+use crate::Address;
+use leasehold_actors::live::HookError;
+
+/// A struct that lives in memory, once for each key in the whole cluster, and runs one method at a time.
+///
+/// The first message to a key starts its actor, on the node that owns the key. The actor stops after two idle minutes,
+/// and when its key moves to another node. If the state must survive a crash, use a
+/// [`DurableActor`](crate::DurableActor) instead.
+///
+/// ```
+/// use leasehold_sdk::live::{Live, LiveActor, LiveActorBuilder, LiveContext, Topic};
+/// use leasehold_sdk::{Client, HookError, Method};
+///
+/// struct Room {
+///     lines: Vec<String>,
+/// }
+///
+/// const SAY: Method<Room, String, usize> = Method::new("say");
+/// const LINES: Topic<Room, String> = Topic::new("lines");
+///
+/// impl LiveActor for Room {
+///     const NAME: &str = "room";
+///
+///     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> {
+///         Ok(Room { lines: Vec::new() })
+///     }
+/// }
+///
+/// async fn say(me: &mut Live<Room>, text: String) -> anyhow::Result<usize> {
+///     me.lines.push(text.clone());
+///     me.publish(LINES, text);
+///     Ok(me.lines.len())
+/// }
+///
+/// # async fn example(builder: LiveActorBuilder<Room>, client: Client) -> anyhow::Result<()> {
+/// // `builder` is `node.live_actor::<Room>()`, and `client` is `node.client()`.
+/// builder.method(SAY, say).start()?;
+///
+/// let room = client.live(Room::at("lobby"));
+/// let mut lines = room.subscribe(LINES).await?;
+/// assert_eq!(room.ask(SAY, "hello".into()).await?, 1);
+/// assert_eq!(lines.next().await, Some(Ok("hello".to_owned())));
+/// # Ok(())
+/// # }
+/// ```
+///
+/// | To | Use |
+/// |---|---|
+/// | Call a method later, or periodically | [`Live::after`], [`Live::every`] |
+/// | Read a socket or a channel | [`Live::attach`] |
+/// | Send items to subscribers on any node | [`Live::publish`], [`LiveHandle::subscribe`](super::LiveHandle::subscribe) |
+/// | Wait for something slow without blocking the actor | [`Later`](super::Later) |
+/// | Run without a message, and restart by itself | [`LiveActorBuilder::always_running`](super::LiveActorBuilder::always_running) |
+/// | Use a database pool | [`Live::data`], [`Live::fence`] |
+/// | Call other actors, or submit tasks | [`Live::client`] |
+///
+/// A panic fails the running call, and drops the instance without its stop hook. The next message starts a new one.
+/// Methods and hooks run in a `keyed_actor` tracing span with the fields `kind` and `key`.
+pub trait LiveActor: Sized + Send + 'static {
+    /// The name, which must be unique among the program's live actors: 1 to 256 bytes.
+    const NAME: &'static str;
+
+    /// Builds the state of a key. Load it, set timers and attach streams here.
+    ///
+    /// It runs after [`Self::on_stop`] of the key's previous instance has finished, even on another node.
+    ///
+    /// # Errors
+    ///
+    /// An error or a panic fails the waiting `ask` or `subscribe`. A `tell` stays queued, and blocks later messages
+    /// until a retry succeeds, at least every 5 seconds. So return an error only if a retry can help.
+    fn start(context: &mut LiveContext<Self>) -> impl Future<Output = Result<Self, HookError>> + Send;
+
+    /// Runs when the actor is idle or has called `stop`, when its key moves, and in `Node::shutdown_gracefully`. Save
+    /// the state here. The timers and streams have already been dropped.
+    ///
+    /// It has 30 seconds, or the grace period during a shutdown. It does not run after a panic, a crash or
+    /// `Node::shutdown`. The next owner does not wait for a node that was frozen or cut off, so in a cluster, guard the
+    /// write with [`Live::fence`].
+    ///
+    /// # Errors
+    ///
+    /// An error is logged, and the instance is dropped.
+    fn on_stop(me: &mut Live<Self>) -> impl Future<Output = Result<(), HookError>> + Send {
+        let _ = me;
+        async { Ok(()) }
+    }
+
+    /// Returns the address of the actor with this key, of 1 to 256 bytes.
+    fn at(key: impl Into<String>) -> Address<Self> {
+        Address::named(Self::NAME, key)
+    }
+}

@@ -1,0 +1,160 @@
+//! Registers a live actor on a node, and runs its typed methods for the engine.
+
+use super::{Live, LiveActor, LiveContext, LiveMethodFn, LiveValue};
+use crate::Method;
+use crate::worker::DataMap;
+use futures::future::{BoxFuture, FutureExt};
+use leasehold_actors::EngineHandle;
+use leasehold_actors::live::{
+    self, ActorOptions, Definition, HookError, Inputs, Instance, Message, Payload, Reply, StartFailure,
+};
+use leasehold_contract::{EngineError, EngineResult};
+use std::borrow::Cow;
+use std::fmt::{self, Debug, Formatter};
+use std::sync::Arc;
+
+type Function<A> = Box<dyn for<'a> Fn(&'a mut Live<A>, Payload) -> BoxFuture<'a, Reply> + Send + Sync>;
+
+struct Registered<A> {
+    name: Cow<'static, str>,
+    convert: fn(&mut Payload) -> EngineResult<()>,
+    function: Function<A>,
+}
+
+/// Registers a [`LiveActor`] on a node. Get one from `node.live_actor::<A>()`.
+///
+/// Register the same actors on every node, right after you open it. During a deploy, a call to an actor or a method
+/// that the key's owner lacks is retried until its timeout, provided that the caller's node has registered it.
+#[must_use = "the actor is registered only by `start`"]
+pub struct LiveActorBuilder<A> {
+    engine: EngineHandle,
+    options: ActorOptions,
+    data: DataMap,
+    methods: Vec<Registered<A>>,
+    always_running: Vec<String>,
+    /// The first invalid method.
+    mistake: Option<String>,
+}
+
+impl<A: LiveActor> LiveActorBuilder<A> {
+    /// Begins a registration on an engine.
+    #[doc(hidden)]
+    pub fn new(engine: EngineHandle) -> Self {
+        let (options, data, methods, always_running, mistake) = Default::default();
+        Self { engine, options, data, methods, always_running, mistake }
+    }
+
+    /// Registers the function of a method. That includes the methods that only timers and streams call.
+    pub fn method<I: LiveValue, O: LiveValue>(
+        mut self,
+        method: Method<A, I, O>,
+        function: impl for<'a> LiveMethodFn<'a, A, I, O>,
+    ) -> Self {
+        self.check(method.name(), method.has_durable_options());
+        self.methods.push(Registered {
+            name: method.into_name(),
+            convert: live::convert::<I>,
+            function: Box::new(move |me, argument| function.begin(me, live::take(argument))),
+        });
+        self
+    }
+
+    fn check(&mut self, name: &str, has_durable_options: bool) {
+        let mistake = if has_durable_options {
+            "has `options`, `task_options` or `holds_key`, which only durable actors support"
+        } else if self.methods.iter().any(|method| method.name == name) {
+            "is registered twice; give each `Method` its own name"
+        } else {
+            return;
+        };
+        self.mistake.get_or_insert_with(|| format!("the method {name:?} of the live actor {:?} {mistake}", A::NAME));
+    }
+
+    /// Shares a value with all instances, which get it from [`Live::data`]. One of each type.
+    pub fn data<T: Send + Sync + 'static>(mut self, value: T) -> Self {
+        self.data.insert(value);
+        self
+    }
+
+    /// Sets the idle time and the limits. To change one, start from `ActorOptions::default()`, and assign the field.
+    pub const fn options(mut self, options: ActorOptions) -> Self {
+        self.options = options;
+        self
+    }
+
+    /// Makes the actors of these keys singletons: each starts without a message, on the node that owns its key.
+    ///
+    /// It starts again after a stop, a move, a crash or a panic, with a backoff of up to 5 seconds. After a graceful
+    /// move, the old instance has been dropped by then. After a freeze, only [`Live::fence`] protects external writes.
+    pub fn always_running(mut self, keys: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.always_running.extend(keys.into_iter().map(Into::into));
+        self
+    }
+
+    /// Completes the registration. The actor stays registered until the node stops.
+    ///
+    /// # Errors
+    ///
+    /// `invalid_input` for a name that is registered already, and for invalid names, keys, methods or options.
+    pub fn start(self) -> EngineResult<()> {
+        if let Some(mistake) = self.mistake {
+            return Err(EngineError::invalid_input(mistake));
+        }
+        let definition = Code { methods: self.methods.into(), data: Arc::new(self.data) };
+        live::register(&self.engine, A::NAME, self.options, Box::new(definition), &self.always_running)
+    }
+}
+
+impl<A> Debug for LiveActorBuilder<A> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LiveActorBuilder").field("options", &self.options).finish_non_exhaustive()
+    }
+}
+
+struct Code<A> {
+    methods: Arc<[Registered<A>]>,
+    data: Arc<DataMap>,
+}
+
+impl<A: LiveActor> Definition for Code<A> {
+    fn prepare(&self, message: &mut Message) -> EngineResult<()> {
+        message.decode_call()?;
+        let Message::Call { method, index, argument } = message else { return Ok(()) };
+        let position = self.methods.iter().position(|known| known.name == *method);
+        *index = position.ok_or_else(|| live::lacks_method(A::NAME, method))?;
+        (self.methods[*index].convert)(argument)
+    }
+
+    fn start(&self, inputs: Inputs) -> BoxFuture<'_, Result<Box<dyn Instance>, StartFailure>> {
+        async move {
+            let mut context = LiveContext::new(inputs, self.data.clone());
+            let state = A::start(&mut context).await.map_err(StartFailure::Hook)?;
+            Ok(Box::new(Running { me: Live { state, context }, methods: self.methods.clone() }) as Box<dyn Instance>)
+        }
+        .boxed()
+    }
+
+    fn is_live(&self) -> bool {
+        true
+    }
+}
+
+struct Running<A> {
+    me: Live<A>,
+    methods: Arc<[Registered<A>]>,
+}
+
+impl<A: LiveActor> Instance for Running<A> {
+    fn call(&mut self, message: Message) -> BoxFuture<'_, Reply> {
+        let Message::Call { index, argument, .. } = message else { unreachable!("the engine passes only calls") };
+        (self.methods[index].function)(&mut self.me, argument)
+    }
+
+    fn stop(&mut self) -> BoxFuture<'_, Result<(), HookError>> {
+        A::on_stop(&mut self.me).boxed()
+    }
+
+    fn inputs(&mut self) -> Option<&mut Inputs> {
+        Some(&mut self.me.context.inputs)
+    }
+}

@@ -1,0 +1,166 @@
+//! Gives an instance its key, its shared data, its timers, its streams and its topics.
+
+use super::{LiveActor, LiveValue, Topic};
+use crate::worker::DataMap;
+use crate::{Address, Client, Data, Method};
+use futures::{Stream, StreamExt, stream};
+use leasehold_actors::live::{Inputs, Message, check_encoding};
+use leasehold_contract::EngineError;
+use leasehold_core::wire;
+use std::any::type_name;
+use std::fmt::{self, Debug, Formatter};
+use std::marker::PhantomData;
+use std::ops::{Deref, DerefMut};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// The surroundings of a [`LiveActor`] that is starting. It has the same methods as [`Live`], but no state yet.
+pub struct LiveContext<A> {
+    pub(super) inputs: Inputs,
+    data: Arc<DataMap>,
+    client: OnceLock<Client>,
+    actor: PhantomData<fn() -> A>,
+}
+
+/// A running [`LiveActor`], as its methods see it. It dereferences to the actor's state.
+pub struct Live<A> {
+    pub(super) state: A,
+    pub(super) context: LiveContext<A>,
+}
+
+impl<A> LiveContext<A> {
+    pub(super) const fn new(inputs: Inputs, data: Arc<DataMap>) -> Self {
+        Self { inputs, data, client: OnceLock::new(), actor: PhantomData }
+    }
+}
+
+/// Gives the same methods to both types. `$context` is the path from `self` to its [`LiveContext`].
+macro_rules! context_methods {
+    ($type:ident $(. $context:ident)?) => {
+        impl<A: LiveActor> $type<A> {
+            /// Returns the actor's key.
+            pub fn key(&self) -> &str {
+                self$(.$context)?.inputs.context().key()
+            }
+
+            /// Returns the actor's address, which you can put into a message or a task.
+            pub fn address(&self) -> Address<A> {
+                A::at(self.key())
+            }
+
+            /// Returns a number that is higher for each later owner of this key. It always fits an `i64`.
+            ///
+            /// A node that was frozen or cut off can finish a method or a stop hook after the key's next instance has
+            /// started elsewhere. So store the fence with your data in `start`, and make each write conditional on it.
+            /// Successive instances on the same node can have the same fence, but never overlap.
+            pub fn fence(&self) -> u64 {
+                self$(.$context)?.inputs.context().fence()
+            }
+
+            /// Returns a value that the actor was registered with, by `.data(value)`.
+            ///
+            /// # Errors
+            ///
+            /// There is no value of exactly this type.
+            pub fn data<T: Send + Sync + 'static>(&self) -> Result<Data<T>, EngineError> {
+                self$(.$context)?.data.get().map(Data).ok_or_else(|| missing_data(A::NAME, type_name::<T>()))
+            }
+
+            /// Returns a client of this node. Two actors that `ask` each other at the same time wait until one times out.
+            ///
+            /// The client has no codec. To use one, share your own client with `.data(client)`.
+            pub fn client(&self) -> &Client {
+                let context = &self$(.$context)?;
+                context.client.get_or_init(|| Client::new(context.inputs.engine().clone()))
+            }
+
+            /// Calls a method once, after `delay`. It replaces the timer with the same name, if there is one.
+            ///
+            /// The actor does not become idle while this timer is pending. But the timer ends with the instance, so it
+            /// does not survive a move, a shutdown or a panic.
+            pub fn after<I: LiveValue, O>(&mut self, name: &str, delay: Duration, method: Method<A, I, O>, argument: I) {
+                self$(.$context)?.inputs.after(name, delay, Message::call(method.into_name(), Box::new(argument)));
+            }
+
+            /// Calls a method after each `period`. It replaces the timer with the same name, if there is one.
+            ///
+            /// A busy actor skips ticks instead of queueing them. Ticks do not keep the actor from becoming idle.
+            pub fn every<I: LiveValue + Clone, O>(
+                &mut self,
+                name: &str,
+                period: Duration,
+                method: Method<A, I, O>,
+                argument: I,
+            ) {
+                let method = method.into_name();
+                let tick = move || Message::call(method.clone(), Box::new(argument.clone()));
+                self$(.$context)?.inputs.every(name, period, Box::new(tick));
+            }
+
+            /// Removes a timer. Returns false if there is none with this name.
+            pub fn cancel(&mut self, name: &str) -> bool {
+                self$(.$context)?.inputs.cancel(name)
+            }
+
+            /// Calls a method with `Some(item)` for each item of a stream, and once with `None` at its end.
+            ///
+            /// The stream is read only when the actor is free, and takes turns with messages and timers. The actor does
+            /// not become idle while a stream is attached. The stream is dropped when the instance stops or panics.
+            ///
+            /// Map items that are not serialisable first, such as an `io::Error` to its text.
+            pub fn attach<T: LiveValue, O>(
+                &mut self,
+                items: impl Stream<Item = T> + Send + 'static,
+                method: Method<A, Option<T>, O>,
+            ) {
+                let method = method.into_name();
+                let items = items.map(Some).chain(stream::once(async { None }));
+                let calls = items.map(move |item| Message::call(method.clone(), Box::new(item)));
+                self$(.$context)?.inputs.attach(calls.boxed());
+            }
+
+            /// Sends an item to the current subscribers of a topic, on all nodes. It never waits, and stores nothing.
+            pub fn publish<T: LiveValue + Clone + Sync>(&self, topic: Topic<A, T>, item: T) {
+                let inputs = &self$(.$context)?.inputs;
+                check_encoding(inputs.engine(), A::NAME, &item, wire::decode_answer);
+                inputs.publish(topic.name(), Arc::new(item));
+            }
+
+            /// Stops this instance after the current method, and runs its stop hook.
+            ///
+            /// The next message starts a new instance. So does a subscriber or `always_running`, without a message.
+            pub const fn stop(&mut self) {
+                self$(.$context)?.inputs.stop();
+            }
+        }
+
+        impl<A> Debug for $type<A> {
+            fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+                self$(.$context)?.inputs.fmt(f)
+            }
+        }
+    };
+}
+
+context_methods!(LiveContext);
+context_methods!(Live.context);
+
+fn missing_data(actor: &str, data: &str) -> EngineError {
+    EngineError::invalid_input(format!(
+        "the live actor {actor:?} has no data of the type {data}; add it with `.data(value)`"
+    ))
+}
+
+impl<A> Deref for Live<A> {
+    type Target = A;
+
+    fn deref(&self) -> &A {
+        &self.state
+    }
+}
+
+impl<A> DerefMut for Live<A> {
+    fn deref_mut(&mut self) -> &mut A {
+        &mut self.state
+    }
+}

@@ -1,0 +1,55 @@
+//! Defines the error of a call to a live actor.
+
+use leasehold_actors::live::METHOD_FAILED;
+use leasehold_contract::EngineError;
+use std::fmt::{self, Display, Formatter};
+
+/// The reason why a call to a live actor has no result. Check [`Self::may_have_run`] before you repeat the call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LiveError {
+    /// The method has returned an error with this text. The actor keeps running.
+    Failed(String),
+    /// The method has panicked. The text names the actor and includes the panic's message.
+    Panicked(String),
+    /// The method has not run, and never will. The error's `code()` is one of these:
+    ///
+    /// * `partition_unavailable`: no node took over the key before the timeout, or this node is shutting down.
+    /// * `resource_exhausted`: a limit in `ActorOptions` was reached.
+    /// * `transport`: the actor's start hook failed.
+    /// * `invalid_input`: the owner lacks the actor or the method, or cannot decode the argument, or the key is invalid.
+    NotRun(EngineError),
+    /// The method may have run, fully or partly: the call timed out, or a node or a connection failed during it.
+    Unknown(EngineError),
+}
+
+impl LiveError {
+    /// Returns false only if it is certain that the method did not start, so that a retry cannot run it twice.
+    pub const fn may_have_run(&self) -> bool {
+        !matches!(self, Self::NotRun(_))
+    }
+
+    pub(super) fn of(error: EngineError) -> Self {
+        match error {
+            EngineError::Transport { backend: METHOD_FAILED, message, .. } => Self::Failed(message),
+            EngineError::Bug { detail, .. } => Self::Panicked(detail),
+            EngineError::Validation { .. }
+            | EngineError::ResourceExhausted { .. }
+            | EngineError::PartitionUnavailable { .. }
+            | EngineError::Transport { backend: "actor", .. } => Self::NotRun(error),
+            _ => Self::Unknown(error),
+        }
+    }
+}
+
+impl Display for LiveError {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Failed(text) | Self::Panicked(text) => f.write_str(text),
+            Self::NotRun(error) => write!(f, "the call did not run: {error}"),
+            Self::Unknown(error) => write!(f, "the call may or may not have run: {error}"),
+        }
+    }
+}
+
+impl std::error::Error for LiveError {}

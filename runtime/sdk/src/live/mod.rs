@@ -1,0 +1,34 @@
+//! Live actors: structs in memory, one for each key in the whole cluster. [`LiveActor`] is the place to start.
+
+mod actor;
+mod builder;
+mod context;
+mod error;
+mod handle;
+mod method;
+mod topic;
+
+pub use actor::LiveActor;
+pub use builder::LiveActorBuilder;
+pub use context::{Live, LiveContext};
+pub use error::LiveError;
+pub use handle::{LiveAsk, LiveHandle};
+pub use method::{Later, LiveMethodFn};
+pub use topic::{Gap, Subscriber, Topic};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// An argument or a result of a live actor's method. It is encoded only on its way to another node.
+///
+/// A few types cannot travel between nodes, such as a struct with `#[serde(tag)]` or an `IpAddr` inside a tagged enum,
+/// and `Some(())` arrives as `None`. A `TestNode` logs a warning for a value that would fail.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be sent to or from a live actor",
+    note = "derive `serde::Serialize` and `serde::Deserialize`, and use owned types such as `String`",
+    note = "do not put `anyhow::Result` into a `Method`: its function may return that around the result type"
+)]
+pub trait LiveValue: Serialize + DeserializeOwned + Send + 'static {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned + Send + 'static> LiveValue for T {}
