@@ -1,18 +1,23 @@
-# Starts the server of a peer, and then the script that measures it.
+# Starts the server of a peer, and then the program that measures it.
 #
-# Usage: offline.sh restate|temporal PROGRAM SCRIPT SETTING COUNT FIGURES FOLDER
+# Usage: offline.sh restate|temporal PROGRAM [SCRIPT] SETTING COUNT FIGURES FOLDER
 #
 # It must be the first process of namespaces of its own. The loopback interface is then the only network, every port is
-# free, and the server ends with the script.
+# free, and the server ends with the program.
 
 set -eu
 [ $$ = 1 ] || { echo "start this script with \`bench peers\`" >&2; exit 2; }
 ip link set lo up
 peers=$(dirname "$0")
 server=$1
-setting=$4
-folder=$7
 shift
+
+read_last_four() {
+    shift $(($# - 4))
+    setting=$1
+    folder=$4
+}
+read_last_four "$@"
 
 # At its start Restate asks GitHub for the latest release, and no setting turns that off.
 restate() {

@@ -14,7 +14,7 @@ pub(super) const fn store_title(store: BackendName) -> &'static str {
 }
 
 /// The language of a side's callers and handlers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum Language {
     Node,
     Python,
@@ -32,7 +32,7 @@ impl Language {
         }
     }
 
-    /// Returns true if we meet the peers of `theirs` from this language. Rust has few of its own, and meets all.
+    /// Returns true if we meet the peers of `theirs` from this language. Rust lacks peers for some rows, and meets all.
     pub fn meets(self, theirs: Self) -> bool {
         self == theirs || self == Self::Rust
     }

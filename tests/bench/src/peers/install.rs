@@ -1,8 +1,8 @@
 //! Copies the peers' programs into a folder outside the workspace, and installs their packages there.
 
 use super::figure::Language;
+use super::roster::{Launch, Side};
 use crate::BenchResult;
-use crate::options::BackendName;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -10,11 +10,16 @@ use std::process::Stdio;
 use tokio::process::Command;
 
 const PACKAGES: &str = include_str!("../../peers/package.json");
-const MANIFEST: &str = include_str!("../../peers/graphile/Cargo.toml");
-const MAIN: &str = include_str!("../../peers/graphile/src/main.rs");
+const GRAPHILE_MANIFEST: &str = include_str!("../../peers/graphile/Cargo.toml");
+const RUST_MANIFEST: &str = include_str!("../../peers/rust/Cargo.toml");
 const REQUIREMENTS: &str = include_str!("../../peers/requirements.txt");
 const TEMPORAL: &str = "temporalio-cli=1.7.0";
 const SDK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sdks/python");
+
+/// The executables of the peers in Rust. Each path begins with the folder of its Cargo project.
+pub(super) const GRAPHILE: &str = "graphile/target/release/graphile";
+pub(super) const APALIS: &str = "rust/target/release/apalis";
+pub(super) const RESTATE: &str = "rust/target/release/restate";
 
 const NODE: &str = "node_modules/.bin/node";
 const PYTHON: &str = "venv/bin/python";
@@ -23,10 +28,14 @@ const OFFLINE: &str = "offline.sh";
 /// Starts a script as the first process of new namespaces. All processes in them end with it.
 const UNSHARE: &str = "/usr/bin/unshare --map-root-user --net --pid --kill-child -- /bin/sh";
 
-const FILES: [(&str, &str); 20] = [
+const FILES: [(&str, &str); 24] = [
     ("package.json", PACKAGES),
-    ("graphile/Cargo.toml", MANIFEST),
-    ("graphile/src/main.rs", MAIN),
+    ("graphile/Cargo.toml", GRAPHILE_MANIFEST),
+    ("graphile/src/main.rs", include_str!("../../peers/graphile/src/main.rs")),
+    ("rust/Cargo.toml", RUST_MANIFEST),
+    ("rust/src/measure.rs", include_str!("../../peers/rust/src/measure.rs")),
+    ("rust/src/bin/apalis.rs", include_str!("../../peers/rust/src/bin/apalis.rs")),
+    ("rust/src/bin/restate.rs", include_str!("../../peers/rust/src/bin/restate.rs")),
     ("measure.js", include_str!("../../peers/measure.js")),
     ("measure.py", include_str!("../../peers/measure.py")),
     ("with_dbos.py", include_str!("../../peers/with_dbos.py")),
@@ -51,16 +60,13 @@ const NPM: &str = "npm install --ignore-scripts --no-audit --no-fund --no-update
 const PIP: &str = "env venv/bin/pip install --quiet --disable-pip-version-check --requirement requirements.txt";
 const CONDA: &str = "micromamba create --quiet --yes --override-channels --channel conda-forge \
                      --root-prefix conda/cache --prefix ./conda/temporal";
-const CARGO: &str = "cargo build --release --manifest-path graphile/Cargo.toml --target-dir graphile/target";
 
 /// The folder with the peers.
 pub(super) struct Installed(PathBuf);
 
 impl Installed {
-    /// Installs what is missing or outdated.
-    ///
-    /// The Rust peer takes minutes to build, and Temporal needs `micromamba`. So each comes only with its store.
-    pub async fn prepare(folder: &Path, stores: &[BackendName]) -> BenchResult<Self> {
+    /// Installs what these sides need, if it is missing or outdated.
+    pub async fn prepare(folder: &Path, sides: &[&Side]) -> BenchResult<Self> {
         let refused = |cause: String| format!("{}: {cause}; choose another --peers-dir", folder.display());
         fs::create_dir_all(folder).map_err(|error| refused(error.to_string()))?;
         // Anybody can create the default folder, and the bench runs the programs in it.
@@ -72,21 +78,45 @@ impl Installed {
             return Err(refused("it holds the package.json of another project".to_owned()).into());
         }
         fs::create_dir_all(installed.path("graphile/src"))?;
+        fs::create_dir_all(installed.path("rust/src/bin"))?;
         for (name, text) in FILES {
             fs::write(installed.path(name), text)?;
         }
-        installed.once("node_modules/.installed", PACKAGES, NPM).await?;
-        let requirements = format!("{REQUIREMENTS}--editable {SDK:?}\n");
-        fs::write(installed.path("requirements.txt"), &requirements)?;
-        installed.once("venv/.created", "", "python3 -m venv venv").await?;
-        installed.once("venv/.installed", &requirements, PIP).await?;
-        if stores.contains(&BackendName::Sqlite) {
-            installed.once("conda/.installed", TEMPORAL, &format!("{CONDA} {TEMPORAL}")).await?;
-        }
-        if stores.contains(&BackendName::Postgres) {
-            installed.once("graphile/target/.installed", &[MANIFEST, MAIN].concat(), CARGO).await?;
+        for side in sides {
+            installed.install(side).await?;
         }
         Ok(installed)
+    }
+
+    /// Installs the server of a side, and the packages of its language.
+    async fn install(&self, side: &Side) -> BenchResult<()> {
+        // Restate's server is an npm package.
+        if side.language == Language::Node || matches!(side.launch, Launch::Offline { server: "restate", .. }) {
+            self.once("node_modules/.installed", PACKAGES, NPM).await?;
+        }
+        if matches!(side.launch, Launch::Offline { server: "temporal", .. }) {
+            self.once("conda/.installed", TEMPORAL, &format!("{CONDA} {TEMPORAL}")).await?;
+        }
+        match (side.language, side.launch) {
+            (Language::Python, _) => self.install_python().await,
+            (Language::Rust, Launch::Peer(program) | Launch::Offline { program, .. }) => self.build(program).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn install_python(&self) -> BenchResult<()> {
+        let requirements = format!("{REQUIREMENTS}--editable {SDK:?}\n");
+        fs::write(self.path("requirements.txt"), &requirements)?;
+        self.once("venv/.created", "", "python3 -m venv venv").await?;
+        self.once("venv/.installed", &requirements, PIP).await
+    }
+
+    /// Builds the Cargo project of an executable.
+    async fn build(&self, program: &str) -> BenchResult<()> {
+        let project = program.split_inclusive('/').next().unwrap_or_default();
+        let sources: String = FILES.iter().filter(|(name, _)| name.starts_with(project)).map(|file| file.1).collect();
+        let cargo = format!("cargo build --release --manifest-path {project}Cargo.toml --target-dir {project}target");
+        self.once(&format!("{project}target/.installed"), &sources, &cargo).await
     }
 
     /// Returns the program that runs a script.
@@ -94,19 +124,15 @@ impl Installed {
         self.path(if language == Language::Python { PYTHON } else { NODE })
     }
 
-    /// Returns the command of a peer's script.
-    pub fn script(&self, language: Language, script: &str) -> Vec<String> {
-        vec![self.interpreter(language), self.path(script)]
+    /// Returns the command of a peer's script or executable.
+    pub fn command(&self, language: Language, program: &str) -> Vec<String> {
+        let interpreter = (language != Language::Rust).then(|| self.interpreter(language));
+        interpreter.into_iter().chain([self.path(program)]).collect()
     }
 
     /// Returns the words that run a command beside a server, with the loopback interface as their only network.
     pub fn offline(&self, server: &str) -> Vec<String> {
         UNSHARE.split(' ').map(str::to_owned).chain([self.path(OFFLINE), server.to_owned()]).collect()
-    }
-
-    /// Returns the command of the peer in Rust.
-    pub fn built(&self) -> Vec<String> {
-        vec![self.path("graphile/target/release/graphile")]
     }
 
     /// Returns the absolute path of a file in the folder.
@@ -137,7 +163,8 @@ impl Installed {
 pub(super) fn version(package: &str) -> BenchResult<&'static str> {
     let after = |text: &'static str, key: String| Some(text.split_once(&key)?.1.split_once('"')?.0);
     let pinned = after(PACKAGES, format!("\"{package}\": \""));
-    let pinned = pinned.or_else(|| after(MANIFEST, format!("{package} = {{ version = \"=")));
+    let in_manifest = |manifest| after(manifest, format!("\n{package} = {{ version = \"="));
+    let pinned = pinned.or_else(|| [GRAPHILE_MANIFEST, RUST_MANIFEST].into_iter().find_map(in_manifest));
     // A requirement is `name==version` or `name[extra]==version`.
     let required =
         |line: &'static str| line.rsplit_once('=').filter(|_| line.split(['[', '=']).next() == Some(package));

@@ -4,7 +4,9 @@
 //! The peers are programs in `tests/bench/peers`, which are installed outside the workspace.
 //! Each result goes into a file as it arrives. Only a whole run with the default options writes the manual.
 
+mod calls;
 mod chart;
+mod counters;
 mod figure;
 mod from_sdks;
 mod host;
@@ -40,6 +42,9 @@ pub(super) struct Args {
     /// The stores, joined by commas.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "postgres,redis,sqlite")]
     only: Vec<BackendName>,
+    /// Measure and install only the sides in this language, ours and those of the peers.
+    #[arg(long, value_enum)]
+    from: Option<Language>,
     /// Jobs of a drain. A bulk submission has four times as many, and a cold backlog ten times.
     #[arg(long, default_value_t = EXECUTIONS)]
     executions: NonZeroUsize,
@@ -81,6 +86,7 @@ impl Args {
         let options = [
             (profile != "dist").then(|| format!("--{profile}")),
             (stores.len() < STORES.len()).then(|| format!("--only {}", stores.join(","))),
+            self.from.map(|language| format!("--from {}", language.title().to_lowercase())),
             (self.executions != EXECUTIONS).then(|| format!("--executions {}", self.executions)),
             (self.rounds != ROUNDS).then(|| format!("--rounds {}", self.rounds)),
             (self.distance_us != 0).then(|| format!("--distance-us {}", self.distance_us)),
@@ -94,11 +100,15 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
     if args.rewrite {
         return pages::publish(&pages::published()?);
     }
-    from_sdks::check_build()?;
+    let sides: Vec<_> = args.stores().into_iter().flat_map(|store| roster::sides(store, args.from)).collect();
+    let is_used = |language: &Language| sides.iter().any(|side| side.language == *language);
+    if is_used(&Language::Node) {
+        from_sdks::check_build()?;
+    }
     let mut sheet = open_sheet(args)?;
     let folder = args.peers_dir.clone().unwrap_or_else(|| std::env::temp_dir().join("leasehold-peers"));
-    let installed = Installed::prepare(&folder, &args.stores()).await?;
-    for language in [Language::Node, Language::Python] {
+    let installed = Installed::prepare(&folder, &sides).await?;
+    for language in [Language::Node, Language::Python].into_iter().filter(is_used) {
         let output = program::run(&[installed.interpreter(language), "--version".to_owned()], 1).await?;
         let number = output.text.trim().trim_start_matches(|letter: char| !letter.is_ascii_digit());
         sheet.add_version(format!("{} {number}", language.title()));
@@ -162,7 +172,7 @@ async fn measure(args: &Args, store: BackendName, installed: &Installed, sheet: 
     }
     for round in 1..=args.rounds.get() {
         report.note(&format!("round {round}, load {}", machine::load()));
-        for mut run in roster::runs(store) {
+        for mut run in roster::runs(store, args.from) {
             run.figures =
                 run.figures.iter().copied().filter(|&figure| sheet.needs(store, &run, figure, round)).collect();
             if run.figures.is_empty() {
@@ -175,10 +185,9 @@ async fn measure(args: &Args, store: BackendName, installed: &Installed, sheet: 
                 Launch::Sdk(script) => {
                     from_sdks::measure(&*place, installed.interpreter(language), script, &run, count).await
                 }
-                Launch::Built => site.measure(installed.built(), &run, count).await,
-                Launch::Script(script) => site.measure(installed.script(language, script), &run, count).await,
-                Launch::Offline { server, script } => {
-                    let command = [installed.offline(server), installed.script(language, script)].concat();
+                Launch::Peer(program) => site.measure(installed.command(language, program), &run, count).await,
+                Launch::Offline { server, program } => {
+                    let command = [installed.offline(server), installed.command(language, program)].concat();
                     site.measure(command, &run, count).await
                 }
             };
@@ -235,7 +244,7 @@ mod tests {
     fn only_a_whole_run_of_the_dist_build_is_published() {
         assert_eq!(command("dist", "--resume --only sqlite,redis,postgres"), PUBLISHED);
         assert_eq!(command("debug", ""), format!("{PUBLISHED} --debug"));
-        for options in ["--only postgres,redis", "--rounds 1", "--executions 9"] {
+        for options in ["--only postgres,redis", "--from rust", "--rounds 1", "--executions 9"] {
             assert_eq!(command("dist", options), format!("{PUBLISHED} {options}"));
         }
         assert_ne!(command("dist", "--distance-us 1500"), PUBLISHED);

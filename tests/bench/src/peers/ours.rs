@@ -1,5 +1,7 @@
 //! Measures Leasehold from Rust, on a new store and a restarted node for each figure. It warms up as the scripts do.
 
+use super::calls::{WARM_UP, warm_calls};
+use super::counters;
 use super::figure::Figure;
 use super::roster::{Kind, Run};
 use super::sheet::Sample;
@@ -10,20 +12,9 @@ use crate::stores::Place;
 use crate::{BenchResult, verify};
 use futures::future::try_join_all;
 use leasehold::IntoHandler;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 /// The slots of a worker by default.
 const SLOTS: u32 = 64;
-
-const CALLERS: usize = 16;
-
-/// The most jobs or calls before the clock starts.
-const WARM_UP: usize = 5000;
-
-/// No call starts after these times.
-const WARM_CALLS_FOR: Duration = Duration::from_secs(1);
-const CALLS_FOR: Duration = Duration::from_millis(1500);
 
 const POLICY: &str = r#"{
     "retry_policy": {"max_retries": 5, "backoff": {"type": "exponential", "initial_delay_ms": 1000, "jitter": true}},
@@ -35,7 +26,7 @@ pub(super) async fn measure(place: &dyn Place, run: &Run, count: usize) -> Bench
     let kind = run.setting.kind;
     let mut samples = Vec::new();
     for &figure in &run.figures {
-        let is_over_http = kind == Kind::Default && matches!(figure, Figure::Submit | Figure::Steps);
+        let is_over_http = kind == Kind::Default && !matches!(figure, Figure::Drain | Figure::Bulk | Figure::Retries);
         let rig = if is_over_http {
             Rig::restarted(place).await?
         } else {
@@ -47,6 +38,7 @@ pub(super) async fn measure(place: &dyn Place, run: &Run, count: usize) -> Bench
             Figure::Retries => bulk(rig, Some(POLICY), count).await?,
             Figure::Submit => submit(rig, kind, count).await?,
             Figure::Steps => steps(rig, kind, count).await?,
+            Figure::Ask | Figure::HotKey | Figure::Keys => actors(rig, kind, figure, count).await?,
             other => return Err(format!("Rust does not measure {}", other.name()).into()),
         };
         samples.push(Sample { figure, value, cut_off: false });
@@ -131,31 +123,14 @@ async fn steps(rig: Rig, kind: Kind, most: usize) -> BenchResult<f64> {
     Ok(rate)
 }
 
-/// Measures calls after a second of the same. Returns the number of all, and the rate of the measured ones.
-async fn warm_calls<F>(rig: &Rig, most: usize, call: impl Fn() -> F) -> BenchResult<(usize, f64)>
-where
-    F: Future<Output = BenchResult<()>>,
-{
-    let (warm, _) = calls(rig, most.min(WARM_UP), WARM_CALLS_FOR, &call).await?;
-    let (measured, rate) = calls(rig, most, CALLS_FOR, &call).await?;
-    Ok((warm + measured, rate))
-}
-
-/// Makes calls from 16 callers, each with one open at a time. Returns their number and their rate.
-async fn calls<F>(rig: &Rig, most: usize, time: Duration, call: &impl Fn() -> F) -> BenchResult<(usize, f64)>
-where
-    F: Future<Output = BenchResult<()>>,
-{
-    let (began, started) = (rig.elapsed(), AtomicUsize::new(0));
-    let caller = |_| async {
-        while rig.elapsed() < began + time && started.fetch_add(1, Ordering::Relaxed) < most {
-            call().await?;
-        }
-        BenchResult::Ok(())
-    };
-    try_join_all((0..CALLERS).map(caller)).await?;
-    let count = started.into_inner().min(most);
-    Ok((count, rate(count, rig.elapsed().saturating_sub(began))))
+async fn actors(rig: Rig, kind: Kind, figure: Figure, most: usize) -> BenchResult<f64> {
+    let door = door(&rig, kind).await?;
+    let crew = counters::crew(&rig, door.as_ref(), SLOTS).await?;
+    let caller = Caller::of(&rig, door.as_ref())?;
+    let rate = crew.during(counters::measure(&rig, &caller, figure, most)).await?;
+    drop(door);
+    rig.remove().await?;
+    Ok(rate)
 }
 
 /// Fails unless the store holds so many executions, each completed once. Removes the store.

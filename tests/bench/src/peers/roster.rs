@@ -5,6 +5,7 @@ use super::figure::Figure::{
 };
 use super::figure::Language::{self, Node, Python, Rust};
 use super::figure::STORES;
+use super::install::{APALIS, GRAPHILE, RESTATE};
 use super::program::FILL;
 use crate::options::BackendName::{self, Postgres, Redis, Sqlite};
 
@@ -12,6 +13,7 @@ pub(super) const OURS: &str = "Leasehold";
 pub(super) const TEMPORAL: &str = "Temporal's development server";
 
 const PACED: &[Figure] = &[P99, Processor];
+const ACTORS: &[Figure] = &[Ask, HotKey, Keys];
 const SUBMITS: &[Figure] = &[Bulk, Retries, Submit];
 
 /// A bulk submission has so many times the jobs of a drain. It would otherwise be over in less than half a second.
@@ -35,14 +37,10 @@ pub(super) enum Launch {
     Bench,
     /// A script with one of our SDKs, which calls a node in the bench.
     Sdk(&'static str),
-    /// The program of the peer in Rust.
-    Built,
-    Script(&'static str),
-    /// A server and a script in namespaces of their own, whose only network is the loopback interface.
-    Offline {
-        server: &'static str,
-        script: &'static str,
-    },
+    /// The script of a peer, or in Rust its executable.
+    Peer(&'static str),
+    /// A server and such a program in namespaces of their own, whose only network is the loopback interface.
+    Offline { server: &'static str, program: &'static str },
 }
 
 /// The kind of a setting.
@@ -89,7 +87,7 @@ const fn ours(language: Language, launch: Launch, settings: &'static [Setting]) 
     Side { system: OURS, language, launch, packages: &[], stores: &STORES, settings }
 }
 
-static SIDES: [Side; 17] = [
+static SIDES: [Side; 20] = [
     ours(
         Rust,
         Launch::Bench,
@@ -97,8 +95,10 @@ static SIDES: [Side; 17] = [
             default("default, in the node", &[Drain]),
             default("default, in the node", &[Bulk, Retries]),
             default("default, over HTTP", &[Submit, Steps]),
+            default("default, over HTTP", ACTORS),
             tuned("256 slots, prefetch 500, in the node", &[Drain]),
             tuned("in the node", &[Submit, Steps]),
+            tuned("a pure method, in the node", ACTORS),
         ],
     ),
     ours(
@@ -114,11 +114,7 @@ static SIDES: [Side; 17] = [
             tuned("100 slots, prefetch 500", &[Timeout]),
         ],
     ),
-    ours(
-        Node,
-        Launch::Sdk("leasehold-actors.js"),
-        &[default("default", &[Ask, HotKey, Keys]), tuned("a pure method", &[Ask, HotKey, Keys])],
-    ),
+    ours(Node, Launch::Sdk("leasehold-actors.js"), &[default("default", ACTORS), tuned("a pure method", ACTORS)]),
     ours(
         Python,
         Launch::Sdk("with_leasehold.py"),
@@ -132,7 +128,7 @@ static SIDES: [Side; 17] = [
     Side {
         system: "graphile_worker",
         language: Rust,
-        launch: Launch::Built,
+        launch: Launch::Peer(GRAPHILE),
         packages: &["graphile_worker"],
         stores: &[Postgres],
         settings: &[
@@ -142,9 +138,33 @@ static SIDES: [Side; 17] = [
         ],
     },
     Side {
+        system: "apalis",
+        language: Rust,
+        launch: Launch::Peer(APALIS),
+        packages: &["apalis", "apalis-redis"],
+        stores: &[Redis],
+        settings: &[
+            default("batches of 10", &[Drain, Submit]),
+            tuned("batches of 500, no task locks, no events", &[Drain, Submit]),
+            tuned("batches of 500, no task locks, no events", &[Bulk]),
+        ],
+    },
+    Side {
+        system: "apalis",
+        language: Rust,
+        launch: Launch::Peer(APALIS),
+        packages: &["apalis", "apalis-sqlite"],
+        stores: &[Sqlite],
+        settings: &[
+            default("batches of 10, 10 connections, synchronous=FULL", &[Drain, Submit]),
+            tuned("batches of 500, no task locks, 1 connection, ANALYZE, synchronous=FULL", &[Drain, Submit]),
+            tuned("batches of 500, no task locks, 1 connection, ANALYZE, synchronous=FULL", &[Bulk]),
+        ],
+    },
+    Side {
         system: "graphile-worker",
         language: Node,
-        launch: Launch::Script("graphile.js"),
+        launch: Launch::Peer("graphile.js"),
         packages: &["graphile-worker"],
         stores: &[Postgres],
         settings: &[
@@ -159,7 +179,7 @@ static SIDES: [Side; 17] = [
     Side {
         system: "pg-boss",
         language: Node,
-        launch: Launch::Script("pg-boss.js"),
+        launch: Launch::Peer("pg-boss.js"),
         packages: &["pg-boss"],
         stores: &[Postgres],
         settings: &[
@@ -173,7 +193,7 @@ static SIDES: [Side; 17] = [
     Side {
         system: "DBOS",
         language: Node,
-        launch: Launch::Script("dbos.js"),
+        launch: Launch::Peer("dbos.js"),
         packages: &["@dbos-inc/dbos-sdk"],
         stores: &[Postgres],
         settings: &[default("10 connections", &[Steps]), tuned("20 connections", &[Steps])],
@@ -181,7 +201,7 @@ static SIDES: [Side; 17] = [
     Side {
         system: "DBOS",
         language: Python,
-        launch: Launch::Script("with_dbos.py"),
+        launch: Launch::Peer("with_dbos.py"),
         packages: &["dbos"],
         stores: &[Postgres],
         settings: &[
@@ -192,7 +212,7 @@ static SIDES: [Side; 17] = [
     Side {
         system: "Procrastinate",
         language: Python,
-        launch: Launch::Script("with_procrastinate.py"),
+        launch: Launch::Peer("with_procrastinate.py"),
         packages: &["procrastinate"],
         stores: &[Postgres],
         settings: &[
@@ -205,7 +225,7 @@ static SIDES: [Side; 17] = [
     Side {
         system: "BullMQ",
         language: Node,
-        launch: Launch::Script("bullmq.js"),
+        launch: Launch::Peer("bullmq.js"),
         packages: &["bullmq"],
         stores: &[Redis],
         settings: &[
@@ -220,7 +240,7 @@ static SIDES: [Side; 17] = [
     Side {
         system: "Celery",
         language: Python,
-        launch: Launch::Script("with_celery.py"),
+        launch: Launch::Peer("with_celery.py"),
         packages: &["celery"],
         stores: &[Redis],
         settings: &[
@@ -233,7 +253,7 @@ static SIDES: [Side; 17] = [
     Side {
         system: "SAQ",
         language: Python,
-        launch: Launch::Script("with_saq.py"),
+        launch: Launch::Peer("with_saq.py"),
         packages: &["saq"],
         stores: &[Redis],
         settings: &[
@@ -246,7 +266,7 @@ static SIDES: [Side; 17] = [
     Side {
         system: "Restate",
         language: Node,
-        launch: Launch::Offline { server: "restate", script: "restate.js" },
+        launch: Launch::Offline { server: "restate", program: "restate.js" },
         packages: &["@restatedev/restate-server", "@restatedev/restate-sdk"],
         stores: &[Sqlite],
         settings: &[
@@ -257,7 +277,7 @@ static SIDES: [Side; 17] = [
     Side {
         system: "Restate",
         language: Python,
-        launch: Launch::Offline { server: "restate", script: "with_restate.py" },
+        launch: Launch::Offline { server: "restate", program: "with_restate.py" },
         packages: &["restate-sdk"],
         stores: &[Sqlite],
         settings: &[
@@ -266,9 +286,23 @@ static SIDES: [Side; 17] = [
         ],
     },
     Side {
+        system: "Restate",
+        language: Rust,
+        launch: Launch::Offline { server: "restate", program: RESTATE },
+        packages: &["@restatedev/restate-server", "restate_sdk"],
+        stores: &[Sqlite],
+        settings: &[
+            default("24 partitions", &[Submit, Steps, Ask, HotKey, Keys]),
+            tuned(
+                "1 partition, 256 invocations, no journal kept, TCP_NODELAY",
+                &[Drain, Submit, Steps, Ask, HotKey, Keys],
+            ),
+        ],
+    },
+    Side {
         system: TEMPORAL,
         language: Node,
-        launch: Launch::Offline { server: "temporal", script: "temporal.js" },
+        launch: Launch::Offline { server: "temporal", program: "temporal.js" },
         packages: &["temporalio-cli", "@temporalio/worker"],
         stores: &[Sqlite],
         settings: &[default("activities", &[Steps]), tuned("local activities, eager start, WAL", &[Steps])],
@@ -276,7 +310,7 @@ static SIDES: [Side; 17] = [
     Side {
         system: TEMPORAL,
         language: Python,
-        launch: Launch::Offline { server: "temporal", script: "with_temporal.py" },
+        launch: Launch::Offline { server: "temporal", program: "with_temporal.py" },
         packages: &["temporalio"],
         stores: &[Sqlite],
         settings: &[default("activities", &[Steps]), tuned("local activities, eager start, WAL, no sandbox", &[Steps])],
@@ -317,9 +351,14 @@ impl Run {
     }
 }
 
+/// Returns the sides on a store, in all languages or only in `from`.
+pub(super) fn sides(store: BackendName, from: Option<Language>) -> impl Iterator<Item = &'static Side> {
+    SIDES.iter().filter(move |side| side.stores.contains(&store) && from.is_none_or(|from| side.language == from))
+}
+
 /// Returns the runs of one round on a store. Ours have only the figures in which they meet a peer.
-pub(super) fn runs(store: BackendName) -> Vec<Run> {
-    let sides = || SIDES.iter().filter(|side| side.stores.contains(&store));
+pub(super) fn runs(store: BackendName, from: Option<Language>) -> Vec<Run> {
+    let sides = || sides(store, from);
     let has_rival = |language: Language, figure| {
         let rivals = sides().filter(|side| side.system != OURS && language.meets(side.language));
         rivals.flat_map(|side| side.settings).any(|setting| setting.figures.contains(&figure))
@@ -353,7 +392,7 @@ mod tests {
 
     #[test]
     fn all_sides_drain_and_submit_the_same_number_of_jobs() {
-        for run in STORES.into_iter().flat_map(runs) {
+        for run in STORES.into_iter().flat_map(|store| runs(store, None)) {
             for figure in &run.figures {
                 match figure {
                     Drain | Timeout | Cold => assert_eq!(run.count(1), 1, "{}", run.setting.text),
@@ -367,11 +406,19 @@ mod tests {
     #[test]
     fn we_run_only_the_figures_in_which_we_meet_a_peer() {
         let ours = |store, language| -> Vec<_> {
-            let runs = runs(store).into_iter().filter(|run| run.side.system == OURS && run.side.language == language);
+            let runs =
+                runs(store, None).into_iter().filter(|run| run.side.system == OURS && run.side.language == language);
             runs.filter(|run| run.setting.kind == Kind::Default).flat_map(|run| run.figures).collect()
         };
         assert_eq!(ours(Sqlite, Python), [Steps]);
-        assert_eq!(ours(Sqlite, Rust), [Drain, Submit, Steps]);
+        assert_eq!(ours(Sqlite, Rust), [Drain, Bulk, Submit, Steps, Ask, HotKey, Keys]);
         assert_eq!(ours(Redis, Node), [Drain, Bulk, Retries, Submit, P99, Processor, Timeout, Cold]);
+    }
+
+    #[test]
+    fn a_run_in_one_language_has_only_the_figures_of_its_peers() {
+        let runs = runs(Redis, Some(Rust));
+        assert!(runs.iter().all(|run| run.side.language == Rust && !run.figures.contains(&Retries)));
+        assert!(runs.iter().any(|run| run.side.system == OURS && run.figures == [Bulk]));
     }
 }

@@ -241,7 +241,7 @@ pub(super) mod tests {
     #[test]
     fn a_second_round_has_us_and_the_peers_that_can_be_the_best() {
         let store = BackendName::Postgres;
-        let runs = roster::runs(store);
+        let runs = roster::runs(store, None);
         let drains =
             || runs.iter().filter(|run| run.side.language == Language::Node && run.figures.contains(&Figure::Drain));
         let needed = |sheet: &Sheet, round| -> Vec<_> {
