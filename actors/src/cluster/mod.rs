@@ -83,7 +83,7 @@ pub struct ClusterOptions {
     pub zone: String,
     /// The size of its share, relative to other nodes. A node of weight 0 owns nothing.
     pub weight: f64,
-    /// The time without a change of members before partitions are balanced.
+    /// The time without a change of members before partitions are balanced, 15 seconds by default.
     pub settle: Duration,
     /// Replaces the secret that the store keeps.
     pub secret: Option<Vec<u8>>,

@@ -97,7 +97,7 @@ impl WaitpointKey {
 pub struct EngineOptions {
     /// The store's partition counts, which never change.
     pub partitions: PartitionConfig,
-    /// Duration of a node's lease without a heartbeat.
+    /// Duration of a node's lease without a heartbeat, 15 seconds by default.
     pub node_lease: Duration,
     /// Interval between heartbeats.
     pub heartbeat_every: Duration,

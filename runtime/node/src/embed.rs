@@ -458,7 +458,8 @@ impl Node {
         })
     }
 
-    /// Shuts the node down without losing accepted work. Call it once, at the end of your program.
+    /// Shuts the node down without losing accepted work. Call it once, at the end of your program, after your own
+    /// callers have finished: it does not wait for their asks to other nodes.
     ///
     /// The node drains its fleets, hands its partitions to the rest of the cluster, finishes or forwards the messages
     /// of its live actors, runs their stop hooks, and closes the store.

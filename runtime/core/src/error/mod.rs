@@ -126,8 +126,8 @@ pub enum EngineError {
     },
     /// This node does not own the partition at the moment.
     #[error(
-        "partition_unavailable: partition {partition} is served by another node or is changing owner; a second node on \
-         the same store is only a standby unless both have `.cluster(..)` or `cluster.listen`"
+        "partition_unavailable: partition {partition} is changing owner; if this persists, check that this node still \
+         runs, and that all nodes on its store have `.cluster(..)` or `cluster.listen`"
     )]
     PartitionUnavailable {
         /// The index of the partition.

@@ -116,8 +116,8 @@ fn every_error_begins_with_its_code() {
         (EngineError::OutcomeUnknown { op: "complete" }, "outcome_unknown: complete may or may not have taken effect"),
         (
             EngineError::PartitionUnavailable { partition: 3, retry_after_ms: 50 },
-            "partition_unavailable: partition 3 is served by another node or is changing owner; a second node on the \
-             same store is only a standby unless both have `.cluster(..)` or `cluster.listen`",
+            "partition_unavailable: partition 3 is changing owner; if this persists, check that this node still runs, \
+             and that all nodes on its store have `.cluster(..)` or `cluster.listen`",
         ),
         (transport(BackendErrorKind::Auth).with_context("opening the store"), "transport: opening the store"),
     ] {

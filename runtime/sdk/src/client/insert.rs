@@ -66,7 +66,7 @@ impl Insert {
         POSTGRES
     }
 
-    /// Returns the statement for a PostgreSQL store in another schema.
+    /// Returns the statement for a PostgreSQL store in another schema. With sqlx 0.9, wrap it in `AssertSqlSafe`.
     pub fn postgres_in(&self, schema: &str) -> String {
         POSTGRES.replace("leasehold.", &format!("\"{}\".", schema.replace('"', "\"\"")))
     }

@@ -11,8 +11,9 @@ use leasehold_actors::live::HookError;
 /// [`DurableActor`](crate::DurableActor) instead.
 ///
 /// ```
-/// use leasehold_sdk::live::{Live, LiveActor, LiveActorBuilder, LiveContext, Topic};
-/// use leasehold_sdk::{Client, HookError, Method};
+/// # mod leasehold { pub use leasehold_sdk::{live::*, Client, HookError, Method}; }
+/// # use leasehold::{Client, LiveActorBuilder};
+/// use leasehold::{HookError, Live, LiveActor, LiveContext, Method, Topic};
 ///
 /// struct Room {
 ///     lines: Vec<String>,
@@ -45,6 +46,7 @@ use leasehold_actors::live::HookError;
 /// assert_eq!(lines.next().await, Some(Ok("hello".to_owned())));
 /// # Ok(())
 /// # }
+/// # fn main() {}
 /// ```
 ///
 /// | To | Use |
@@ -56,6 +58,9 @@ use leasehold_actors::live::HookError;
 /// | Run without a message, and restart by itself | [`LiveActorBuilder::always_running`](super::LiveActorBuilder::always_running) |
 /// | Use a database pool | [`Live::data`], [`Live::fence`] |
 /// | Call other actors, or submit tasks | [`Live::client`] |
+///
+/// After a node crashes, its keys start elsewhere once its lease of 15 seconds has expired. During an outage of the
+/// store, calls wait. The instance keeps its memory, unless another node takes its key first afterwards.
 ///
 /// A panic fails the running call, and drops the instance without its stop hook. The next message starts a new one.
 /// Methods and hooks run in a `keyed_actor` tracing span with the fields `kind` and `key`.

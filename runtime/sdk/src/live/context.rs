@@ -53,6 +53,11 @@ macro_rules! context_methods {
             /// A node that was frozen or cut off can finish a method or a stop hook after the key's next instance has
             /// started elsewhere. So store the fence with your data in `start`, and make each write conditional on it.
             /// Successive instances on the same node can have the same fence, but never overlap.
+            ///
+            /// ```sql
+            /// UPDATE carts SET fence = $fence WHERE id = $key AND fence <= $fence RETURNING items; -- in `start`
+            /// UPDATE carts SET items = $items WHERE id = $key AND fence = $fence; -- if no row changes, call `stop`
+            /// ```
             pub fn fence(&self) -> u64 {
                 self$(.$context)?.inputs.context().fence()
             }
@@ -77,7 +82,7 @@ macro_rules! context_methods {
             /// Calls a method once, after `delay`. It replaces the timer with the same name, if there is one.
             ///
             /// The actor does not become idle while this timer is pending. But the timer ends with the instance, so it
-            /// does not survive a move, a shutdown or a panic.
+            /// does not survive a move, a shutdown or a panic. Store an important deadline, and set it again in `start`.
             pub fn after<I: LiveValue, O>(&mut self, name: &str, delay: Duration, method: Method<A, I, O>, argument: I) {
                 self$(.$context)?.inputs.after(name, delay, Message::call(method.into_name(), Box::new(argument)));
             }

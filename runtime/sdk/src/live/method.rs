@@ -27,6 +27,7 @@ use std::fmt::{self, Debug, Formatter};
 ///
 /// The future is dropped if its asker stops waiting. It keeps the actor from becoming idle, and counts toward
 /// `messages_max`. It outlives a stop or a move of the actor, and a graceful shutdown waits for it after the stop hooks.
+/// If it waits on a channel whose sender is in the actor's state, a move drops that sender, so the caller must ask again.
 #[must_use = "return it from the method"]
 pub struct Later<O>(Pending<O>);
 

@@ -23,10 +23,12 @@ use serde::de::DeserializeOwned;
 ///
 /// A few types cannot travel between nodes, such as a struct with `#[serde(tag)]` or an `IpAddr` inside a tagged enum,
 /// and `Some(())` arrives as `None`. A `TestNode` logs a warning for a value that would fail.
+///
+/// During a deploy, an old node rejects an argument with a field that it does not know, unless that field is `None`.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be sent to or from a live actor",
     note = "derive `serde::Serialize` and `serde::Deserialize`, and use owned types such as `String`",
-    note = "do not put `anyhow::Result` into a `Method`: its function may return that around the result type"
+    note = "do not put `anyhow::Result` or `Later` into a `Method`: only its function returns those"
 )]
 pub trait LiveValue: Serialize + DeserializeOwned + Send + 'static {}
 

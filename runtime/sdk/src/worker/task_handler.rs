@@ -100,7 +100,8 @@ pub trait TaskFn<I, Args> {
     message = "the handler returns `{Self}`, but the output of its task is `{O}`",
     label = "expected a handler that returns `{O}` or `Result<{O}, E>`",
     note = "return the output without `Json`",
-    note = "`E` must convert into `HandlerError`; `anyhow::Error` and `String` need the Cargo feature `anyhow`",
+    note = "`E` must implement `std::error::Error` or convert into `HandlerError`",
+    note = "`anyhow::Error` and `String` as errors need the Cargo feature `anyhow`",
     note = "convert a `Box<dyn Error + Send + Sync>` with `.map_err(HandlerError::from_boxed)`"
 )]
 pub trait TaskOutput<O> {

@@ -20,6 +20,6 @@ async fn a_standby_names_the_missing_option_in_its_log_and_its_error() {
 
     let error = standby.client().submit("mail", "").await.unwrap_err();
     assert_eq!(error.code(), "partition_unavailable");
-    assert!(error.to_string().contains("only a standby unless both have `.cluster(..)`"), "{error}");
+    assert!(error.to_string().contains("all nodes on its store have `.cluster(..)`"), "{error}");
     tokio::join!(active.shutdown(), standby.shutdown());
 }
