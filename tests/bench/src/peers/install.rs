@@ -12,14 +12,18 @@ use tokio::process::Command;
 const PACKAGES: &str = include_str!("../../peers/package.json");
 const GRAPHILE_MANIFEST: &str = include_str!("../../peers/graphile/Cargo.toml");
 const RUST_MANIFEST: &str = include_str!("../../peers/rust/Cargo.toml");
+const ACTORS_MANIFEST: &str = include_str!("../../peers/actors/Cargo.toml");
 const REQUIREMENTS: &str = include_str!("../../peers/requirements.txt");
 const TEMPORAL: &str = "temporalio-cli=1.7.0";
+const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const SDK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sdks/python");
 
 /// The executables of the peers in Rust. Each path begins with the folder of its Cargo project.
 pub(super) const GRAPHILE: &str = "graphile/target/release/graphile";
 pub(super) const APALIS: &str = "rust/target/release/apalis";
 pub(super) const RESTATE: &str = "rust/target/release/restate";
+pub(super) const ACTORS: &str = "actors/target/release/local";
+pub(super) const RACTOR_CLUSTER: &str = "actors/target/release/ractor-cluster";
 
 const NODE: &str = "node_modules/.bin/node";
 const PYTHON: &str = "venv/bin/python";
@@ -28,7 +32,7 @@ const OFFLINE: &str = "offline.sh";
 /// Starts a script as the first process of new namespaces. All processes in them end with it.
 const UNSHARE: &str = "/usr/bin/unshare --map-root-user --net --pid --kill-child -- /bin/sh";
 
-const FILES: [(&str, &str); 24] = [
+const FILES: [(&str, &str); 34] = [
     ("package.json", PACKAGES),
     ("graphile/Cargo.toml", GRAPHILE_MANIFEST),
     ("graphile/src/main.rs", include_str!("../../peers/graphile/src/main.rs")),
@@ -36,6 +40,16 @@ const FILES: [(&str, &str); 24] = [
     ("rust/src/measure.rs", include_str!("../../peers/rust/src/measure.rs")),
     ("rust/src/bin/apalis.rs", include_str!("../../peers/rust/src/bin/apalis.rs")),
     ("rust/src/bin/restate.rs", include_str!("../../peers/rust/src/bin/restate.rs")),
+    ("actors/Cargo.toml", ACTORS_MANIFEST),
+    ("actors/src/lib.rs", include_str!("../../peers/actors/src/lib.rs")),
+    ("actors/src/bin/ractor-cluster.rs", include_str!("../../peers/actors/src/bin/ractor-cluster.rs")),
+    ("actors/src/bin/local/main.rs", include_str!("../../peers/actors/src/bin/local/main.rs")),
+    ("actors/src/bin/local/bare_task.rs", include_str!("../../peers/actors/src/bin/local/bare_task.rs")),
+    ("actors/src/bin/local/ours.rs", include_str!("../../peers/actors/src/bin/local/ours.rs")),
+    ("actors/src/bin/local/topic.rs", include_str!("../../peers/actors/src/bin/local/topic.rs")),
+    ("actors/src/bin/local/with_actix.rs", include_str!("../../peers/actors/src/bin/local/with_actix.rs")),
+    ("actors/src/bin/local/with_kameo.rs", include_str!("../../peers/actors/src/bin/local/with_kameo.rs")),
+    ("actors/src/bin/local/with_ractor.rs", include_str!("../../peers/actors/src/bin/local/with_ractor.rs")),
     ("measure.js", include_str!("../../peers/measure.js")),
     ("measure.py", include_str!("../../peers/measure.py")),
     ("with_dbos.py", include_str!("../../peers/with_dbos.py")),
@@ -77,10 +91,13 @@ impl Installed {
         if fs::read_to_string(installed.path("package.json")).is_ok_and(|text| !text.contains("\"leasehold-peers\"")) {
             return Err(refused("it holds the package.json of another project".to_owned()).into());
         }
-        fs::create_dir_all(installed.path("graphile/src"))?;
-        fs::create_dir_all(installed.path("rust/src/bin"))?;
         for (name, text) in FILES {
-            fs::write(installed.path(name), text)?;
+            // Cargo would rebuild a file that was written again.
+            let path = installed.0.join(name);
+            if !fs::read_to_string(&path).is_ok_and(|known| known == text) {
+                path.parent().map_or(Ok(()), fs::create_dir_all)?;
+                fs::write(path, text)?;
+            }
         }
         for side in sides {
             installed.install(side).await?;
@@ -119,6 +136,21 @@ impl Installed {
         self.once(&format!("{project}target/.installed"), &sources, &cargo).await
     }
 
+    /// Builds the actor libraries beside this checkout of Leasehold, which may have changed since the last run.
+    pub async fn build_actors(&self) -> BenchResult<()> {
+        let link = self.path("leasehold");
+        if Path::new(&link).is_symlink() {
+            fs::remove_file(&link)?;
+        }
+        std::os::unix::fs::symlink(REPOSITORY, link)?;
+
+        for feature in ["local", "ractor-cluster"] {
+            let project = "--manifest-path actors/Cargo.toml --target-dir actors/target";
+            self.run(&format!("cargo build --release {project} --features {feature}")).await?;
+        }
+        Ok(())
+    }
+
     /// Returns the program that runs a script.
     pub fn interpreter(&self, language: Language) -> String {
         self.path(if language == Language::Python { PYTHON } else { NODE })
@@ -136,7 +168,7 @@ impl Installed {
     }
 
     /// Returns the absolute path of a file in the folder.
-    fn path(&self, name: &str) -> String {
+    pub fn path(&self, name: &str) -> String {
         self.0.join(name).display().to_string()
     }
 
@@ -145,6 +177,12 @@ impl Installed {
         if fs::read_to_string(self.path(marker)).is_ok_and(|installed| installed == sources) {
             return Ok(());
         }
+        self.run(line).await?;
+        Ok(fs::write(self.path(marker), sources)?)
+    }
+
+    /// Runs a command in the folder.
+    async fn run(&self, line: &str) -> BenchResult<()> {
         let mut words = line.split(' ');
         let program = words.next().unwrap_or_default();
         let mut command = Command::new(program);
@@ -155,7 +193,7 @@ impl Installed {
         if !status.success() {
             return Err(format!("`{line}` failed in {}: {status}", self.0.display()).into());
         }
-        Ok(fs::write(self.path(marker), sources)?)
+        Ok(())
     }
 }
 
@@ -164,7 +202,8 @@ pub(super) fn version(package: &str) -> BenchResult<&'static str> {
     let after = |text: &'static str, key: String| Some(text.split_once(&key)?.1.split_once('"')?.0);
     let pinned = after(PACKAGES, format!("\"{package}\": \""));
     let in_manifest = |manifest| after(manifest, format!("\n{package} = {{ version = \"="));
-    let pinned = pinned.or_else(|| [GRAPHILE_MANIFEST, RUST_MANIFEST].into_iter().find_map(in_manifest));
+    let pinned =
+        pinned.or_else(|| [GRAPHILE_MANIFEST, RUST_MANIFEST, ACTORS_MANIFEST].into_iter().find_map(in_manifest));
     // A requirement is `name==version` or `name[extra]==version`.
     let required =
         |line: &'static str| line.rsplit_once('=').filter(|_| line.split(['[', '=']).next() == Some(package));

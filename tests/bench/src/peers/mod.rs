@@ -11,6 +11,7 @@ mod figure;
 mod from_sdks;
 mod host;
 mod install;
+mod live;
 mod ours;
 mod pages;
 mod program;
@@ -45,6 +46,9 @@ pub(super) struct Args {
     /// Measure and install only the sides in this language, ours and those of the peers.
     #[arg(long, value_enum)]
     from: Option<Language>,
+    /// Compare live actors with other actor libraries, instead of the durable work.
+    #[arg(long, conflicts_with_all = ["only", "from", "executions", "distance_us", "results", "resume", "json"])]
+    live: bool,
     /// Jobs of a drain. A bulk submission has four times as many, and a cold backlog ten times.
     #[arg(long, default_value_t = EXECUTIONS)]
     executions: NonZeroUsize,
@@ -80,6 +84,21 @@ impl Args {
         STORES.into_iter().filter(|store| self.only.contains(store)).filter(is_possible).collect()
     }
 
+    fn peers_folder(&self) -> PathBuf {
+        self.peers_dir.clone().unwrap_or_else(|| std::env::temp_dir().join("leasehold-peers"))
+    }
+
+    fn common(&self, store: BackendName) -> Common {
+        Common {
+            backend: store,
+            synchronous: Sync::Full,
+            dir: self.dir.clone(),
+            sync_delay_us: 0,
+            distance_us: self.distance_us,
+            json: self.json,
+        }
+    }
+
     /// Returns the command with those options that change the figures.
     fn command(&self, profile: &str) -> String {
         let stores: Vec<_> = self.stores().into_iter().map(BackendName::as_str).collect();
@@ -100,14 +119,17 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
     if args.rewrite {
         return pages::publish(&pages::published()?);
     }
+    if args.live {
+        return live::run(args).await;
+    }
+
     let sides: Vec<_> = args.stores().into_iter().flat_map(|store| roster::sides(store, args.from)).collect();
     let is_used = |language: &Language| sides.iter().any(|side| side.language == *language);
     if is_used(&Language::Node) {
         from_sdks::check_build()?;
     }
     let mut sheet = open_sheet(args)?;
-    let folder = args.peers_dir.clone().unwrap_or_else(|| std::env::temp_dir().join("leasehold-peers"));
-    let installed = Installed::prepare(&folder, &sides).await?;
+    let installed = Installed::prepare(&args.peers_folder(), &sides).await?;
     for language in [Language::Node, Language::Python].into_iter().filter(is_used) {
         let output = program::run(&[installed.interpreter(language), "--version".to_owned()], 1).await?;
         let number = output.text.trim().trim_start_matches(|letter: char| !letter.is_ascii_digit());
@@ -153,14 +175,7 @@ fn open_sheet(args: &Args) -> BenchResult<Sheet> {
 
 /// Measures what the sheet lacks on one store.
 async fn measure(args: &Args, store: BackendName, installed: &Installed, sheet: &mut Sheet) -> BenchResult<()> {
-    let common = Common {
-        backend: store,
-        synchronous: Sync::Full,
-        dir: args.dir.clone(),
-        sync_delay_us: 0,
-        distance_us: args.distance_us,
-        json: args.json,
-    };
+    let common = args.common(store);
     let report = common.report("peers");
     let place = stores::open(&common)?;
     let site = theirs::Site::of(&common, &*place)?;
