@@ -1,6 +1,7 @@
 //! The client for another node: sends typed requests to it and tracks whether it is reachable.
 
 use super::{NodeInfo, lock};
+use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::error::BackendErrorKind;
@@ -58,6 +59,16 @@ pub(super) fn unanswered(failure: Failure) -> EngineError {
     }
 }
 
+/// Decodes the response to a request that must not run twice.
+fn decode_once<T: DeserializeOwned>(op: &'static str, response: Result<Bytes, Failure>) -> EngineResult<T> {
+    let unknown = EngineError::OutcomeUnknown { op };
+    match response {
+        Ok(response) => wire::decode_answer(&response).unwrap_or(Err(unknown)),
+        Err(Failure::Broken(_)) => Err(unknown),
+        Err(failure) => Err(unanswered(failure)),
+    }
+}
+
 /// Builds the transport error for a failed connection to a peer.
 pub(super) fn transport_error(message: impl Into<String>) -> EngineError {
     EngineError::Transport { backend: BACKEND, kind: BackendErrorKind::Transport, message: message.into() }
@@ -107,27 +118,14 @@ impl Peer {
 
     /// Sends a request that must not run twice. [`Self::is_routing_error`] is true of its error only if it never ran.
     ///
-    /// It is sent as a streaming request, so slow application code does not use up the link's limit on calls.
+    /// It does not count toward the link's limit on calls, which slow application code would use up.
     pub async fn ask_once<R: Request>(&self, op: &'static str, request: &R) -> EngineResult<R::Answer> {
-        let unknown = EngineError::OutcomeUnknown { op };
-        let mut answers = match self.link.open(R::CHANNEL, R::ROUTE, wire::encode(request)?).await {
-            Ok(answers) => answers,
-            Err(Failure::Broken(_)) => return Err(unknown),
-            Err(failure) => return Err(unanswered(failure)),
-        };
-
-        let answer = answers.next().await.and_then(Result::ok);
-        answer.and_then(|answer| wire::decode_answer(&answer).ok()).unwrap_or(Err(unknown))
+        decode_once(op, self.link.call_slow(R::CHANNEL, R::ROUTE, wire::encode(request)?).await)
     }
 
     /// Like [`Self::ask_once`], for a short request that waits for no application code.
     pub async fn call_once<R: Request>(&self, op: &'static str, request: &R) -> EngineResult<R::Answer> {
-        let unknown = EngineError::OutcomeUnknown { op };
-        match self.link.call(R::CHANNEL, R::ROUTE, wire::encode(request)?).await {
-            Ok(answer) => wire::decode_answer(&answer).unwrap_or(Err(unknown)),
-            Err(Failure::Broken(_)) => Err(unknown),
-            Err(failure) => Err(unanswered(failure)),
-        }
+        decode_once(op, self.link.call(R::CHANNEL, R::ROUTE, wire::encode(request)?).await)
     }
 
     /// Opens a streaming request, which stays open and can have many responses.

@@ -64,6 +64,15 @@ impl Link {
         read_outcome(response.await.map_err(Failure::unanswered)?).await
     }
 
+    /// Like [`Self::call`], for a handler that may take long. It counts as a standing question, and not as a call.
+    pub async fn call_slow(&self, channel: Channel, route: &'static str, body: Bytes) -> Result<Bytes, Failure> {
+        check_size(&body)?;
+        let state = self.state(channel);
+        let permit = state.room.for_question()?;
+        let response = self.send(&state, route, MSGPACK, body, &permit).await?;
+        read_outcome(response.await.map_err(Failure::unanswered)?).await
+    }
+
     /// Sends a standing question, and returns when the handler has taken it.
     ///
     /// A refusal that the handler has ready is returned here; a later one comes from [`Answers::next`].

@@ -7,6 +7,7 @@ use super::instance::Definition;
 use super::mailbox::Mailbox;
 use super::payload::Message;
 use super::subscription::Feeds;
+use super::ticks::Ticks;
 use crate::apps::ownership_term::OwnershipTerm;
 use crate::engine::EngineHandle;
 use crate::shared::meters::lock;
@@ -25,7 +26,7 @@ pub(crate) struct Kinds {
     engine: Mutex<Weak<EngineHandle>>,
     pub(super) activity: Arc<Activity>,
     pub(super) feeds: Feeds,
-    pub(super) has_watchdog: AtomicBool,
+    pub(super) ticks: Arc<Ticks>,
     pub(crate) checks_encoding: AtomicBool,
 }
 

@@ -131,9 +131,9 @@ impl Mailbox {
     }
 
     /// Takes the first envelope if it may start or nobody waits for it. Otherwise the next push wakes the task.
-    pub fn pop(&self, context: &Context<'_>, may_start: bool) -> Popped {
+    pub fn pop(&self, context: &Context<'_>, may_start: impl Fn() -> bool) -> Popped {
         let mut queue = self.queue();
-        if let Some(envelope) = self.pop_if(&mut queue, |first| may_start || first.receipt.is_abandoned()) {
+        if let Some(envelope) = self.pop_if(&mut queue, |first| may_start() || first.receipt.is_abandoned()) {
             queue.status = Status::running(envelope.message.method());
             return Popped::Envelope(envelope);
         }

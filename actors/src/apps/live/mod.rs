@@ -39,6 +39,7 @@ mod running;
 mod shutdown;
 mod singleton;
 mod subscription;
+mod ticks;
 mod topics;
 
 pub use delivery::{METHOD_FAILED, lacks_method};

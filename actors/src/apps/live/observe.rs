@@ -1,6 +1,7 @@
 //! Shows what a node's live actors are doing: to the metrics, the log, the findings and the test kit.
 
 use super::mailbox::{Mailbox, Status};
+use super::ticks::TICK;
 use crate::cluster::protocol::HungActor;
 use crate::engine::EngineHandle;
 use crate::shared::meters::SampleSet;
@@ -12,23 +13,25 @@ use std::time::Duration;
 
 /// The time after which a running call is reported.
 pub(crate) const HUNG_AFTER: Duration = Duration::from_secs(30);
-/// The interval of the watchdog. Calls record no time themselves, so a report can be this much late.
-const WATCH_EVERY: Duration = Duration::from_secs(5);
+/// The ticks between two searches for hung calls. Calls record no time themselves, so a report can be this much late.
+const TICKS_PER_SEARCH: u32 = 5;
 /// The most hung actors that a node reports.
 const REPORTED_MAX: usize = 100;
 
-/// Starts the task that logs hung calls, unless it runs already. It uses the engine's runtime, because a hung call may
-/// block the application's.
+/// Starts the task that ticks and logs hung calls, unless it runs already. It uses the engine's runtime, because a hung
+/// call may block the application's.
 pub(super) fn start_watchdog(engine: &EngineHandle) {
-    if engine.node.kinds.has_watchdog.swap(true, Ordering::Relaxed) {
-        return;
-    }
+    let Some(ticker) = engine.node.kinds.ticks.start() else { return };
 
     let activity = engine.node.kinds.activity.clone();
     let clock = engine.env.clock.clone();
     let watch = async move {
         loop {
-            clock.sleep(WATCH_EVERY).await;
+            for _ in 0..TICKS_PER_SEARCH {
+                clock.sleep(TICK).await;
+                ticker.tick();
+            }
+
             let mailboxes = activity.lock().mailboxes();
             let now = clock.monotonic();
             for mailbox in &mailboxes {

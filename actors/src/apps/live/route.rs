@@ -52,7 +52,7 @@ impl Route {
             ));
         }
 
-        let clock = &self.engine.env.clock;
+        let (clock, ticks) = (&*self.engine.env.clock, &self.engine.node.kinds.ticks);
         let timeout = timeout.min(TIMEOUT_MAX);
         let began = clock.monotonic();
         let (port, reply) = oneshot::channel();
@@ -61,7 +61,7 @@ impl Route {
             Ok(()) => tokio::select! {
                 biased;
                 reply = reply => reply.map_err(|_| EngineError::OutcomeUnknown { op: ASK })??,
-                () = clock.sleep_until(began + timeout) => return Err(timed_out(Mode::Ask, timeout)),
+                () = ticks.sleep(clock, began, timeout) => return Err(timed_out(Mode::Ask, timeout)),
             },
         };
 

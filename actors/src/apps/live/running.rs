@@ -17,6 +17,7 @@ use leasehold_contract::EngineError;
 use leasehold_core::error::{BackendErrorKind, BugKind};
 use leasehold_fleet::panic_message;
 use std::borrow::Cow;
+use std::cell::LazyCell;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -107,10 +108,12 @@ impl Running {
             return Poll::Pending;
         }
 
+        // Checking the lease reads the clock, which an empty mailbox does not need.
+        let may_start = LazyCell::new(|| mailbox.term.holds());
+
         // Inputs take turns with messages. They end early in a shutdown, which they must not prolong.
-        let may_start = mailbox.term.holds();
         let has_sources = self.instance.inputs().is_some_and(Inputs::has_sources);
-        let takes_inputs = has_sources && may_start && !phases.closed.is_set();
+        let takes_inputs = has_sources && *may_start && !phases.closed.is_set();
         let is_inputs_turn = std::mem::take(&mut self.is_inputs_turn);
         if takes_inputs
             && is_inputs_turn
@@ -119,7 +122,7 @@ impl Running {
             return Poll::Ready(work);
         }
 
-        let (is_blocked, is_kept) = match self.pop(context, mailbox, may_start) {
+        let (is_blocked, is_kept) = match self.pop(context, mailbox, || *may_start) {
             Popped::Envelope(Envelope { message, span, receipt }) => {
                 self.active_at = None;
                 self.is_inputs_turn = true;
@@ -149,7 +152,7 @@ impl Running {
         let idle_at = (!is_kept && !self.is_kept_by_inputs()).then_some(idle_at);
         let timer = self.instance.inputs().filter(|_| takes_inputs).and_then(Inputs::next_timer);
         // Nothing announces that a paused ownership term holds again.
-        let retry_at = (!may_start && (is_blocked || has_sources)).then(|| now + LOOK_EVERY);
+        let retry_at = ((is_blocked || has_sources) && !*may_start).then(|| now + LOOK_EVERY);
         let wake_at = [idle_at, timer, retry_at].into_iter().flatten().min();
         if clock.skips() {
             mailbox.set_status(Status::Waiting(wake_at));
@@ -171,9 +174,9 @@ impl Running {
     }
 
     /// Takes the next envelope that somebody still wants.
-    fn pop(&self, context: &Context<'_>, mailbox: &Mailbox, may_start: bool) -> Popped {
+    fn pop(&self, context: &Context<'_>, mailbox: &Mailbox, may_start: impl Fn() -> bool) -> Popped {
         loop {
-            match mailbox.pop(context, may_start) {
+            match mailbox.pop(context, &may_start) {
                 Popped::Envelope(envelope) if envelope.receipt.is_abandoned() => envelope.receipt.place.settle(),
                 popped => return popped,
             }

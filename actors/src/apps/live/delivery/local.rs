@@ -86,10 +86,11 @@ impl Target {
 
         // A new supervisor ends at once if its mailbox is empty, so it starts only after the first message is queued.
         let mut unstarted = Unstarted { engine, mailbox: &mailbox, opened };
-        let place = Place::take(mailbox.clone())?;
         let room = match mailbox.room.try_acquire() {
             Ok(room) => Ok(room),
             Err(_) => {
+                // A waiting sender holds no place, or one flooded actor could use up those of its whole kind.
+                drop(Place::take(mailbox.clone())?);
                 unstarted.start();
                 tokio::select! {
                     biased;
@@ -103,7 +104,7 @@ impl Target {
         let Ok(room) = room else { return take(unsent).map(Delivery::Returned) };
 
         let (port, reply) = matches!(mode, Mode::Ask | Mode::Subscribe).then(oneshot::channel).unzip();
-        let receipt = Receipt { port, place };
+        let receipt = Receipt { port, place: Place::take(mailbox.clone())? };
         let pushed = mailbox.push(room, Envelope { message: take(unsent)?, span: self.message_span(mode), receipt });
         unstarted.start();
         match (pushed, reply) {

@@ -255,10 +255,14 @@ impl Target {
                 clock.sleep(pause).await;
             }
         };
+        let expired = async {
+            let now = clock.monotonic();
+            engine.node.kinds.ticks.sleep(&**clock, now, (began + timeout).saturating_sub(now)).await;
+        };
         tokio::select! {
             biased;
             answer = retrying => answer,
-            () = async { clock.sleep_until(began + timeout).await } => {
+            () = expired => {
                 Err(if lock(unsent).is_some() { unserved(partition) } else { timed_out(mode, timeout) })
             }
         }

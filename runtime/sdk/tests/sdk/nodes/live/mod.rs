@@ -1,6 +1,7 @@
 //! Live actors, with one whose methods a test can observe and disturb.
 
 mod calls;
+mod floods;
 mod inputs;
 mod outages;
 mod subscriptions;
