@@ -45,14 +45,13 @@ pub async fn sign_up_with_sea_orm(
     database: &sea_orm::DatabaseConnection,
     name: String,
 ) -> anyhow::Result<()> {
-    use sea_orm::DbBackend::Postgres;
-    use sea_orm::{ConnectionTrait, Statement, TransactionTrait};
+    use sea_orm::{ConnectionTrait, DbBackend, Statement, TransactionTrait};
 
     let insert = client.submit_task(WELCOME, &name).into_insert().await?;
 
     let transaction = database.begin().await?;
-    transaction.execute(Statement::from_sql_and_values(Postgres, INSERT_USER, [name.into()])).await?;
-    let submit = Statement::from_sql_and_values(Postgres, insert.postgres(), [insert.parameter().into()]);
+    transaction.execute(Statement::from_sql_and_values(DbBackend::Postgres, INSERT_USER, [name.into()])).await?;
+    let submit = Statement::from_sql_and_values(DbBackend::Postgres, insert.postgres(), [insert.parameter().into()]);
     transaction.execute(submit).await?;
     Ok(transaction.commit().await?)
 }

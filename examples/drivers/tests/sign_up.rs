@@ -28,8 +28,8 @@ async fn check(pool: &PgPool, mut sign_up: impl AsyncFnMut(&Client, String) -> a
     assert_eq!(node.enqueued(WELCOME).await, ["Ann", "Ben"]);
 
     let (outbox, sent) = mpsc::channel();
-    let send = move |name: String| std::future::ready(outbox.send(name));
-    node.worker("mail").task(WELCOME, send).start().await.unwrap();
+    let deliver = move |name: String| std::future::ready(outbox.send(name));
+    node.worker("mail").task(WELCOME, deliver).start().await.unwrap();
     node.settle().await;
 
     let mut mails: Vec<_> = sent.try_iter().collect();
