@@ -94,7 +94,14 @@ impl OwnershipTerm {
 
     /// Returns true if no other node can own the partition now.
     pub(crate) fn holds(&self) -> bool {
-        !self.ended.is_set() && !self.is_paused.load(Ordering::Acquire) && self.has_kept_lease()
+        self.lease.holds() && self.seems_to_hold()
+    }
+
+    /// Like [`Self::holds`], but reads no clock. So it misses an expired lease until the node has noticed that.
+    pub(crate) fn seems_to_hold(&self) -> bool {
+        !self.ended.is_set()
+            && !self.is_paused.load(Ordering::Acquire)
+            && self.lease.losses() == self.lease_losses.load(Ordering::Acquire)
     }
 }
 

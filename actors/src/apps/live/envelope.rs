@@ -51,6 +51,7 @@ impl Receipt {
         self.port.as_ref().is_some_and(oneshot::Sender::is_closed)
     }
 
+    #[inline]
     pub fn respond(self, outcome: EngineResult<Delivery>) {
         // The caller may need the place for its next message.
         self.place.settle();
@@ -68,6 +69,7 @@ pub(super) struct Place {
 
 impl Place {
     /// Takes a place, unless the kind is at its limit.
+    #[inline]
     pub fn take(mailbox: Arc<Mailbox>) -> EngineResult<Self> {
         let kind = &mailbox.kind;
         let taken = kind.counters.add(Counters::PENDING);

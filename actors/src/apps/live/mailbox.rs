@@ -115,6 +115,7 @@ impl Mailbox {
     }
 
     /// Queues an envelope in the room of a permit. Returns its message if the mailbox is closed.
+    #[inline]
     pub fn push(&self, room: SemaphorePermit<'_>, mut envelope: Envelope) -> Result<(), Message> {
         let mut queue = self.queue();
         if queue.is_closed {
@@ -131,9 +132,10 @@ impl Mailbox {
     }
 
     /// Takes the first envelope if it may start or nobody waits for it. Otherwise the next push wakes the task.
-    pub fn pop(&self, context: &Context<'_>, may_start: impl Fn() -> bool) -> Popped {
+    #[inline]
+    pub fn pop(&self, context: &Context<'_>, may_start: bool) -> Popped {
         let mut queue = self.queue();
-        if let Some(envelope) = self.pop_if(&mut queue, |first| may_start() || first.receipt.is_abandoned()) {
+        if let Some(envelope) = self.pop_if(&mut queue, |first| may_start || first.receipt.is_abandoned()) {
             queue.status = Status::running(envelope.message.method());
             return Popped::Envelope(envelope);
         }
@@ -148,6 +150,7 @@ impl Mailbox {
         Popped::Empty { is_closed: queue.is_closed, is_kept: queue.keepers > 0, was_released }
     }
 
+    #[inline]
     fn pop_if(&self, queue: &mut Queue, condition: impl FnOnce(&mut Envelope) -> bool) -> Option<Envelope> {
         let envelope = queue.envelopes.pop_front_if(condition)?;
         if !std::mem::take(&mut queue.is_head_free) {

@@ -93,6 +93,7 @@ impl Route {
     }
 
     /// Takes the short way. Returns the message in every case that needs a wait or an error.
+    #[inline]
     fn post(&self, mut message: Message, mode: Mode, port: Option<Port>) -> Result<(), Message> {
         let Some(mailbox) = self.direct_mailbox() else { return Err(message) };
         let kind = &mailbox.kind;
@@ -107,6 +108,7 @@ impl Route {
         mailbox.push(room, Envelope { message, span, receipt: Receipt { port, place } })
     }
 
+    #[inline]
     fn direct_mailbox(&self) -> Option<Arc<Mailbox>> {
         let mut last = lock(&self.last_mailbox);
         if let Some(mailbox) = last.upgrade().filter(|mailbox| !mailbox.room.is_closed()) {

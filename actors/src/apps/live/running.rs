@@ -17,7 +17,6 @@ use leasehold_contract::EngineError;
 use leasehold_core::error::{BackendErrorKind, BugKind};
 use leasehold_fleet::panic_message;
 use std::borrow::Cow;
-use std::cell::LazyCell;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -26,8 +25,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tracing::{Instrument, Span};
 
-/// An actor lets other tasks run after this many calls in a row, or after this time.
-const BATCH_CALLS: u32 = 128;
+/// An actor lets other tasks run after this many calls in a row, or after this time. A sender pauses after 128 tells,
+/// and yielding within such a burst would wake another thread.
+const BATCH_CALLS: u32 = 256;
 const BATCH_TIME: Duration = Duration::from_micros(200);
 
 /// The reason why an instance has stopped taking calls.
@@ -43,14 +43,21 @@ enum Work {
     End(Served),
 }
 
+/// The calls that an actor runs without a pause.
+struct Batch {
+    began: Duration,
+    calls: u32,
+    /// Checking the lease reads the clock. A batch is shorter than the lease's precision, so one check is enough.
+    has_lease: bool,
+}
+
 /// A started instance.
 pub(super) struct Running {
     pub instance: Box<dyn Instance>,
     /// The end of the last activity, or `None` while one is in progress.
     active_at: Option<Duration>,
     is_inputs_turn: bool,
-    /// The start of the calls that have run without a pause, and their number.
-    batch: Option<(Duration, u32)>,
+    batch: Option<Batch>,
     /// One sleep for the next timer and the idle stop. It is replaced only by an earlier one, so it can ring too soon.
     alarm: Option<(Duration, Sleep)>,
 }
@@ -95,6 +102,7 @@ impl Running {
         }
     }
 
+    #[inline]
     fn poll_work(&mut self, context: &mut Context<'_>, engine: &EngineHandle, mailbox: &Mailbox) -> Poll<Work> {
         let clock = &*engine.env.clock;
         let phases = &mailbox.kind.activity.phases;
@@ -103,17 +111,14 @@ impl Running {
         if mailbox.term.ended.is_set() || phases.expired.is_set() {
             return Poll::Ready(Work::End(Served::Stop));
         }
-        if self.is_batch_over(now) {
+        let Some(may_start) = self.continue_batch(mailbox, now) else {
             context.waker().wake_by_ref();
             return Poll::Pending;
-        }
-
-        // Checking the lease reads the clock, which an empty mailbox does not need.
-        let may_start = LazyCell::new(|| mailbox.term.holds());
+        };
 
         // Inputs take turns with messages. They end early in a shutdown, which they must not prolong.
         let has_sources = self.instance.inputs().is_some_and(Inputs::has_sources);
-        let takes_inputs = has_sources && *may_start && !phases.closed.is_set();
+        let takes_inputs = has_sources && may_start && !phases.closed.is_set();
         let is_inputs_turn = std::mem::take(&mut self.is_inputs_turn);
         if takes_inputs
             && is_inputs_turn
@@ -122,7 +127,7 @@ impl Running {
             return Poll::Ready(work);
         }
 
-        let (is_blocked, is_kept) = match self.pop(context, mailbox, || *may_start) {
+        let (is_blocked, is_kept) = match self.pop(context, mailbox, may_start) {
             Popped::Envelope(Envelope { message, span, receipt }) => {
                 self.active_at = None;
                 self.is_inputs_turn = true;
@@ -152,7 +157,7 @@ impl Running {
         let idle_at = (!is_kept && !self.is_kept_by_inputs()).then_some(idle_at);
         let timer = self.instance.inputs().filter(|_| takes_inputs).and_then(Inputs::next_timer);
         // Nothing announces that a paused ownership term holds again.
-        let retry_at = ((is_blocked || has_sources) && !*may_start).then(|| now + LOOK_EVERY);
+        let retry_at = (!may_start && (is_blocked || has_sources)).then(|| now + LOOK_EVERY);
         let wake_at = [idle_at, timer, retry_at].into_iter().flatten().min();
         if clock.skips() {
             mailbox.set_status(Status::Waiting(wake_at));
@@ -161,12 +166,15 @@ impl Running {
         Poll::Pending
     }
 
-    /// Counts a poll that may start a call, and returns true if other tasks must run first.
-    fn is_batch_over(&mut self, now: Duration) -> bool {
-        let (began, calls) = self.batch.get_or_insert((now, 0));
-        *calls += 1;
-        let is_over = *calls > BATCH_CALLS || now > *began + BATCH_TIME;
-        self.batch.take_if(|_| is_over).is_some()
+    /// Counts a poll, and returns whether it may start a call. Returns `None` if other tasks must run first.
+    fn continue_batch(&mut self, mailbox: &Mailbox, now: Duration) -> Option<bool> {
+        let batch = self.batch.get_or_insert_with(|| Batch { began: now, calls: 0, has_lease: mailbox.term.holds() });
+        batch.calls += 1;
+        if batch.calls > BATCH_CALLS || now > batch.began + BATCH_TIME {
+            self.batch = None;
+            return None;
+        }
+        Some(batch.has_lease && mailbox.term.seems_to_hold())
     }
 
     fn is_kept_by_inputs(&mut self) -> bool {
@@ -174,9 +182,10 @@ impl Running {
     }
 
     /// Takes the next envelope that somebody still wants.
-    fn pop(&self, context: &Context<'_>, mailbox: &Mailbox, may_start: impl Fn() -> bool) -> Popped {
+    #[inline]
+    fn pop(&self, context: &Context<'_>, mailbox: &Mailbox, may_start: bool) -> Popped {
         loop {
-            match mailbox.pop(context, &may_start) {
+            match mailbox.pop(context, may_start) {
                 Popped::Envelope(envelope) if envelope.receipt.is_abandoned() => envelope.receipt.place.settle(),
                 popped => return popped,
             }
@@ -224,6 +233,7 @@ pub(super) fn guarded<T>(span: Span, work: impl Future<Output = T>) -> impl Futu
 }
 
 /// Passes a method's result to its asker. Without an asker, an error is logged.
+#[inline]
 fn respond(mailbox: &Mailbox, method: &str, result: Result<Payload, HookError>, receipt: Option<Receipt>) {
     let outcome = result.map(|reply| Delivery::Done(Some(reply))).map_err(|error| {
         let message = describe(&error);

@@ -1,6 +1,7 @@
 //! The network of real sockets.
 
 mod files;
+mod gather;
 mod reload;
 mod tls;
 
@@ -9,6 +10,7 @@ pub use tls::{Tls, public_server};
 
 use crate::{Duplex, Incoming, Network};
 use async_trait::async_trait;
+use gather::gathering;
 use socket2::{SockRef, TcpKeepalive};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
@@ -48,10 +50,10 @@ impl Tcp {
 impl Network for Tcp {
     async fn connect(&self, address: &str) -> io::Result<Box<dyn Duplex>> {
         let socket = tuned(TcpStream::connect(address).await?)?;
-        match &self.tls {
-            Some(tls) => tls.connect(socket).await,
-            None => Ok(Box::new(socket)),
-        }
+        Ok(match &self.tls {
+            Some(tls) => gathering(tls.connect(socket).await?),
+            None => gathering(socket),
+        })
     }
 
     async fn accept(&self) -> io::Result<Incoming> {
@@ -60,10 +62,10 @@ impl Network for Tcp {
         let tls = self.tls.clone();
         Ok(Box::pin(async move {
             let socket = tuned(socket)?;
-            match tls {
-                Some(tls) => tls.accept(socket).await,
-                None => Ok(Box::new(socket) as Box<dyn Duplex>),
-            }
+            Ok(match tls {
+                Some(tls) => gathering(tls.accept(socket).await?),
+                None => gathering(socket),
+            })
         }))
     }
 }

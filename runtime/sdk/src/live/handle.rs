@@ -88,6 +88,7 @@ impl<A: LiveActor> LiveHandle<A> {
         Address::named(self.route.kind(), self.route.key())
     }
 
+    #[inline]
     fn message<I: LiveValue, O>(&self, method: Method<A, I, O>, argument: I) -> Result<Message, LiveError> {
         self.check_name()?;
         check_encoding(self.route.engine(), A::NAME, &argument, wire::decode_message);

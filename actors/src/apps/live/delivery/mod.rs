@@ -135,6 +135,7 @@ impl Target {
     }
 
     /// Opens the span of a message, below the span of its sender.
+    #[inline]
     pub fn message_span(&self, mode: Mode) -> Span {
         if tracing::level_filters::LevelFilter::current() < tracing::Level::INFO {
             return Span::none();

@@ -44,5 +44,5 @@ async fn another_actor_on_the_same_thread_gets_its_turn() {
     world.take();
     other.ask(NOTE, "other".into()).await.unwrap();
     let before = world.take().iter().position(|event| event == "other").unwrap();
-    assert!(before <= 128, "{before} calls of the flooded actor came first");
+    assert!(before <= 256, "{before} calls of the flooded actor came first");
 }
