@@ -17,18 +17,18 @@ async fn resize(file: String) -> anyhow::Result<()> {
 }
 
 /// Gives each task kind and error category its own Sentry issue. All failures have the same log message.
-fn group_by_task(mut event: Event<'static>) -> Option<Event<'static>> {
+fn group_by_task(mut event: Event<'static>) -> Event<'static> {
     if let Some(Context::Other(fields)) = event.contexts.get("Rust Tracing Fields") {
         let parts = ["kind", "category"].into_iter().filter_map(|name| Some(fields.get(name)?.as_str()?.to_owned()));
         event.fingerprint.to_mut().extend(parts.map(Into::into));
     }
-    Some(event)
+    event
 }
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     // Dropping the guard sends the remaining events.
-    let _sentry = sentry::init(sentry::ClientOptions::new().before_send(group_by_task));
+    let _sentry = sentry::init(sentry::ClientOptions::new().before_send(|event| Some(group_by_task(event))));
     tracing_subscriber::registry()
         .with(tracing_subscriber::fmt::layer().with_filter(LevelFilter::INFO))
         .with(ErrorLayer::new().with_filter(LevelFilter::ERROR))
@@ -38,7 +38,7 @@ async fn main() -> anyhow::Result<()> {
     node.worker("images").task(RESIZE, resize).start().await?;
 
     let task = node.client().submit_task(RESIZE, &"notes.txt".to_owned()).await?;
-    if let Err(error) = task.result(Duration::from_secs(60)).await {
+    if let Err(error) = task.result(Duration::from_mins(1)).await {
         println!("{error}");
     }
     node.shutdown().await;
