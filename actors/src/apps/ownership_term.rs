@@ -84,7 +84,11 @@ impl OwnershipTerm {
 
     /// Returns true if the node still has the lease under which it last took the partition.
     pub(crate) fn has_kept_lease(&self) -> bool {
-        self.lease.holds() && self.lease.losses() == self.lease_losses.load(Ordering::Acquire)
+        self.lease.holds() && !self.has_lost_a_lease()
+    }
+
+    fn has_lost_a_lease(&self) -> bool {
+        self.lease.losses() != self.lease_losses.load(Ordering::Acquire)
     }
 
     /// Continues an ended ownership term for one key, whose next actor cannot start yet. The caller must end it.
@@ -99,9 +103,7 @@ impl OwnershipTerm {
 
     /// Like [`Self::holds`], but reads no clock. So it misses an expired lease until the node has noticed that.
     pub(crate) fn seems_to_hold(&self) -> bool {
-        !self.ended.is_set()
-            && !self.is_paused.load(Ordering::Acquire)
-            && self.lease.losses() == self.lease_losses.load(Ordering::Acquire)
+        !self.ended.is_set() && !self.is_paused.load(Ordering::Acquire) && !self.has_lost_a_lease()
     }
 }
 

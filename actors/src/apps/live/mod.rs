@@ -13,8 +13,9 @@
 //!
 //! # Authority
 //!
-//! An actor belongs to one ownership term of its partition. A call starts only while that term holds. A running call
-//! may outlast it, so the actor passes the term's epoch to outside systems as a fence.
+//! An actor belongs to one ownership term of its partition. A call starts only while that term holds, although the
+//! lease's expiry is checked only once for each short batch of calls. A running call may continue after the term has
+//! ended, so the actor passes the term's epoch to outside systems as a fence.
 //!
 //! # Failures
 //!
