@@ -4,92 +4,31 @@
 //! [`View`], and may fail with a [`Rejection`]. It never awaits, reads a clock or generates a random number. If it
 //! needs a record that is not in memory, the caller loads that record and runs the command again.
 
-mod admit;
-mod age;
-mod api_keys;
-mod append_frame;
-mod audit;
-mod block_execution;
-mod bulk;
-mod cancel_execution;
-mod cancel_group;
-mod change_priority;
-mod claim;
-mod close_waitpoint;
-mod complete_execution;
-mod create_execution;
-mod create_waitpoint;
+mod access;
+mod controls;
+mod create;
 mod declare;
-mod declare_tasks;
-mod decline_task;
-mod deferred;
-mod delay;
-mod deliver_approval_signal;
-mod deliver_signal;
-mod duplicates;
-mod earlier_holders;
-mod erase;
-mod expire_execution;
-mod expire_suspension;
-mod fail_execution;
-mod fencing;
-mod finished_waits;
+mod finish;
 pub mod flow;
 mod format_check;
 pub(crate) mod forwarded;
-mod give_back;
-mod grant_grace;
 mod grants;
-mod groups;
-mod hold_execution;
-mod index_tags;
-mod interrupted_wait;
-mod keep_losses;
-mod keyring;
-mod lane_shares;
-mod lanes;
-mod leasing;
+mod leases;
 pub mod limits;
-mod losses;
+mod lost_work;
 mod mailbox;
-mod mark_lease_expired_if_due;
-mod name_limit;
-mod notices;
-mod occurrences;
 mod operation;
-mod postponed_waits;
 mod posts;
-mod progress;
-mod promote_delayed;
-mod quorum;
-mod rebase;
-mod release_hold;
-mod renew_lease;
-mod replay_choice;
-mod replay_execution;
-mod reschedule_execution;
-mod resume_execution;
+mod registry;
 mod retention;
-mod retried_waits;
-mod revoke_lease;
 mod rule;
-mod saved_hold;
 #[doc(hidden)]
 pub mod schedules;
-mod seeds;
-mod set_execution_tag;
-mod settle;
-mod start_hook;
 mod step;
 mod steps;
-mod store_renewal;
-mod suspend;
-mod trim_log;
+mod timers;
 mod verdict;
-mod wait_children;
-mod waiting;
-mod worker_calls;
-mod workers;
+mod waits;
 
 #[doc(hidden)]
 pub use crate::full_policy::duplicates::Duplicates;
@@ -100,113 +39,115 @@ pub use crate::steps::{MessageSent, ReplaySteps, SendMessage, StepsWritten};
 pub use crate::subject::Subject;
 pub use crate::text::{DOCUMENT_BYTES_MAX, KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};
 #[doc(hidden)]
-pub use admit::{Admit, AdmitOutcome};
+pub use access::api_keys::{ApiKeyChange, ChangeApiKey, EndLogin, SeedSigningSecret, StoreApiKey};
 #[doc(hidden)]
-pub use age::Age;
+pub use access::audit::{BeginAudit, EndAudit, TrimAudit};
+pub use controls::block_execution::{AdmissionBlock, BlockExecution, BlockOutcome, UnblockExecution, Unblocked};
 #[doc(hidden)]
-pub use api_keys::{ApiKeyChange, ChangeApiKey, EndLogin, SeedSigningSecret, StoreApiKey};
-pub use append_frame::{AppendFrame, AppendFrameOutcome};
+pub use controls::bulk::{ActInBulk, BulkTurn, KeepBulk};
+pub use controls::change_priority::{ChangePriority, Changed};
+pub use controls::hold_execution::{HoldExecution, HoldOutcome};
 #[doc(hidden)]
-pub use audit::{BeginAudit, EndAudit, TrimAudit};
-pub use block_execution::{AdmissionBlock, BlockExecution, BlockOutcome, UnblockExecution, Unblocked};
+pub use controls::index_tags::{IndexTags, RepairTagEntry};
+pub use controls::release_hold::{ReleaseHold, ReleaseOutcome};
+pub use controls::replay_execution::{ReplayExecution, Replayed};
+pub use controls::reschedule_execution::{RescheduleExecution, Rescheduled};
+pub use controls::set_execution_tag::{SetExecutionTag, TagSet};
 #[doc(hidden)]
-pub use bulk::{ActInBulk, BulkTurn, KeepBulk};
-pub use cancel_execution::{CancelExecution, Cancelled};
+pub use create::admit::{Admit, AdmitOutcome};
+pub use create::create_execution::{CreateExecution, CreateOutcome, PAYLOAD_BYTES_MAX};
+pub use finish::cancel_execution::{CancelExecution, Cancelled};
 #[doc(hidden)]
-pub use cancel_group::{CancelInGroup, ForgetCutOff, StoreCutOff};
-pub use change_priority::{ChangePriority, Changed};
-pub use claim::{Claim, ClaimOutcome, Skip};
-pub use close_waitpoint::{CloseWaitpoint, CloseWaitpointOutcome, GiveUp};
-pub use complete_execution::{CompleteExecution, Completed};
-pub use create_execution::{CreateExecution, CreateOutcome, PAYLOAD_BYTES_MAX};
-pub use create_waitpoint::{CreateWaitpoint, PendingWaitpoint};
+pub use finish::cancel_group::{CancelInGroup, ForgetCutOff, StoreCutOff};
+pub use finish::complete_execution::{CompleteExecution, Completed};
+pub use finish::expire_execution::{ExpireExecution, ExpireOutcome, ExpirePhase};
+pub use finish::fail_execution::{FailExecution, FailOutcome};
 #[doc(hidden)]
-pub use declare_tasks::ExpireDeclaration;
-#[doc(hidden)]
-pub use decline_task::AwaitHandler;
-#[doc(hidden)]
-pub use deferred::{Defer, Ran, RunDeferred};
-pub use delay::{Delay, Delayed};
-pub use deliver_approval_signal::DeliverApprovalSignal;
-pub use deliver_signal::{
-    DEFAULT_MAX_SIGNALS_PER_EXECUTION, DEFAULT_SIGNAL_DEDUP_TTL_MS, DEFAULT_SIGNAL_ENCODING, DeliverSignal,
-    SIGNAL_PAYLOAD_BYTES_MAX, SignalOutcome,
-};
-#[doc(hidden)]
-pub use erase::{Erase, ErasePart, EraseReasons, EraseStage};
-pub use expire_execution::{ExpireExecution, ExpireOutcome, ExpirePhase};
-pub use expire_suspension::{ExpireSuspension, ExpireSuspensionOutcome};
-pub use fail_execution::{FailExecution, FailOutcome};
-pub use fencing::{FenceTriple, Source as CommandSource};
+pub use finish::start_hook::StartHook;
 #[doc(hidden)]
 pub use flow::RecountFlow;
-#[doc(hidden)]
-pub use give_back::SettleDelivery;
-pub use give_back::{GiveBack, GivenBack};
-pub use grant_grace::GrantGrace;
 pub use grants::claim_execution::ClaimExecution;
 pub use grants::claim_resumed_execution::ClaimResumedExecution;
 pub use grants::issue_claim_grant::{GrantIssued, IssueClaimGrant};
 pub use grants::issue_grant_and_claim::{IssueGrantAndClaim, OPERATOR_IDENTITY};
 pub use grants::issue_reclaim_grant::{IssueReclaimGrant, IssueReclaimOutcome};
 pub use grants::reclaim_execution::{MAX_RECLAIMS_EXCEEDED, ReclaimExecution, ReclaimOutcome};
-pub use hold_execution::{HoldExecution, HoldOutcome};
+pub use leases::append_frame::{AppendFrame, AppendFrameOutcome};
+pub use leases::claim::{Claim, ClaimOutcome, Skip};
 #[doc(hidden)]
-pub use index_tags::{IndexTags, RepairTagEntry};
-pub use keyring::{KeyringCommand, KeyringReply, RotateWaitpointHmacSecret, SeedWaitpointHmacSecret};
+pub use leases::decline_task::AwaitHandler;
+pub use leases::delay::{Delay, Delayed};
+pub use leases::fencing::{FenceTriple, Source as CommandSource};
 #[doc(hidden)]
-pub use lane_shares::{GiveRound, OrderShares};
-pub use lanes::{ApplyLaneOrder, LaneOrdered, SetLaneState, SettleLaneOrder};
-pub use leasing::ClaimedExecution;
+pub use leases::give_back::SettleDelivery;
+pub use leases::give_back::{GiveBack, GivenBack};
+pub use leases::grant_grace::GrantGrace;
+pub use leases::leasing::ClaimedExecution;
+pub use leases::mark_lease_expired_if_due::{MarkExpiredOutcome, MarkLeaseExpired};
+pub use leases::progress::{ProgressUpdated, UpdateProgress};
+pub use leases::renew_lease::{RenewLease, Renewed};
+pub use leases::revoke_lease::{RevokeLease, RevokeOutcome};
+#[doc(hidden)]
+pub use leases::store_renewal::{RenewalStored, StoreRenewal};
+#[doc(hidden)]
+pub use limits::name_limit::NameLimit;
+#[doc(hidden)]
+pub use lost_work::keep_losses::ForgetLoss;
+#[doc(hidden)]
+pub use lost_work::losses::NoteLoss;
 #[doc(hidden)]
 pub use mailbox::{
     ActorRecords, EditActor, EndUnrun, FireReminder, LookAtMailbox, ReadMailbox, RemoveActor, RemoveReminder,
     SendMessages, Sender, StartMailbox, StopMailbox,
 };
-pub use mark_lease_expired_if_due::{MarkExpiredOutcome, MarkLeaseExpired};
-#[doc(hidden)]
-pub use name_limit::NameLimit;
 pub use operation::{Minted, Operation};
 #[doc(hidden)]
 pub use posts::ReceivePosts;
-pub use progress::{ProgressUpdated, UpdateProgress};
-pub use promote_delayed::{PromoteDelayed, PromoteOutcome};
 #[doc(hidden)]
-pub use rebase::{Rebase, Rebased};
-pub use release_hold::{ReleaseHold, ReleaseOutcome};
-pub use renew_lease::{RenewLease, Renewed};
-pub use replay_execution::{ReplayExecution, Replayed};
-pub use reschedule_execution::{RescheduleExecution, Rescheduled};
-pub use resume_execution::{ResumeExecution, Resumed};
+pub use registry::declare_tasks::ExpireDeclaration;
+#[doc(hidden)]
+pub use registry::lane_shares::{GiveRound, OrderShares};
+pub use registry::lanes::{ApplyLaneOrder, LaneOrdered, SetLaneState, SettleLaneOrder};
+pub use registry::workers::{
+    EnlistWorker, HeartbeatOutcome, HeartbeatWorker, MarkDeadOutcome, MarkWorkerDead, RegisterOutcome, RegisterWorker,
+    SweepWorkers, WORKER_KINDS_MAX, WORKER_TTL_MS,
+};
+#[doc(hidden)]
+pub use retention::erase::{Erase, ErasePart, EraseReasons, EraseStage};
+#[doc(hidden)]
+pub use retention::trim_log::TrimLog;
 #[doc(hidden)]
 pub use retention::{
     ChangeRetention, DismissReminders, FlowChecked, FlowSwept, KeepFlow, PurgeExecution, RemoveExecutions, RemoveFlow,
     RuleChange, SaveSweep, Swept,
 };
-pub use revoke_lease::{RevokeLease, RevokeOutcome};
-pub use set_execution_tag::{SetExecutionTag, TagSet};
-#[doc(hidden)]
-pub use settle::{Settle, SettleOutcome};
-#[doc(hidden)]
-pub use start_hook::StartHook;
 #[doc(hidden)]
 pub use steps::stranded::{ChildStatus, RecoverChild};
 pub use steps::{AdvanceJournal, AppendSteps};
 #[doc(hidden)]
-pub use store_renewal::{RenewalStored, StoreRenewal};
-pub use suspend::Suspend;
+pub use timers::age::Age;
 #[doc(hidden)]
-pub use trim_log::TrimLog;
+pub use timers::deferred::{Defer, Ran, RunDeferred};
+pub use timers::promote_delayed::{PromoteDelayed, PromoteOutcome};
+#[doc(hidden)]
+pub use timers::rebase::{Rebase, Rebased};
+#[doc(hidden)]
+pub use timers::settle::{Settle, SettleOutcome};
 pub use verdict::{Decision, Verdict};
-#[doc(hidden)]
-pub use wait_children::WaitChildren;
-pub use waiting::{BUFFERED_SIGNALS_MAX, OPEN_WAITPOINTS_MAX};
-pub use workers::{
-    EnlistWorker, HeartbeatOutcome, HeartbeatWorker, MarkDeadOutcome, MarkWorkerDead, RegisterOutcome, RegisterWorker,
-    SweepWorkers, WORKER_KINDS_MAX, WORKER_TTL_MS,
+pub use waits::close_waitpoint::{CloseWaitpoint, CloseWaitpointOutcome, GiveUp};
+pub use waits::create_waitpoint::{CreateWaitpoint, PendingWaitpoint};
+pub use waits::deliver_approval_signal::DeliverApprovalSignal;
+pub use waits::deliver_signal::{
+    DEFAULT_MAX_SIGNALS_PER_EXECUTION, DEFAULT_SIGNAL_DEDUP_TTL_MS, DEFAULT_SIGNAL_ENCODING, DeliverSignal,
+    SIGNAL_PAYLOAD_BYTES_MAX, SignalOutcome,
 };
+pub use waits::expire_suspension::{ExpireSuspension, ExpireSuspensionOutcome};
+pub use waits::keyring::{KeyringCommand, KeyringReply, RotateWaitpointHmacSecret, SeedWaitpointHmacSecret};
+pub use waits::resume_execution::{ResumeExecution, Resumed};
+pub use waits::suspend::Suspend;
 #[doc(hidden)]
-pub use {keep_losses::ForgetLoss, losses::NoteLoss};
+pub use waits::wait_children::WaitChildren;
+pub use waits::waiting::{BUFFERED_SIGNALS_MAX, OPEN_WAITPOINTS_MAX};
 
 use crate::catalogue::{DeclareTasks, TaskDeclined, TasksDeclared};
 use crate::decision::{ChangeSet, Context};
@@ -459,7 +400,7 @@ fn run(command: &Command, mut view: FlowView<'_>, on: &On<'_>) -> Verdict {
         Ok(())
     };
     if keeps_changes {
-        notices::follow(&mut view.view, command, result.as_ref().ok(), context.now);
+        controls::notices::follow(&mut view.view, command, result.as_ref().ok(), context.now);
     }
 
     let (changes, touched) = match view.view.finish() {
@@ -481,16 +422,16 @@ fn run(command: &Command, mut view: FlowView<'_>, on: &On<'_>) -> Verdict {
 /// The order matters, because each call sees what the earlier ones have staged. For example, `steps::follow` may change
 /// more executions, which the flow counts and the indexes must then include.
 fn follow(view: &mut FlowView<'_>, command: &Command, context: &Context) -> Result<(), Halt> {
-    finished_waits::close_waits_of_finished(&mut view.view, context.now);
+    waits::finished_waits::close_waits_of_finished(&mut view.view, context.now);
     view.view.follow_waits();
     steps::follow(&mut view.view, context)?;
     mailbox::follow(&mut view.view, context.now)?;
     posts::follow(&mut view.view, context.now)?;
-    start_hook::follow(&mut view.view)?;
+    finish::start_hook::follow(&mut view.view)?;
     limits::keep_slots(&mut view.view, command, context)?;
     limits::follow(&mut view.view)?;
     member_step::count(view, context)?;
     retention::follow(&mut view.view);
-    index_tags::follow(&mut view.view)?;
+    controls::index_tags::follow(&mut view.view)?;
     Ok(view.view.keep_erased_blank()?)
 }

@@ -21,8 +21,10 @@
 use super::edges::{in_page, out_page, upstreams};
 use super::view::{FlowView, Halt};
 use super::{parking, passing, replay_step};
-use crate::command::cancel_execution::CancelExecution;
-use crate::command::{CommandSource, Decide, FenceTriple, leasing, saved_hold};
+use crate::command::controls::saved_hold;
+use crate::command::finish::cancel_execution::CancelExecution;
+use crate::command::leases::leasing;
+use crate::command::{CommandSource, Decide, FenceTriple};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::flow::{Bucket, EdgeGroupPolicy, Resolution, SlotState};

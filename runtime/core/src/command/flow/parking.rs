@@ -1,7 +1,7 @@
 //! Blocks and unblocks an execution according to its dependencies.
 
 use super::view::FlowView;
-use crate::command::saved_hold;
+use crate::command::controls::saved_hold;
 use crate::decision::Context;
 use crate::error::EngineError;
 use crate::record::Execution;

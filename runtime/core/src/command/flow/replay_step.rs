@@ -5,7 +5,7 @@
 
 use super::parking;
 use super::view::{FlowView, Halt};
-use crate::command::replay_execution::ReplayAmongMany;
+use crate::command::controls::replay_execution::ReplayAmongMany;
 use crate::command::{Decide, ReplayExecution, steps};
 use crate::decision::Context;
 use crate::ids::FlowId;

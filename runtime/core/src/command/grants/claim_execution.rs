@@ -1,7 +1,8 @@
 //! `claim_execution`: use a grant and start a new attempt.
 
-use crate::command::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
-use crate::command::{Decide, grants, lanes, text};
+use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
+use crate::command::registry::lanes;
+use crate::command::{Decide, grants, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, ContentionKind};
 use crate::handle::HandleKind;

@@ -1,8 +1,9 @@
 //! `claim_resumed_execution`: use a grant and continue an interrupted
 //! attempt.
 
-use crate::command::leasing::{self, ClaimedExecution, Grantee};
-use crate::command::{Decide, grants, lanes};
+use crate::command::leases::leasing::{self, ClaimedExecution, Grantee};
+use crate::command::registry::lanes;
+use crate::command::{Decide, grants};
 use crate::decision::{Context, Rejection};
 use crate::error::ContentionKind;
 use crate::ids::{AttemptIndex, ExecutionId, LaneId, LeaseId, WorkerId, WorkerInstanceId};

@@ -5,7 +5,8 @@
 //! of grant serves fresh and resumed claims.
 
 use crate::capability::CapabilitySet;
-use crate::command::{Decide, grants, lanes};
+use crate::command::registry::lanes;
+use crate::command::{Decide, grants};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, StateKind};
 use crate::ids::{ExecutionId, LaneId, WorkerId, WorkerInstanceId};

@@ -1,8 +1,9 @@
 //! `issue_grant_and_claim`: an operator takes one execution, without regard
 //! to capabilities.
 
-use crate::command::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
-use crate::command::{Decide, lanes};
+use crate::command::Decide;
+use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
+use crate::command::registry::lanes;
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, StateKind};
 use crate::handle::HandleKind;

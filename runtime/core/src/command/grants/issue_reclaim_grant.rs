@@ -3,7 +3,8 @@
 
 use super::reclaim_execution;
 use crate::capability::CapabilitySet;
-use crate::command::{Decide, grants, lanes};
+use crate::command::registry::lanes;
+use crate::command::{Decide, grants};
 use crate::decision::{Context, Rejection};
 use crate::error::StateKind;
 use crate::ids::{ExecutionId, LaneId, WorkerId, WorkerInstanceId};

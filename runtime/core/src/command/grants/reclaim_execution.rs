@@ -4,8 +4,9 @@
 //! cap it ends as failed.
 
 use crate::command::grants::{self, GrantStatus};
-use crate::command::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
-use crate::command::{Decide, lanes, text};
+use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
+use crate::command::registry::lanes;
+use crate::command::{Decide, text};
 use crate::decision::{Context, Rejection};
 use crate::handle::HandleKind;
 use crate::ids::{AttemptId, ExecutionId, LeaseId, WorkerId, WorkerInstanceId};

@@ -7,7 +7,7 @@
 //! Two extensions have similar names: `Lingering` marks a kept slot, and `Linger` a lingering lease.
 
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::worker_calls::caller;
+use crate::command::leases::worker_calls::caller;
 use crate::command::{Command, Reply, Step, Subject, steps};
 use crate::decision::Context;
 use crate::error::EngineError;

@@ -17,6 +17,7 @@ mod define;
 mod keys;
 mod linger;
 mod maintenance;
+pub(super) mod name_limit;
 mod pool;
 mod records;
 mod reservations;

@@ -1,7 +1,8 @@
 //! Ends the lease of an execution that breached a budget.
 
 use crate::command::flow::{FlowView, Halt, On, member_step};
-use crate::command::{Decide, Step, Subject, leasing};
+use crate::command::leases::leasing;
+use crate::command::{Decide, Step, Subject};
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
 use crate::record::limits::{AdmissionState, LimitId, Stop};

@@ -3,7 +3,7 @@
 //! Those rules need an attempt and a fence, so `begin` creates both for a message without a lease.
 
 use crate::backoff::FailureClass;
-use crate::command::leasing::{self, FreshAttempt, Grantee};
+use crate::command::leases::leasing::{self, FreshAttempt, Grantee};
 use crate::command::{CommandSource, CompleteExecution, Decide, FailExecution, FenceTriple};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;

@@ -7,8 +7,9 @@
 use super::ending::{begin, end};
 use super::enrol::check_size;
 use super::{Sender, open, reminders, state};
-use crate::command::fencing::{self, OnExpiry, Override};
-use crate::command::{CommandSource, CreateExecution, CreateOutcome, Decide, posts, seeds};
+use crate::command::create::seeds;
+use crate::command::leases::fencing::{self, OnExpiry, Override};
+use crate::command::{CommandSource, CreateExecution, CreateOutcome, Decide, posts};
 use crate::decision::{Context, Rejection};
 use crate::erasure::tell_uuid;
 use crate::error::EngineError;

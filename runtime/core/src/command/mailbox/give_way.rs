@@ -3,7 +3,7 @@
 use super::open;
 use super::step_results::keeps_result;
 use crate::command::ReplayExecution;
-use crate::command::replay_choice::Selection;
+use crate::command::controls::replay_choice::Selection;
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;

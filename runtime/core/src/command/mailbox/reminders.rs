@@ -3,8 +3,8 @@
 //! The mailbox lists the reminders by name. Each has a timer, which holds the command that creates its message.
 
 use super::{Sender, open};
+use crate::command::create::seeds::ReminderOrigin;
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::seeds::ReminderOrigin;
 use crate::command::{CancelExecution, CommandSource, CreateExecution, Decide, FenceTriple, Step, Subject, text};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;

@@ -2,7 +2,7 @@
 //! computed from an older state.
 
 use super::{fail_unrun, is_poison, open};
-use crate::command::replay_choice::{Selection, StepChoice};
+use crate::command::controls::replay_choice::{Selection, StepChoice};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;

@@ -1,8 +1,8 @@
 //! `send_to_actor`: create several messages in their order.
 
-use crate::command::create_execution::Writer;
-use crate::command::deferred::is_fault;
+use crate::command::create::create_execution::Writer;
 use crate::command::flow::{FlowView, Halt, On};
+use crate::command::timers::deferred::is_fault;
 use crate::command::{CreateExecution, CreateOutcome, Decide, Step, Subject};
 use crate::error::EngineError;
 use crate::mailbox::MailboxAddress;

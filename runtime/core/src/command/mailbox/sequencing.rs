@@ -8,7 +8,8 @@
 
 use super::queue::replayed_ahead;
 use super::step_results::keeps_result;
-use crate::command::{losses, saved_hold};
+use crate::command::controls::saved_hold;
+use crate::command::lost_work::losses;
 use crate::error::EngineError;
 use crate::format::Format;
 use crate::ids::ExecutionId;

@@ -4,10 +4,11 @@
 //! so a redelivered post is recognised and skipped.
 
 use super::send::decode;
-use crate::command::deferred::is_fault;
 use crate::command::flow::{FlowView, Halt, On};
+use crate::command::lost_work::losses;
 use crate::command::steps::{self, posted, probe, stranded};
-use crate::command::{CreateOutcome, Step, Subject, losses};
+use crate::command::timers::deferred::is_fault;
+use crate::command::{CreateOutcome, Step, Subject};
 use crate::erasure::ToldBy;
 use crate::error::EngineError;
 use crate::log::Notice;

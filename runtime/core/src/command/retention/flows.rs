@@ -11,7 +11,7 @@
 use super::executions::{is_due, is_idle, is_past_retention, raise_horizon, remove};
 use super::markers::{discard, set_marker};
 use crate::command::Subject;
-use crate::command::create_execution::DEDUP_WINDOW_MS;
+use crate::command::create::create_execution::DEDUP_WINDOW_MS;
 use crate::command::flow::{FlowCommand, FlowView, Halt, On};
 use crate::command::step::Step;
 use crate::error::{EngineError, Entity};

@@ -7,10 +7,12 @@
 //! The names `DismissReminders` and `Reminded` refer to cleanup markers, not to the reminders of durable actors.
 //! `KeepFlow` sets a flow's own retention period.
 
+pub(super) mod erase;
 mod executions;
 mod flows;
 mod markers;
 mod settings;
+pub(super) mod trim_log;
 
 pub use executions::{PurgeExecution, RemoveExecutions, Swept};
 pub(super) use flows::refuse_removed;

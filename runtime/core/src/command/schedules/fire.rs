@@ -6,8 +6,8 @@
 use super::overlap::LastRun;
 use super::runs::{self, Run};
 use super::{find, home, loaded, log_dropped, overdue};
-use crate::command::deferred::is_fault;
 use crate::command::flow::{FlowView, Halt, On};
+use crate::command::timers::deferred::is_fault;
 use crate::command::{Step, Subject};
 use crate::error::EngineError;
 use crate::record::schedule::{Address, CatchUp, DroppedInARow, Overlap, RunCause, Schedule, ScheduleCounts};

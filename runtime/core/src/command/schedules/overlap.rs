@@ -6,8 +6,8 @@
 
 use super::loaded;
 use super::runs::{self, Run};
-use crate::command::decline_task::PATIENCE_MS;
 use crate::command::flow::{FlowView, Halt, On};
+use crate::command::leases::decline_task::PATIENCE_MS;
 use crate::command::steps::succession;
 use crate::error::EngineError;
 use crate::ids::ExecutionId;

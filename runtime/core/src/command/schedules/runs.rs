@@ -3,8 +3,9 @@
 //! A run's id derives from the schedule and the time, so a second attempt to start it finds the first.
 
 use super::loaded;
+use crate::command::create::seeds;
 use crate::command::flow::{CancelFlow, DecideFlow, FlowCommand, FlowView, Halt, On, SetFlowTag, member_step};
-use crate::command::{CancelExecution, Command, CommandSource, CreateExecution, FenceTriple, Operation, seeds};
+use crate::command::{CancelExecution, Command, CommandSource, CreateExecution, FenceTriple, Operation};
 use crate::error::EngineError;
 use crate::flow::StateCounts;
 use crate::ids::{ExecutionId, FlowId};

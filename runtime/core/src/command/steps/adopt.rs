@@ -6,8 +6,9 @@
 
 use super::follow;
 use super::writer::JournalWriter;
-use crate::command::replay_choice::{Selection, StepChoice};
-use crate::command::{CreateExecution, ReplayExecution, groups, mailbox};
+use crate::command::controls::replay_choice::{Selection, StepChoice};
+use crate::command::finish::groups;
+use crate::command::{CreateExecution, ReplayExecution, mailbox};
 use crate::decision::{Context, Rejection};
 use crate::envelope::{PayloadComparison, compare};
 use crate::error::EngineError;

@@ -5,8 +5,11 @@
 
 use super::writer::{self, JournalWriter};
 use super::{AdvanceJournal, NOTICE_REASON_BYTES, linger, succession};
+use crate::command::create::occurrences;
+use crate::command::finish::groups;
+use crate::command::fitted;
 use crate::command::mailbox::yields;
-use crate::command::{fitted, groups, occurrences, promote_delayed};
+use crate::command::timers::promote_delayed;
 use crate::decision::Context;
 use crate::envelope::readable;
 use crate::error::{EngineError, RefusalCause};

@@ -12,8 +12,10 @@
 
 use super::writer::{self, JournalWriter};
 use super::{adopt, follow, spawn};
-use crate::command::replay_choice::Selection;
-use crate::command::{CreateExecution, CreateOutcome, ReplayExecution, losses, mailbox, posts, seeds};
+use crate::command::controls::replay_choice::Selection;
+use crate::command::create::seeds;
+use crate::command::lost_work::losses;
+use crate::command::{CreateExecution, CreateOutcome, ReplayExecution, mailbox, posts};
 use crate::decision::{Context, Rejection};
 use crate::envelope::{Fingerprint, Form, MARK, PayloadComparison};
 use crate::error::EngineError;

@@ -2,7 +2,7 @@
 
 use super::writer::{self, JournalWriter};
 use super::{linger, succession};
-use crate::command::replay_choice::Selection;
+use crate::command::controls::replay_choice::Selection;
 use crate::decision::Context;
 use crate::error::EngineError;
 use crate::ids::ExecutionId;

@@ -2,7 +2,8 @@
 
 use super::check;
 use super::writer::JournalWriter;
-use crate::command::{DEFAULT_MAX_SIGNALS_PER_EXECUTION, Decide, fencing};
+use crate::command::leases::fencing;
+use crate::command::{DEFAULT_MAX_SIGNALS_PER_EXECUTION, Decide};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
 use crate::ids::ExecutionId;

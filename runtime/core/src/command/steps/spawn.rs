@@ -3,8 +3,10 @@
 
 use super::check;
 use super::writer::JournalWriter;
-use crate::command::seeds::SpawnKind;
-use crate::command::{CreateExecution, CreateOutcome, Sender, groups, seeds};
+use crate::command::create::seeds;
+use crate::command::create::seeds::SpawnKind;
+use crate::command::finish::groups;
+use crate::command::{CreateExecution, CreateOutcome, Sender};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::full_policy::{Policy, Role};

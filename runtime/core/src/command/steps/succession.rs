@@ -3,7 +3,7 @@
 //! Both are in one partition. The successor stores a `Predecessor`, and is delayed indefinitely whenever it would
 //! become eligible. The predecessor lists its successors in `Awaiting`, and releases them when it settles.
 
-use crate::command::promote_delayed;
+use crate::command::timers::promote_delayed;
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::record::{AT_ONCE, Execution, StoredCommand, Timer};

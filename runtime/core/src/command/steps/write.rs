@@ -4,8 +4,12 @@
 
 use super::writer::{self, JournalWriter};
 use super::{NOTICE_REASON_BYTES, check, linger, spawn};
-use crate::command::fencing::{self, OnExpiry, Override, Source};
-use crate::command::{Decide, fitted, leasing, losses, postponed_waits, retried_waits, seeds};
+use crate::command::create::seeds;
+use crate::command::leases::fencing::{self, OnExpiry, Override, Source};
+use crate::command::leases::leasing;
+use crate::command::lost_work::losses;
+use crate::command::waits::{postponed_waits, retried_waits};
+use crate::command::{Decide, fitted};
 use crate::decision::{Context, Rejection};
 use crate::envelope::readable;
 use crate::error::{EngineError, RefusalCause};

@@ -1,7 +1,7 @@
 //! Appends entries to an execution's journal, and updates the journal's head: the summary stored on the execution.
 
 use crate::capability::CapabilitySet;
-use crate::command::occurrences;
+use crate::command::create::occurrences;
 use crate::error::{EngineError, ValidationKind};
 use crate::ids::ExecutionId;
 use crate::record::Execution;

@@ -1,0 +1,4 @@
+//! Stores API keys, logouts and the audit log.
+
+pub(super) mod api_keys;
+pub(super) mod audit;

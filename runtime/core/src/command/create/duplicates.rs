@@ -1,0 +1,194 @@
+//! Implements `replace` and `debounce`: what a create does to the *holder*, the execution that already owns its
+//! idempotency key.
+//!
+//! `replace` cancels the holder, and a new execution takes over the key. `debounce` gives the new payload and start
+//! date to a holder that has not started; otherwise it creates a new execution. In both modes, the payload of the
+//! latest create runs.
+//!
+//! The key alone cannot distinguish a retry from a new request in these modes, so a create may also carry a *submit
+//! token*. This file stores those tokens, and restores the key of a singleton that is replayed.
+
+use crate::access::{denial, lane_owner};
+use crate::command::controls::replay_choice::Selection;
+use crate::command::finish::groups;
+use crate::command::leases::fencing::{FenceTriple, Source};
+use crate::command::steps::succession;
+use crate::command::{CancelExecution, Decide, RescheduleExecution};
+use crate::decision::{Context, Rejection};
+use crate::error::EngineError;
+use crate::full_policy::duplicates::Duplicates;
+use crate::ids::{ExecutionId, LaneId};
+use crate::log::Notice;
+use crate::record::{BlobKey, BlobKind, Execution, Idempotency, IdempotencyKey, Kinded, Record};
+use crate::retention::{CleanupMarker, Reminded};
+use crate::state::{EligibilityState, PublicState};
+use crate::time::TimestampMs;
+use crate::view::View;
+use bytes::Bytes;
+use std::sync::Arc;
+
+/// The `cancelled_by` value of a replaced holder.
+const REPLACED_BY: &str = "replacement";
+
+/// The lifetime of a stored submit token.
+const TOKEN_MS: u64 = 600_000;
+
+impl Duplicates {
+    /// Replaces or debounces the holder. `requested` is the execution that the create would store.
+    ///
+    /// Returns true if the holder has taken over the payload, in which case `requested` must not be stored.
+    pub(crate) fn replace_or_debounce(
+        self,
+        view: &mut View<'_>,
+        context: &Context,
+        holder: &Execution,
+        requested: &Execution,
+        payload: &Bytes,
+        confined: Option<&[LaneId]>,
+    ) -> Result<bool, Rejection> {
+        check_holder(holder, requested)?;
+        let has_required_limits = check_caller_scope(holder, requested, confined)?;
+
+        let has_begun = holder.total_attempt_count > 0 || holder.live_grant(context.now).is_some();
+        let debounces = self.debounces();
+        if holder.vector().is_terminal() || (debounces && has_begun) {
+            return Ok(false);
+        }
+
+        // A debounce cannot change the holder's encoding, budgets or quota policy. So the holder is replaced if its
+        // encoding differs, or if a namespace-scoped caller requests limits that it lacks.
+        if debounces && has_required_limits && holder.spec.payload_encoding == requested.spec.payload_encoding {
+            self.postpone(view, context, holder, requested)?;
+            let key = BlobKey { execution: holder.id.uuid(), kind: BlobKind::Payload };
+            view.put_blob(key, Some(payload.clone()));
+            return Ok(true);
+        }
+
+        let reason = format!("replaced by {}", requested.id);
+        let source = Source::Custom(REPLACED_BY.to_owned());
+        let notice = Notice::CancelRequested { reason: reason.clone(), source: REPLACED_BY.to_owned() };
+        CancelExecution { execution_id: holder.id, reason, source, fence: FenceTriple::default() }
+            .decide(view, context)?;
+        view.notify_of(holder.id, context.now, notice);
+        Ok(false)
+    }
+
+    /// Gives the holder the start date, deadlines and group of the new request. An operator's hold stays in place.
+    fn postpone(
+        self,
+        view: &mut View<'_>,
+        context: &Context,
+        holder: &Execution,
+        requested: &Execution,
+    ) -> Result<(), Rejection> {
+        // Repeated debounces must not postpone the start beyond the maximum wait.
+        let latest_start = self.latest(holder.spec.created_at);
+        let delay_until =
+            requested.delay_until.map(|until| until.min(latest_start)).filter(|until| *until > context.now);
+
+        let mut next = Execution { last_mutation_at: context.now, ..holder.clone() };
+        next.take_deadlines(requested)?;
+        next.count_start_from(delay_until, context.now)?;
+        groups::rejoin(view, &mut next, requested)?;
+        let vector = holder.vector();
+        // A held execution cannot be rescheduled, so set the date that applies after its release.
+        if vector.eligibility_state() == EligibilityState::BlockedByOperator {
+            next.delay_until = delay_until;
+        }
+
+        // Write the record even if it is unchanged: the record cache only keeps a staged payload with its execution.
+        view.put_execution(Arc::new(next));
+        if vector.is_eligible() || vector.public_state() == PublicState::Delayed || holder.waiter().is_some() {
+            RescheduleExecution { execution_id: holder.id, delay_until }.decide(view, context)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the execution that owns an idempotency key.
+///
+/// The key record may outlive that execution, whose id another namespace may then reuse, so namespaces are compared.
+pub(crate) fn holder_of(view: &mut View<'_>, record: &Idempotency) -> Option<Arc<Execution>> {
+    view.find_execution(record.execution_id).filter(|found| found.spec.namespace == record.key.namespace)
+}
+
+/// Stores which execution a submit token resulted in, and a cleanup marker that lets retention delete the token.
+pub(crate) fn store_submit_token(
+    view: &mut View<'_>,
+    key: IdempotencyKey,
+    execution_id: ExecutionId,
+    now: TimestampMs,
+) {
+    let expires_at = now.plus(TOKEN_MS);
+    view.put_new(Arc::new(CleanupMarker { due_at: expires_at, of: Reminded::Key(key.clone()) }).into_record());
+    view.put(Record::Idempotency(Arc::new(Idempotency { key, execution_id, expires_at })));
+}
+
+/// Makes a singleton the holder of its key again before a replay. Fails if another holder has not settled yet.
+pub(crate) fn take_key_back(
+    view: &mut View<'_>,
+    execution: &Execution,
+    selection: Selection,
+) -> Result<(), EngineError> {
+    // A singleton is expressed as a window of 1 ms: its key is free as soon as the execution finishes.
+    let is_singleton = execution.spec.policy.as_ref().is_some_and(|policy| policy.dedup_window_ms == Some(1));
+    let Some(key) = execution.held_key().filter(|_| is_singleton) else { return Ok(()) };
+
+    let holder = view.idempotency(&key).and_then(|record| holder_of(view, &record));
+    match holder {
+        Some(holder) if holder.id == execution.id => return Ok(()),
+        // A flow's replay continues over several commits, so its member waits for the holder instead of failing.
+        Some(holder) if selection == Selection::Included && execution.flow_id.is_some() => {
+            succession::start_after(view, holder.id, execution.id)?;
+        }
+        Some(holder) if !holder.is_settled()? => {
+            let detail = format!(
+                "{} now holds the idempotency key {:?}; wait for that execution to finish or cancel it, then replay",
+                holder.id, key.key
+            );
+            return Err(EngineError::invalid_input(detail));
+        }
+        _ => {}
+    }
+
+    let expires_at = execution.spec.created_at.plus(1);
+    view.put(Record::Idempotency(Arc::new(Idempotency { key, execution_id: execution.id, expires_at })));
+    Ok(())
+}
+
+/// Refuses to change a holder that has a different kind or belongs to a flow.
+fn check_holder(holder: &Execution, requested: &Execution) -> Result<(), EngineError> {
+    let which = match holder.flow_id {
+        _ if holder.spec.kind != requested.spec.kind => format!("has the kind {}", holder.spec.kind),
+        Some(flow_id) => format!("is a member of flow {flow_id}"),
+        None => return Ok(()),
+    };
+    let detail =
+        format!("idempotency_key: this key belongs to the execution {}, which {which}; use another key", holder.id);
+    Err(EngineError::invalid_input(detail))
+}
+
+/// Checks that a caller with a namespace-scoped API key may use the holder's lane. Returns false if the holder lacks
+/// a budget or the quota policy of the request. An unrestricted caller always gets true.
+///
+/// `confined` lists the shared lanes that the caller may use, and is `None` for an unrestricted caller. The access
+/// guard passes it in the policy, because only the partition knows the holder.
+fn check_caller_scope(
+    holder: &Execution,
+    requested: &Execution,
+    confined: Option<&[LaneId]>,
+) -> Result<bool, EngineError> {
+    let Some(shared) = confined else { return Ok(true) };
+    let lane = &holder.lane_id;
+    if lane_owner(lane) != Some(requested.spec.namespace.as_str()) && !shared.contains(lane) {
+        let detail = format!(
+            "idempotency_key: this key belongs to the execution {} in the lane {lane}, which you cannot use; \
+             use another key",
+            holder.id
+        );
+        return Err(denial("lane_refused", detail));
+    }
+
+    Ok(requested.budget_ids().iter().all(|id| holder.budget_ids().contains(id))
+        && requested.quota_policy_id().is_none_or(|id| holder.quota_policy_id() == Some(id)))
+}

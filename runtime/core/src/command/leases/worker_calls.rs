@@ -1,0 +1,64 @@
+//! Recognises the commands that a worker sends under a lease, and the timeout that such a call triggers.
+
+use crate::command::{Command, ExpireExecution, ExpirePhase, Subject};
+use crate::decision::Context;
+use crate::ids::{ExecutionId, LeaseEpoch};
+use crate::record::Execution;
+use crate::time::TimestampMs;
+
+/// Returns the lease of the worker that receives this command's response, if any.
+pub(crate) fn caller(command: &Command) -> Option<(ExecutionId, LeaseEpoch)> {
+    let epoch = match command {
+        Command::RenewLease(args) => args.fence.lease_epoch,
+        Command::UpdateProgress(args) => args.fence.lease_epoch,
+        Command::CompleteExecution(args) => args.fence.lease_epoch,
+        Command::FailExecution(args) => args.fence.lease_epoch,
+        Command::Delay(args) => args.fence.lease_epoch,
+        Command::WaitChildren(args) => args.fence.lease_epoch,
+        Command::CreateWaitpoint(args) => args.fence.lease_epoch,
+        Command::Suspend(args) => args.fence.lease_epoch,
+        Command::CancelExecution(args) if args.source.is_worker() => args.fence.lease_epoch,
+        Command::AppendFrame(args) => Some(args.fence.lease_epoch),
+        Command::AppendSteps(args) => Some(args.write.fence.lease_epoch),
+        Command::FinishMessages(args) => Some(args.fence.lease_epoch),
+        Command::GiveBack(args) => Some(args.fence.lease_epoch),
+        Command::AwaitHandler(args) => Some(args.call.fence.lease_epoch),
+        Command::SettleDelivery(args) if !args.is_delivered => Some(args.fence.lease_epoch),
+        // The worker has learned of the exceeded budget from the response to its own usage report.
+        Command::StopLease(stop) => stop.0.lease_epoch,
+        _ => None,
+    }?;
+    if let Subject::Execution(id) = command.subject() { Some((id, epoch)) } else { None }
+}
+
+/// Returns true if a call that arrives after the time limit shows that the handler has run for too long.
+///
+/// A late report shows nothing, because a proxy may have held it up. The worker checks that its handler was in time.
+fn shows_overrun(command: &Command, execution: &Execution, now: TimestampMs) -> bool {
+    match command {
+        Command::RenewLease(_) => true,
+        // Otherwise an endless series of short runs, which never need a renewal, would never time out.
+        Command::Delay(_) | Command::Suspend(_) | Command::WaitChildren(_) => {
+            execution.attempt_timeout_at().is_some_and(|at| at.plus(execution.allowance_ms()) <= now)
+        }
+        _ => false,
+    }
+}
+
+impl ExpireExecution {
+    /// Returns the timeout that the partition must decide before this command.
+    /// See `docs/design/workers.md#attempt-timeouts`.
+    #[doc(hidden)]
+    pub fn triggered_by(command: &Command, execution: &Execution, context: &Context) -> Option<Self> {
+        let lease = execution.lease.as_ref()?;
+        let is_triggered = execution.times_out_on_call(context.now)
+            && context.lease_is_live(lease)
+            && caller(command) == Some((execution.id, lease.lease_epoch))
+            && shows_overrun(command, execution, context.now);
+        is_triggered.then_some(Self {
+            execution_id: execution.id,
+            phase: ExpirePhase::AttemptTimeout,
+            attempt_index: None,
+        })
+    }
+}
