@@ -93,7 +93,7 @@ pub async fn check(backend: &dyn Backend, config: PartitionConfig) -> Vec<String
             execution.quota_id().into_iter().flat_map(|key| pooled.iter().flat_map(move |page| page.of(key)));
         let slot = slot.or_else(|| of_key.find(|held| held.execution_id == id).map(|held| &held.slot));
         ensure(
-            !execution.gate().seated || (slot.is_some() && execution.is_taken()),
+            !execution.admission().seated || (slot.is_some() && execution.is_taken()),
             "a seat has its slot and its lease",
             &id,
         );

@@ -43,7 +43,7 @@ async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tre
         add_flow(engine, &execution, flow_id, &mut facts).await?;
     }
     // A handler may reserve in a budget that is not attached.
-    let awaited = execution.gate().waits_for.filter(|awaited| execution.limits().all(|limit| limit != *awaited));
+    let awaited = execution.admission().waits_for.filter(|awaited| execution.limits().all(|limit| limit != *awaited));
     let mut limits: Vec<_> = execution.limits().chain(awaited).collect();
     limits.retain(|limit| matches!(limit, LimitId::Budget(_)));
     for limit in limits {

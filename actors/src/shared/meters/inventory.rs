@@ -104,7 +104,7 @@ pub(crate) fn is_queued(execution: &Execution) -> bool {
 
 /// Returns the time since which an execution has waited only for a worker.
 pub(super) fn runnable_since(execution: &Execution) -> Option<TimestampMs> {
-    if execution.vector().is_reclaimable() && execution.gate().waits_for.is_none() {
+    if execution.vector().is_reclaimable() && execution.admission().waits_for.is_none() {
         return execution.lease_expired_at.max(execution.lease_revoked_at);
     }
     execution.vector().is_eligible().then_some(execution.last_transition_at)

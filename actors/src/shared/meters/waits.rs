@@ -87,7 +87,7 @@ impl Waits {
             _ if cause.needs_person() => execution.last_transition_at,
             _ => return,
         };
-        let awaited = execution.gate().waits_for.filter(|limit| matches!(limit, LimitId::Budget(_)));
+        let awaited = execution.admission().waits_for.filter(|limit| matches!(limit, LimitId::Budget(_)));
         let further = [execution.quota_policy_id().map(LimitId::Quota), awaited];
         match self.0.entry(Key(cause, execution.lane_id.clone(), further, execution.spec.clone())) {
             entry if by > 0 => {

@@ -140,7 +140,7 @@ async fn send(env: &Env, router: &Router, policy: QuotaPolicyId, executions: &[&
         // An execution with an unreadable key was already given an error.
         let (Some(id), Ok(key)) = (execution.quota_id(), execution.quota_key()) else { continue };
         let take = takes.entry(id).or_insert(TakeSlots { home, id, asks: Vec::new(), ranks: None, key });
-        take.asks.push((execution.id, execution.gate()));
+        take.asks.push((execution.id, execution.admission()));
         take.ranks.get_or_insert_default().push(execution.rank());
     }
 

@@ -7,9 +7,9 @@ use leasehold_backend::prelude::*;
 use leasehold_backend::{DueEntry, Entropy, ReadyGroup, SeededEntropy, StoreError, StoredIndex};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::{
-    AdmissionBlock, BlockExecution, CancelExecution, ChangePriority, Command, CommandSource, CompleteExecution, Delay,
-    FailExecution, FenceTriple, Operation, PromoteDelayed, RenewLease, ReplayExecution, RevokeLease, Settle,
-    UnblockExecution,
+    AdmissionBlock, ApplyDueTimers, BlockExecution, CancelExecution, ChangePriority, Command, CommandSource,
+    CompleteExecution, Delay, FailExecution, FenceTriple, Operation, PromoteDelayed, RenewLease, ReplayExecution,
+    RevokeLease, UnblockExecution,
 };
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
 use leasehold_core::index::{Queue, index_entries};
@@ -73,7 +73,7 @@ fn any_command(owner: &mut Owner, entropy: &SeededEntropy, executions: u64) -> C
             RevokeLease { execution_id, expected_lease_id: None, worker_instance_id: None, reason }.into_command()
         }
         13 if pick(2) == 0 => PromoteDelayed { execution_id }.into_command(),
-        _ => Settle { execution_id, holder_gone: None }.into_command(),
+        _ => ApplyDueTimers { execution_id, holder_gone: None }.into_command(),
     }
 }
 

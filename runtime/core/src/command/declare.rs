@@ -1,18 +1,18 @@
 //! The macro that generates `Command`, `Reply` and their dispatch from the list of commands in `mod.rs`.
 //!
 //! Each row gives the argument type, the outcome type, the operation's name and the oldest store format that supports
-//! it. Rows under `executions` implement `Decide`, and rows under `steps` implement `Step`.
+//! it. Rows under `executions` implement `ExecutionRule`, and rows under `partitions` implement `PartitionRule`.
 
 macro_rules! commands {
     (
         executions { $($name:ident => $outcome:ty, $wire:literal, $since:ident;)+ }
-        steps { $($step:ident => $result:ty, $row:literal, $step_since:ident;)* }
+        partitions { $($other:ident => $result:ty, $row:literal, $other_since:ident;)* }
     ) => {
         /// Every operation, with its arguments.
         #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
         pub enum Command {
             $(#[doc = concat!("`", $wire, "`.")] $name(Box<$name>),)+
-            $(#[doc = concat!("`", $row, "`.")] $step(Box<$step>),)*
+            $(#[doc = concat!("`", $row, "`.")] $other(Box<$other>),)*
             /// On a flow.
             Flow(FlowCommand),
             /// On the key ring of a partition.
@@ -23,7 +23,7 @@ macro_rules! commands {
         #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
         pub enum Reply {
             $(#[doc = concat!("Of `", $wire, "`.")] $name($outcome),)+
-            $(#[doc = concat!("Of `", $row, "`.")] $step($result),)*
+            $(#[doc = concat!("Of `", $row, "`.")] $other($result),)*
             /// Of an operation on a flow.
             Flow(FlowReply),
             /// Of an operation on a key ring.
@@ -38,7 +38,7 @@ macro_rules! commands {
             pub const fn row(&self) -> &'static Row {
                 match self {
                     $(Self::$name(_) => const { named($wire) },)+
-                    $(Self::$step(_) => const { named($row) },)*
+                    $(Self::$other(_) => const { named($row) },)*
                     Self::Flow(command) => command.row(),
                     Self::Keyring(command) => named(command.name()),
                 }
@@ -46,13 +46,13 @@ macro_rules! commands {
 
             /// The first format of each variant, by its stored name.
             const FORMATS: &'static [(&'static str, Format)] =
-                &[$((stringify!($name), Format::$since),)+ $((stringify!($step), Format::$step_since),)*];
+                &[$((stringify!($name), Format::$since),)+ $((stringify!($other), Format::$other_since),)*];
 
             /// Returns the first format of its variant, whatever the arguments are.
             const fn variant_format(&self) -> Format {
                 match self {
                     $(Self::$name(_) => Format::$since,)+
-                    $(Self::$step(_) => Format::$step_since,)*
+                    $(Self::$other(_) => Format::$other_since,)*
                     Self::Flow(command) => command.variant_format(),
                     Self::Keyring(_) => Format::THREE,
                 }
@@ -62,7 +62,7 @@ macro_rules! commands {
             pub fn subject(&self) -> Subject {
                 match self {
                     $(Self::$name(args) => Subject::Execution(args.execution_id()),)+
-                    $(Self::$step(args) => Step::subject(&**args),)*
+                    $(Self::$other(args) => PartitionRule::subject(&**args),)*
                     Self::Flow(command) => Subject::Flow(command.flow_id()),
                     Self::Keyring(command) => Subject::Partition(Partition::flow(command.partition())),
                 }
@@ -72,7 +72,7 @@ macro_rules! commands {
             pub fn keys(&self) -> Vec<RecordKey> {
                 let (execution_id, further, waits) = match self {
                     $(Self::$name(args) => (args.execution_id(), args.further_keys(), args.wait_keys()),)+
-                    $(Self::$step(args) => return Step::keys(&**args),)*
+                    $(Self::$other(args) => return PartitionRule::keys(&**args),)*
                     Self::Flow(command) => return command.keys(),
                     Self::Keyring(_) => return vec![WaitKey::Keyring.into()],
                 };
@@ -87,14 +87,14 @@ macro_rules! commands {
                 match self {
                     $(Self::$name(args) => args.minted(),)+
                     Self::Flow(command) => command.minted(),
-                    $(Self::$step(_) |)* Self::Keyring(_) => Vec::new(),
+                    $(Self::$other(_) |)* Self::Keyring(_) => Vec::new(),
                 }
             }
 
             fn rule(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Reply, Halt> {
                 match self {
-                    $(Self::$name(args) => member_step::decide(&**args, view, on).map(Reply::$name),)+
-                    $(Self::$step(args) => Step::decide(&**args, view, on).map(Reply::$step),)*
+                    $(Self::$name(args) => member_rule::decide(&**args, view, on).map(Reply::$name),)+
+                    $(Self::$other(args) => PartitionRule::decide(&**args, view, on).map(Reply::$other),)*
                     Self::Flow(command) => {
                         retention::refuse_removed(&mut view.view, command)?;
                         command.rule(view, on).map(Reply::Flow)
@@ -112,18 +112,18 @@ macro_rules! commands {
             }
         })+
 
-        $(impl Storable for $step {
-            const VARIANT: &'static str = stringify!($step);
+        $(impl Storable for $other {
+            const VARIANT: &'static str = stringify!($other);
 
             fn subject(&self) -> Subject {
-                Step::subject(self)
+                PartitionRule::subject(self)
             }
         })*
 
-        commands!(@typed $($name => $outcome, $wire;)+ $($step => $result, $row;)*);
+        commands!(@typed $($name => $outcome, $wire;)+ $($other => $result, $row;)*);
     };
     (@typed $($name:ident => $outcome:ty, $wire:literal;)+) => {
-        $(impl Yields for $name {
+        $(impl HasOutcome for $name {
             type Outcome = $outcome;
         }
 

@@ -8,6 +8,7 @@ mod access;
 mod controls;
 mod create;
 mod declare;
+mod execution_rule;
 mod finish;
 pub mod flow;
 mod format_check;
@@ -18,13 +19,12 @@ pub mod limits;
 mod lost_work;
 mod mailbox;
 mod operation;
+mod partition_rule;
 mod posts;
 mod registry;
 mod retention;
-mod rule;
 #[doc(hidden)]
 pub mod schedules;
-mod step;
 mod steps;
 mod timers;
 mod verdict;
@@ -127,12 +127,15 @@ pub use steps::{AdvanceJournal, AppendSteps};
 #[doc(hidden)]
 pub use timers::age::Age;
 #[doc(hidden)]
+pub use timers::apply_due_timers::{ApplyDueTimers, SettleOutcome};
+#[doc(hidden)]
 pub use timers::deferred::{Defer, Ran, RunDeferred};
 pub use timers::promote_delayed::{PromoteDelayed, PromoteOutcome};
 #[doc(hidden)]
 pub use timers::rebase::{Rebase, Rebased};
+// The released name, which is also the name of the variant that nodes send to each other.
 #[doc(hidden)]
-pub use timers::settle::{Settle, SettleOutcome};
+pub use timers::apply_due_timers::ApplyDueTimers as Settle;
 pub use verdict::{Decision, Verdict};
 pub use waits::close_waitpoint::{CloseWaitpoint, CloseWaitpointOutcome, GiveUp};
 pub use waits::create_waitpoint::{CreateWaitpoint, PendingWaitpoint};
@@ -159,7 +162,8 @@ use crate::record::{Effect, RecordKey, Storable, SuspendOutcome, WaitKey};
 use crate::text;
 use crate::view::Source;
 use declare::commands;
-use flow::{FlowCommand, FlowReply, FlowView, Halt, Limits, On, member_step};
+use execution_rule::{ExecutionRule, HasOutcome};
+use flow::{FlowCommand, FlowReply, FlowView, Halt, Limits, On, member_rule};
 use leasehold_operations::{Class, Operation as Row, named};
 use limits::{
     AdjustBudget, AdjustQuota, Admitted, ApplyEffects, AuditSlots, CheckBudget, DefineBudget, DefineQuota, DeleteLimit,
@@ -168,9 +172,8 @@ use limits::{
 };
 use limits::{AdjustKey, CountAmounts, EndReservations, SetResetCalendar, StopLimit, TakeKeySlots, TieLease};
 use limits::{RecountTotal, SetTotal, TendTotal};
-use rule::{Decide, Yields};
+use partition_rule::PartitionRule;
 use schedules::{BackfillRuns, ChangeSchedule, DeclareSet, FireSchedule, StoreSchedule, TriggerRun};
-use step::Step;
 
 // Each row lists the command, its outcome, its operation's name, and the first store format that supports it. Several
 // commands may share one operation, so the two names can differ. Each command is documented at its type.
@@ -223,7 +226,7 @@ commands! {
         ReplayKeepingSteps => Replayed, "replay_keeping_steps", FIVE;
         FinishMessages => MessagesFinished, "finish_messages", FIVE;
     }
-    steps {
+    partitions {
         DefineBudget => limits::LimitOutcome, "create_budget", THREE;
         AdjustBudget => Box<Budget>, "update_budget", THREE;
         ResetUsage => Box<Budget>, "reset_budget", THREE;
@@ -430,7 +433,7 @@ fn follow(view: &mut FlowView<'_>, command: &Command, context: &Context) -> Resu
     finish::start_hook::follow(&mut view.view)?;
     limits::keep_slots(&mut view.view, command, context)?;
     limits::follow(&mut view.view)?;
-    member_step::count(view, context)?;
+    member_rule::count(view, context)?;
     retention::follow(&mut view.view);
     controls::index_tags::follow(&mut view.view)?;
     Ok(view.view.keep_erased_blank()?)

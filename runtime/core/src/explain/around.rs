@@ -106,7 +106,7 @@ fn limits(execution: &Execution, facts: &Facts, total: Option<&Total>) -> Vec<Bl
             let words = quota_command(facts, &policy_id, ["update", "set"], &[option, &limit]);
             Blocker::new(cause, OPERATOR, detail).of_limit(&policy_id).behind(facts.ahead).help(&words)
         };
-        if quota.active >= quota.cap() && !execution.gate().seated {
+        if quota.active >= quota.cap() && !execution.admission().seated {
             let detail = format!("{subject} has {} of {} slots taken", quota.active, quota.cap());
             found.push(raise(Cause::ConcurrencyLimit, detail, "--max-concurrent", quota.active));
         }
@@ -121,7 +121,8 @@ fn limits(execution: &Execution, facts: &Facts, total: Option<&Total>) -> Vec<Bl
             add_total(execution, facts, total, &mut found);
         }
     }
-    let awaited = facts.budgets.iter().find(|budget| execution.gate().waits_for == Some(LimitId::Budget(budget.id)));
+    let awaited =
+        facts.budgets.iter().find(|budget| execution.admission().waits_for == Some(LimitId::Budget(budget.id)));
     if let Some(budget) = awaited.filter(|budget| budget.admits() && budget.is_pacing()) {
         let id = budget.id.to_string();
         let blocker = Blocker::new(
@@ -131,7 +132,7 @@ fn limits(execution: &Execution, facts: &Facts, total: Option<&Total>) -> Vec<Bl
         );
         found.push(blocker.of_limit(&id).because(execution.blocking_detail.as_deref()).help(&["budget", "show", &id]));
     }
-    if let Some(limit) = execution.gate().waits_for.filter(|_| found.is_empty()) {
+    if let Some(limit) = execution.admission().waits_for.filter(|_| found.is_empty()) {
         let queue = |of| {
             Blocker::new(
                 Cause::LimitQueue,
@@ -163,7 +164,7 @@ fn add_total(execution: &Execution, facts: &Facts, total: &Total, found: &mut Ve
     if total.counting.is_some() {
         let detail = format!("quota {id} has a new total limit and is still counting the running executions");
         found.push(Blocker::new(Cause::LimitQueue, ENGINE, detail).of_limit(&id).help(&["quota", "show", &id]));
-    } else if load.active >= load.cap() && !execution.gate().seated {
+    } else if load.active >= load.cap() && !execution.admission().seated {
         let detail = format!("quota {id} has {} of {} slots taken across all keys", load.active, load.cap());
         found.push(raise(Cause::ConcurrencyLimit, detail, "--total-max-concurrent", load.active));
     }

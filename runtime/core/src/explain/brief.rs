@@ -34,7 +34,7 @@ impl Cause {
             },
             (_, EligibilityState::BlockedByDependencies) => Self::DependencyOpen,
             _ if !matches!(execution.unhandled(), Ok(None)) => Self::HandlerMissing,
-            _ if execution.gate().waits_for.is_some() => Self::LimitQueue,
+            _ if execution.admission().waits_for.is_some() => Self::LimitQueue,
             (_, EligibilityState::EligibleNow | EligibilityState::NotApplicable) => Self::Queued,
             (_, EligibilityState::NotEligibleUntilTime) => match execution.predecessor() {
                 Ok(Some(_)) => Self::WaitsForPredecessor,

@@ -198,7 +198,7 @@ fn parked(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
             found.extend(later(beneath.and_then(Beneath::wake_at)));
             found
         }
-        _ if execution.gate().waits_for.is_some() => unhandled(execution).into_iter().collect(),
+        _ if execution.admission().waits_for.is_some() => unhandled(execution).into_iter().collect(),
         _ => {
             let text = format!(
                 "it is blocked with the reason {}; unblock it with POST /v1/executions/{id}/unblock",

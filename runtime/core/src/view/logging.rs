@@ -10,8 +10,14 @@ use uuid::Uuid;
 
 impl View<'_> {
     /// Logs a fact. All that a command logs about one execution shares an entry.
-    pub fn tell(&mut self, execution_id: ExecutionId, at: TimestampMs, fact: Fact) {
+    pub fn emit(&mut self, execution_id: ExecutionId, at: TimestampMs, fact: Fact) {
         self.entry(execution_id, at).facts.push(fact);
+    }
+
+    /// The released name of [`Self::emit`].
+    #[doc(hidden)]
+    pub fn tell(&mut self, execution_id: ExecutionId, at: TimestampMs, fact: Fact) {
+        self.emit(execution_id, at, fact);
     }
 
     /// Logs a notice about an execution that is in memory.

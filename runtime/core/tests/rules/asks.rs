@@ -4,8 +4,8 @@
 use crate::fixture::{TTL_MS, World, grant_args, holder, operator, reclaim_grant_args};
 use crate::situation::{complete_args, fail_args};
 use leasehold_core::command::{
-    CancelExecution, Claim, ClaimOutcome, Delay, FenceTriple, MarkLeaseExpired, Operation, PromoteDelayed, RenewLease,
-    ReplayExecution, Settle,
+    ApplyDueTimers, CancelExecution, Claim, ClaimOutcome, Delay, FenceTriple, MarkLeaseExpired, Operation,
+    PromoteDelayed, RenewLease, ReplayExecution,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::{Holder, RecordKey, WaitKey};
@@ -51,7 +51,7 @@ fn the_life_of_an_execution_asks_for_nothing_it_does_not_name() {
     let fence = claim(&mut w, id);
     let attempt_index = w.execution(id).current_attempt_index();
     silent(&mut w, RenewLease { execution_id: id, attempt_index, fence, lease_ttl_ms: TTL_MS });
-    silent(&mut w, Settle { execution_id: id, holder_gone: None });
+    silent(&mut w, ApplyDueTimers { execution_id: id, holder_gone: None });
     silent(&mut w, complete_args(id, fence));
     silent(&mut w, ReplayExecution { execution_id: id, requested_by: None, reason: None });
     // The attempt before becomes a record of its own, which nobody looks for.
@@ -95,9 +95,9 @@ fn an_execution_that_waited_is_looked_through_once_it_ends() {
 fn a_settle_looks_at_waits_only_when_they_are_due() {
     let (mut w, id, _) = World::leased();
     let details = w.suspend(id, |args| args.timeout_at = super::waits::fixture::at(50));
-    silent(&mut w, Settle { execution_id: id, holder_gone: None });
+    silent(&mut w, ApplyDueTimers { execution_id: id, holder_gone: None });
     w.pass(1_000);
-    w.run(Settle { execution_id: id, holder_gone: None }).unwrap();
+    w.run(ApplyDueTimers { execution_id: id, holder_gone: None }).unwrap();
     let record = |key: WaitKey| vec![Need::Record(RecordKey::Wait(key))];
     let bound = details.primary.waitpoint_id;
     assert_eq!(w.asked, [record(WaitKey::Waits(id.uuid())), record(WaitKey::Waitpoint(id.uuid(), bound))]);

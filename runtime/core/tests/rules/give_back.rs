@@ -4,8 +4,8 @@ use crate::fixture::{TTL_MS, World, holder, instance, refused, worker};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::limits::StopLease;
 use leasehold_core::command::{
-    AppendFrame, AppendSteps, CancelExecution, Claim, ClaimOutcome, ClaimedExecution, CommandSource, Delay,
-    FailExecution, FenceTriple, GiveBack, ReplayExecution, RevokeLease, Settle, SettleDelivery, UnblockExecution,
+    AppendFrame, AppendSteps, ApplyDueTimers, CancelExecution, Claim, ClaimOutcome, ClaimedExecution, CommandSource,
+    Delay, FailExecution, FenceTriple, GiveBack, ReplayExecution, RevokeLease, SettleDelivery, UnblockExecution,
 };
 use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::ExecutionId;
@@ -16,7 +16,7 @@ use leasehold_core::stream::{Closure, Frame};
 const POLICY: &str = r#"{"timeout_policy":{"attempt_timeout_ms":60000},"retry_policy":{"max_retries":3}}"#;
 
 fn claim(w: &mut World, execution_id: ExecutionId) -> ClaimedExecution {
-    w.run(Settle { execution_id, holder_gone: None }).unwrap();
+    w.run(ApplyDueTimers { execution_id, holder_gone: None }).unwrap();
     let args = Claim {
         execution_id,
         worker_id: worker(),
@@ -126,7 +126,7 @@ fn a_task_that_is_given_back_is_claimed_again_as_the_first_time() {
         let mut w = World::new();
         let execution_id = w.create_with_policy(POLICY);
         prelude(&mut w, execution_id);
-        w.run(Settle { execution_id, holder_gone: None }).unwrap();
+        w.run(ApplyDueTimers { execution_id, holder_gone: None }).unwrap();
         let standing = |w: &World| {
             let it = w.execution(execution_id);
             let attempt = it.attempt.as_ref().map(|attempt| (attempt.attempt_id, attempt.lifecycle));

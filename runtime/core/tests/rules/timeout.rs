@@ -136,7 +136,7 @@ fn an_attempt_timeout_is_retried_as_the_policy_allows() {
             let id = world.create_with_policy(policy);
             world.claim_with(id, |args| (args.lease_ttl_ms, args.attempt_timeout_ms) = (lease_ttl_ms, Some(100)));
             world.pass(100);
-            world.run(leasehold_core::command::Settle { execution_id: id, holder_gone: None }).unwrap();
+            world.run(leasehold_core::command::ApplyDueTimers { execution_id: id, holder_gone: None }).unwrap();
             assert_eq!(world.public_state(id), expected, "{policy}");
             assert_eq!(world.execution(id).attempt.as_ref().unwrap().failure_category.as_deref(), Some("timeout"));
         }

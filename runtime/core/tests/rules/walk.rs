@@ -11,8 +11,8 @@ use crate::fixture::World;
 use crate::waits::fixture::K2;
 use leasehold_core::command::flow::AdvanceFlow;
 use leasehold_core::command::{
-    AdmitOutcome, ClaimOutcome, Command, CommandSource, CreateExecution, CreateOutcome, FenceTriple, Operation, Reply,
-    RunDeferred, Settle, Subject,
+    AdmitOutcome, ApplyDueTimers, ClaimOutcome, Command, CommandSource, CreateExecution, CreateOutcome, FenceTriple,
+    Operation, Reply, RunDeferred, Subject,
 };
 use leasehold_core::decision::Decision;
 use leasehold_core::ids::ExecutionId;
@@ -304,7 +304,7 @@ impl Walk {
     }
 
     fn push(&mut self, id: ExecutionId) {
-        self.perform(&Settle { execution_id: id, holder_gone: None }.into_command());
+        self.perform(&ApplyDueTimers { execution_id: id, holder_gone: None }.into_command());
         // The partition does this for the flow of a schedule.
         if let Some(flow_id) = self.world.execution(id).flow_id.filter(|flow| self.world.summary(*flow).work_left) {
             self.perform(&AdvanceFlow { flow_id }.into_command());

@@ -67,7 +67,7 @@ impl State {
 
         let is_admitted = |execution: &Execution| {
             let admission = cached.get(&execution.id.uuid());
-            admission.is_some_and(|(ticket, _)| ticket.is_none_or(|ticket| ticket > execution.gate().turn))
+            admission.is_some_and(|(ticket, _)| ticket.is_none_or(|ticket| ticket > execution.admission().turn))
         };
 
         let executions = candidates.iter().filter_map(|id| self.generation.cache.execution(*id));

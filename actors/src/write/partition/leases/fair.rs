@@ -50,7 +50,9 @@ pub(crate) async fn read_current_rounds(
 /// Returns the round of an execution that waits for a worker or a limit. Limits wake their waiters by rank.
 fn waiting_round(execution: &Execution) -> Option<FairRound> {
     let vector = execution.vector();
-    execution.round().filter(|_| vector.is_eligible() || vector.is_runnable() && execution.gate().waits_for.is_some())
+    execution
+        .round()
+        .filter(|_| vector.is_eligible() || vector.is_runnable() && execution.admission().waits_for.is_some())
 }
 
 /// Returns true if these events release the execution's lease as unclaimed.
@@ -126,7 +128,7 @@ impl State {
 
         // Executions that a limit wakes get a new round if theirs has passed. Otherwise they would overtake all other
         // keys.
-        let has_woken = old.is_some_and(|old| old.gate().waits_for.is_some());
+        let has_woken = old.is_some_and(|old| old.admission().waits_for.is_some());
         let is_late = has_woken && previous.is_some_and(|round| rounds.has_passed(new, round));
 
         previous.filter(|_| !is_late).unwrap_or_else(|| {

@@ -38,7 +38,7 @@ impl State {
             };
             // Skip an execution that the quota has woken because it has capacity (`called`), or that is already
             // admitted (`cached`). Of the others, block those whose key is the full one, as `quota_id` shows.
-            let has_room = execution.gate().called || self.generation.admissions.cached.contains_key(&id);
+            let has_room = execution.admission().called || self.generation.admissions.cached.contains_key(&id);
             if !has_room && execution.quota_id().map(LimitId::Quota) == Some(full.refusal.limit) {
                 // If the execution's flow is not cached, this only requests it. The next refusal tries again.
                 self.decide(&HoldBack { execution_id: execution.id, refusal: full.refusal.clone() }.into_command());

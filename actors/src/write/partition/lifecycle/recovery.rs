@@ -19,7 +19,7 @@ use crate::write::partition::scanners::scans::RETRY_PAUSE;
 use crate::write::partition::state::State;
 use futures::FutureExt;
 use leasehold_backend::{StoreError, StoreResult};
-use leasehold_core::command::{Operation, Settle};
+use leasehold_core::command::{ApplyDueTimers, Operation};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{ExecutionId, LeaseEpoch};
 use leasehold_core::record::{Execution, Record, RecordKey};
@@ -137,7 +137,7 @@ impl State {
         if self.env.options.automatic {
             // These workers stopped with the previous process, so there is no need to wait for their leases to expire.
             for (execution_id, lease_epoch) in orphaned {
-                self.run_internal(Settle { execution_id, holder_gone: Some(lease_epoch) }.into_command());
+                self.run_internal(ApplyDueTimers { execution_id, holder_gone: Some(lease_epoch) }.into_command());
             }
         }
 

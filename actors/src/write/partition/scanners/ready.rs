@@ -193,7 +193,7 @@ impl Ready {
 
     fn follow_reclaimable(&mut self, execution: &Execution, present: bool) {
         let free = execution.vector().is_reclaimable() && execution.grant.is_none();
-        if !self.offers_reclaims || !free || execution.gate().waits_for.is_some() {
+        if !self.offers_reclaims || !free || execution.admission().waits_for.is_some() {
             return;
         }
 

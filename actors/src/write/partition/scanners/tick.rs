@@ -7,7 +7,7 @@ use crate::supervision::Role;
 use crate::write::partition::PartitionMsg;
 use crate::write::partition::parked::{Parked, Tried};
 use crate::write::partition::state::State;
-use leasehold_core::command::{Operation, Settle, StoreRenewal};
+use leasehold_core::command::{ApplyDueTimers, Operation, StoreRenewal};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::RecordKey;
 use std::sync::Arc;
@@ -97,7 +97,8 @@ impl State {
                 continue;
             }
 
-            let settle = Settle { execution_id: ExecutionId::from_parts(self.partition.index, id), holder_gone: None };
+            let settle =
+                ApplyDueTimers { execution_id: ExecutionId::from_parts(self.partition.index, id), holder_gone: None };
             let command = settle.into_command();
             if !later.is_empty() {
                 self.look_ahead(&command);

@@ -4,7 +4,7 @@ use crate::access::{
     ApiKey, ApiKeyId, ApiKeyName, EndedLogins, FormerSecret, SecretDigest, SigningSecret, UpdateApiKey,
 };
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject};
+use crate::command::{PartitionRule, Subject};
 use crate::error::EngineError;
 use crate::partition::Partition;
 use crate::record::{Named, RecordKey};
@@ -19,7 +19,7 @@ pub struct StoreApiKey {
     pub key: ApiKey,
 }
 
-impl Step for StoreApiKey {
+impl PartitionRule for StoreApiKey {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }
@@ -80,7 +80,7 @@ pub struct ChangeApiKey {
     pub change: ApiKeyChange,
 }
 
-impl Step for ChangeApiKey {
+impl PartitionRule for ChangeApiKey {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }
@@ -139,7 +139,7 @@ pub struct EndLogin {
     pub expires_at: TimestampMs,
 }
 
-impl Step for EndLogin {
+impl PartitionRule for EndLogin {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }
@@ -160,7 +160,7 @@ pub struct SeedSigningSecret {
     pub secret: SigningSecret,
 }
 
-impl Step for SeedSigningSecret {
+impl PartitionRule for SeedSigningSecret {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }

@@ -2,7 +2,7 @@
 
 use crate::access::{AUDIT_ENTRIES_MAX, AUDIT_KEEP_MS, AuditCall, AuditDetail, AuditEntry, AuditId, AuditRange};
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject};
+use crate::command::{PartitionRule, Subject};
 use crate::error::EngineError;
 use crate::log::Notice;
 use crate::partition::Partition;
@@ -28,7 +28,7 @@ pub struct BeginAudit {
     pub detail: Option<String>,
 }
 
-impl Step for BeginAudit {
+impl PartitionRule for BeginAudit {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }
@@ -72,7 +72,7 @@ pub struct EndAudit {
     pub outcome: String,
 }
 
-impl Step for EndAudit {
+impl PartitionRule for EndAudit {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }
@@ -93,7 +93,7 @@ impl Step for EndAudit {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TrimAudit {}
 
-impl Step for TrimAudit {
+impl PartitionRule for TrimAudit {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }

@@ -5,7 +5,7 @@
 //! [`AdmissionBlock::WaitingForCapableWorker`].
 
 use crate::command::leases::fencing;
-use crate::command::{Decide, text};
+use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, EngineError, StateKind, ValidationKind};
 use crate::ids::ExecutionId;
@@ -105,7 +105,7 @@ pub enum BlockOutcome {
     },
 }
 
-impl Decide for BlockExecution {
+impl ExecutionRule for BlockExecution {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }
@@ -155,7 +155,7 @@ pub struct Unblocked {
     pub public_state: PublicState,
 }
 
-impl Decide for UnblockExecution {
+impl ExecutionRule for UnblockExecution {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

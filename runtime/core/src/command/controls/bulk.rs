@@ -5,9 +5,9 @@
 
 use super::replay_execution::ReplayAmongMany;
 use crate::bulk::{self, EXAMPLES_MAX, KEPT_MAX, RUNNING_MAX};
-use crate::command::flow::{FlowView, Halt, On, member_step};
+use crate::command::flow::{FlowView, Halt, On, member_rule};
 use crate::command::{
-    CancelExecution, ChangePriority, CommandSource, FenceTriple, ReplayExecution, Step, Subject, mailbox, text,
+    CancelExecution, ChangePriority, CommandSource, FenceTriple, PartitionRule, ReplayExecution, Subject, mailbox, text,
 };
 use crate::error::EngineError;
 use crate::ids::{BulkId, FlowId};
@@ -32,7 +32,7 @@ pub struct ActInBulk {
     pub target: Target,
 }
 
-impl Step for ActInBulk {
+impl PartitionRule for ActInBulk {
     fn subject(&self) -> Subject {
         Subject::Execution(self.target.execution_id)
     }
@@ -67,18 +67,18 @@ impl Step for ActInBulk {
                 let fence = FenceTriple::default();
                 let reason = order.reason.clone().unwrap_or(by);
                 let notice = Notice::CancelRequested { reason: reason.clone(), source: source.as_str().to_owned() };
-                member_step::decide(&CancelExecution { execution_id, reason, source, fence }, view, on)?;
+                member_rule::decide(&CancelExecution { execution_id, reason, source, fence }, view, on)?;
                 view.view.notify_of(execution_id, on.context.now, notice);
             }
             BulkAction::Replay => {
                 let replay = ReplayExecution { execution_id, requested_by: Some(by), reason: order.reason.clone() };
-                member_step::decide(&ReplayAmongMany(replay), view, on)?;
+                member_rule::decide(&ReplayAmongMany(replay), view, on)?;
                 mailbox::keep_ahead_of_poison(&mut view.view, on.context, &self.job, &execution)?;
-                member_step::follow_upstreams(view, on, execution_id, &|upstream| self.job.has_changed(upstream))?;
+                member_rule::follow_upstreams(view, on, execution_id, &|upstream| self.job.has_changed(upstream))?;
             }
             BulkAction::Priority => {
                 let new_priority = order.priority.unwrap_or(execution.priority);
-                member_step::decide(&ChangePriority { execution_id, new_priority }, view, on)?;
+                member_rule::decide(&ChangePriority { execution_id, new_priority }, view, on)?;
             }
         }
 
@@ -120,7 +120,7 @@ pub enum KeepBulk {
     ReadOpen,
 }
 
-impl Step for KeepBulk {
+impl PartitionRule for KeepBulk {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }

@@ -1,6 +1,6 @@
 //! `change_priority`: set the priority of an execution that neither runs nor has ended.
 
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
 use crate::error::ContentionKind;
 use crate::event::Fact;
@@ -30,7 +30,7 @@ pub struct Changed {
     pub priority: i32,
 }
 
-impl Decide for ChangePriority {
+impl ExecutionRule for ChangePriority {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }
@@ -48,7 +48,7 @@ impl Decide for ChangePriority {
             next.priority = new;
             next.extras.change(|extras| extras.aged_in = None);
             next.last_mutation_at = context.now;
-            view.tell(next.id, context.now, Fact::PriorityChanged { old, new });
+            view.emit(next.id, context.now, Fact::PriorityChanged { old, new });
             view.put_execution(Arc::new(next));
         }
         Ok(Changed { execution_id: self.execution_id, priority: new })

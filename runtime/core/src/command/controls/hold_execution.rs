@@ -4,9 +4,9 @@
 //! hold is saved in a `Beneath` value, and applies when that wait ends (see `saved_hold.rs`).
 
 use super::saved_hold;
+use crate::command::execution_rule::InFlow;
 use crate::command::leases::fencing;
-use crate::command::rule::InFlow;
-use crate::command::{Decide, text};
+use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, StateKind};
 use crate::ids::ExecutionId;
@@ -50,7 +50,7 @@ impl HoldExecution {
     }
 }
 
-impl Decide for HoldExecution {
+impl ExecutionRule for HoldExecution {
     const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Beneath(Self::save_hold));
 
     fn execution_id(&self) -> ExecutionId {

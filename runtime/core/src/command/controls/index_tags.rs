@@ -4,7 +4,7 @@
 //! executions, and `follow` then writes their entries.
 
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject};
+use crate::command::{PartitionRule, Subject};
 use crate::decision::Change;
 use crate::error::EngineError;
 use crate::format::Format;
@@ -84,7 +84,7 @@ pub struct IndexTags {
     pub to: Option<TagProgress>,
 }
 
-impl Step for IndexTags {
+impl PartitionRule for IndexTags {
     fn subject(&self) -> Subject {
         Subject::Partition(self.partition)
     }
@@ -118,7 +118,7 @@ pub struct RepairTagEntry {
     pub dry_run: bool,
 }
 
-impl Step for RepairTagEntry {
+impl PartitionRule for RepairTagEntry {
     fn subject(&self) -> Subject {
         Subject::Partition(self.entry.place.1.home())
     }

@@ -1,8 +1,8 @@
 //! `release_hold`: removes an operator's hold, so that the execution can start.
 
 use super::saved_hold;
-use crate::command::rule::InFlow;
-use crate::command::{Decide, UnblockExecution};
+use crate::command::execution_rule::InFlow;
+use crate::command::{ExecutionRule, UnblockExecution};
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
 use crate::record::Execution;
@@ -30,7 +30,7 @@ pub enum ReleaseOutcome {
     NotHeld,
 }
 
-impl Decide for ReleaseHold {
+impl ExecutionRule for ReleaseHold {
     const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Beneath(|_, beneath| {
         let Some(hold) = beneath.take_if(|beneath| beneath.is_hold()) else { return ReleaseOutcome::NotHeld };
         *beneath = hold.wake_at().map(Beneath::Delay);

@@ -15,9 +15,9 @@
 use super::replay_choice::{Selection, StepChoice};
 use super::saved_hold;
 use crate::command::create::duplicates;
+use crate::command::execution_rule::{HasOutcome, InFlow};
 use crate::command::finish::groups;
-use crate::command::rule::{InFlow, Yields};
-use crate::command::{Decide, mailbox, steps, text};
+use crate::command::{ExecutionRule, mailbox, steps, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, StateKind};
 use crate::event::Fact;
@@ -56,7 +56,7 @@ pub struct Replayed {
     pub public_state: PublicState,
 }
 
-impl Decide for ReplayExecution {
+impl ExecutionRule for ReplayExecution {
     const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Replay(|outcome: &mut Replayed| &mut outcome.public_state));
 
     fn execution_id(&self) -> ExecutionId {
@@ -71,11 +71,11 @@ impl Decide for ReplayExecution {
 /// A replay by a flow or a bulk job. Unlike a replay by id, it keeps the execution's start date.
 pub(crate) struct ReplayAmongMany(pub ReplayExecution);
 
-impl Yields for ReplayAmongMany {
+impl HasOutcome for ReplayAmongMany {
     type Outcome = Replayed;
 }
 
-impl Decide for ReplayAmongMany {
+impl ExecutionRule for ReplayAmongMany {
     const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Replay(|outcome: &mut Replayed| &mut outcome.public_state));
 
     fn execution_id(&self) -> ExecutionId {
@@ -87,7 +87,7 @@ impl Decide for ReplayAmongMany {
     }
 }
 
-impl Decide for ReplaySteps {
+impl ExecutionRule for ReplaySteps {
     const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Replay(|outcome: &mut Replayed| &mut outcome.public_state));
 
     fn execution_id(&self) -> ExecutionId {
@@ -112,7 +112,7 @@ impl Decide for ReplaySteps {
     }
 }
 
-impl Decide for ReplayKeepingSteps {
+impl ExecutionRule for ReplayKeepingSteps {
     const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Replay(|outcome: &mut Replayed| &mut outcome.public_state));
 
     fn execution_id(&self) -> ExecutionId {
@@ -220,7 +220,7 @@ impl ReplayExecution {
 
         let replay_type = if skipped && next.flow_id.is_some() { "skipped_flow_member" } else { "normal" };
         let replay_type = replay_type.to_owned();
-        view.tell(next.id, now, Fact::Replayed { replay_count: next.replay_count, replay_type });
+        view.emit(next.id, now, Fact::Replayed { replay_count: next.replay_count, replay_type });
         // Only an adopted child still has a start deadline here.
         next.count_start_from(next.delay_until, now)?;
         Ok(mailbox::join(view, next, now)?)

@@ -1,6 +1,6 @@
 //! `reschedule_execution`: give a waiting, delayed or rate-limited execution another time.
 
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, StateKind};
 use crate::ids::ExecutionId;
@@ -32,7 +32,7 @@ pub struct Rescheduled {
     pub delay_until: Option<TimestampMs>,
 }
 
-impl Decide for RescheduleExecution {
+impl ExecutionRule for RescheduleExecution {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

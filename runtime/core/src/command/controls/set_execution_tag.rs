@@ -1,6 +1,6 @@
 //! `set_execution_tag`: set one label of an execution, ended or not.
 
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -31,7 +31,7 @@ pub struct TagSet {
     pub execution_id: ExecutionId,
 }
 
-impl Decide for SetExecutionTag {
+impl ExecutionRule for SetExecutionTag {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

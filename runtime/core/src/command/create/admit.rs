@@ -9,7 +9,7 @@
 
 use super::create_execution::Writer;
 use crate::command::lost_work::losses;
-use crate::command::{CreateExecution, CreateOutcome, Decide, mailbox, text};
+use crate::command::{CreateExecution, CreateOutcome, ExecutionRule, mailbox, text};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::event::Fact;
@@ -66,13 +66,13 @@ impl Admit {
     }
 }
 
-impl Decide for Admit {
+impl ExecutionRule for Admit {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }
 
     fn further_keys(&self) -> Vec<RecordKey> {
-        self.create.as_ref().map(Decide::further_keys).unwrap_or_default()
+        self.create.as_ref().map(ExecutionRule::further_keys).unwrap_or_default()
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<AdmitOutcome, Rejection> {
@@ -94,7 +94,7 @@ impl Decide for Admit {
                 let names = create.map(|create| (&create.namespace, &*create.execution_kind));
                 losses::note_create(view, self.execution_id, names, &error, context.now)?;
                 let fact = Fact::CreateRefused { code: error.code().to_owned(), message: error.to_string() };
-                view.tell(self.execution_id, context.now, fact);
+                view.emit(self.execution_id, context.now, fact);
                 AdmitOutcome::Refused { error }
             }
         };

@@ -7,7 +7,7 @@ use super::duplicates::{holder_of, store_submit_token};
 use super::earlier_holders::note_earlier_holders;
 use crate::capability::CapabilitySet;
 use crate::command::finish::groups;
-use crate::command::{Decide, mailbox, steps, text};
+use crate::command::{ExecutionRule, mailbox, steps, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
 use crate::format::Format;
@@ -198,7 +198,7 @@ fn dedup_window_ms(policy: &Policy) -> u64 {
     policy.base.as_ref().and_then(|base| base.dedup_window_ms).unwrap_or(DEDUP_WINDOW_MS)
 }
 
-impl Decide for CreateExecution {
+impl ExecutionRule for CreateExecution {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -13,7 +13,7 @@ use crate::command::controls::replay_choice::Selection;
 use crate::command::finish::groups;
 use crate::command::leases::fencing::{FenceTriple, Source};
 use crate::command::steps::succession;
-use crate::command::{CancelExecution, Decide, RescheduleExecution};
+use crate::command::{CancelExecution, ExecutionRule, RescheduleExecution};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::full_policy::duplicates::Duplicates;

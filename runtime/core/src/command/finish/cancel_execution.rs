@@ -6,7 +6,7 @@
 use crate::command::controls::saved_hold;
 use crate::command::leases::fencing::{self, FenceTriple, Source};
 use crate::command::leases::leasing;
-use crate::command::{Decide, text};
+use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, StateKind, ValidationKind};
 use crate::ids::ExecutionId;
@@ -72,7 +72,7 @@ impl CancelExecution {
     }
 }
 
-impl Decide for CancelExecution {
+impl ExecutionRule for CancelExecution {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

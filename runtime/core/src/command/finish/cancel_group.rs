@@ -3,8 +3,8 @@
 //! The *cut-off* is the time of the cancellation. Executions that join the group later are not affected.
 
 use super::groups;
-use crate::command::flow::{FlowView, Halt, On, member_step};
-use crate::command::{Decide, Step, Subject};
+use crate::command::flow::{FlowView, Halt, On, member_rule};
+use crate::command::{ExecutionRule, PartitionRule, Subject};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -53,7 +53,7 @@ pub struct StoreCutOff {
     pub cancel: Arc<GroupCancel>,
 }
 
-impl Step for StoreCutOff {
+impl PartitionRule for StoreCutOff {
     fn subject(&self) -> Subject {
         Subject::Partition(self.partition)
     }
@@ -88,7 +88,7 @@ pub struct ForgetCutOff {
     pub key: RecordKey,
 }
 
-impl Step for ForgetCutOff {
+impl PartitionRule for ForgetCutOff {
     fn subject(&self) -> Subject {
         Subject::Partition(self.partition)
     }
@@ -110,7 +110,7 @@ pub struct CancelInGroup {
     pub execution_id: ExecutionId,
 }
 
-impl Step for CancelInGroup {
+impl PartitionRule for CancelInGroup {
     fn subject(&self) -> Subject {
         Subject::Execution(self.execution_id)
     }
@@ -120,11 +120,11 @@ impl Step for CancelInGroup {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<bool, Halt> {
-        member_step::decide(self, view, on)
+        member_rule::decide(self, view, on)
     }
 }
 
-impl Decide for CancelInGroup {
+impl ExecutionRule for CancelInGroup {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

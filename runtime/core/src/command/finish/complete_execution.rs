@@ -3,7 +3,7 @@
 use crate::command::create::create_execution::PAYLOAD_BYTES_MAX;
 use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use crate::command::leases::leasing;
-use crate::command::{Decide, text};
+use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, StateKind, ValidationKind};
 use crate::ids::{AttemptIndex, ExecutionId};
@@ -39,7 +39,7 @@ pub struct Completed {
     pub public_state: PublicState,
 }
 
-impl Decide for CompleteExecution {
+impl ExecutionRule for CompleteExecution {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

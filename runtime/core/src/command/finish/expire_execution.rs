@@ -7,7 +7,7 @@
 
 use super::fail_execution::schedule_retry;
 use crate::backoff::FailureClass;
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::command::leases::leasing;
 use crate::decision::{Context, Rejection};
 use crate::ids::{AttemptIndex, ExecutionId};
@@ -84,7 +84,7 @@ impl ExpireOutcome {
     }
 }
 
-impl Decide for ExpireExecution {
+impl ExecutionRule for ExpireExecution {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -5,7 +5,7 @@ use super::complete_execution::check_index;
 use crate::backoff::{self, FailureClass};
 use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use crate::command::leases::leasing;
-use crate::command::{Decide, text};
+use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::ids::{AttemptIndex, ExecutionId};
 use crate::policy::RetryPolicy;
@@ -72,7 +72,7 @@ impl FailExecution {
     }
 }
 
-impl Decide for FailExecution {
+impl ExecutionRule for FailExecution {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -4,8 +4,8 @@
 //! that time.
 
 use super::cancel_execution::CancelExecution;
+use crate::command::execution_rule::ExecutionRule;
 use crate::command::leases::fencing::{FenceTriple, Source};
-use crate::command::rule::Decide;
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::log::Notice;

@@ -5,7 +5,7 @@
 
 use crate::command::create::seeds;
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{CreateExecution, Sender, Step, Subject};
+use crate::command::{CreateExecution, PartitionRule, Sender, Subject};
 use crate::error::EngineError;
 use crate::full_policy::Role;
 use crate::hook::{Failure, HOOK_TAG, Hook, HookStarted, refusal};
@@ -99,7 +99,7 @@ pub(crate) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
     Ok(())
 }
 
-impl Step for StartHook {
+impl PartitionRule for StartHook {
     fn subject(&self) -> Subject {
         Subject::Partition(self.create.execution_id.home())
     }

@@ -9,7 +9,7 @@ use super::cascade::Cascade;
 use super::edges::{Applies, NewEdge, connect};
 use super::view::{FlowView, Halt, missing};
 use super::{DecideFlow, On, header, parking};
-use crate::command::{CreateExecution, CreateOutcome, Decide};
+use crate::command::{CreateExecution, CreateOutcome, ExecutionRule};
 use crate::error::{EngineError, RefusalCause, StateKind};
 use crate::flow::{EdgeGroup, EdgeGroupPolicy, check_edges, check_nodes};
 use crate::ids::{ExecutionId, FlowId, Namespace};

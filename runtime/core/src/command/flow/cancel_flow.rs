@@ -3,7 +3,7 @@
 //!
 //! The selection is fixed when the flow is cancelled, and stored as `PendingCancels`. `cancel_flow` starts on that list
 //! at once, in bounded steps. `cancel_flow_header` first gives the caller a grace period to cancel and acknowledge the
-//! members itself. If any command reaches a selected member earlier, `member_step` cancels the member first.
+//! members itself. If any command reaches a selected member earlier, `member_rule` cancels the member first.
 
 use super::cascade::{Cascade, members_at};
 use super::view::{FlowView, Halt};

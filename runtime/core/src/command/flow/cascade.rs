@@ -24,7 +24,7 @@ use super::{parking, passing, replay_step};
 use crate::command::controls::saved_hold;
 use crate::command::finish::cancel_execution::CancelExecution;
 use crate::command::leases::leasing;
-use crate::command::{CommandSource, Decide, FenceTriple};
+use crate::command::{CommandSource, ExecutionRule, FenceTriple};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::flow::{Bucket, EdgeGroupPolicy, Resolution, SlotState};

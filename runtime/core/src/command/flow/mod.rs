@@ -1,7 +1,7 @@
 //! Holds the rules of flows, which are graphs of executions (members) joined by dependencies.
 //!
 //! A flow and its members share a partition. So whichever command finishes a member, the same change set resolves its
-//! dependents (`member_step`, `cascade`) and updates the flow's counts.
+//! dependents (`member_rule`, `cascade`) and updates the flow's counts.
 
 mod add_execution_to_flow;
 mod apply_dependency_to_child;
@@ -11,7 +11,7 @@ mod cascade;
 mod create_flow;
 mod edges;
 mod eligibility;
-pub(super) mod member_step;
+pub(super) mod member_rule;
 mod parking;
 mod passing;
 mod recount;
@@ -47,7 +47,7 @@ pub use sibling_cancel::{DrainOutcome, DrainSiblingCancelGroup, ReconcileOutcome
 pub use stage_dependency_edge::{StageDependencyEdge, Staged};
 pub use view::{FlowView, Halt};
 
-use super::{Command, Operation, Reply, Row, Subject, Yields, named};
+use super::{Command, HasOutcome, Operation, Reply, Row, Subject, named};
 use crate::decision::Context;
 use crate::flow::Resolution;
 use crate::format::Format;
@@ -67,7 +67,7 @@ pub struct On<'c> {
 /// The rule that decides an operation on a flow. Private to the core: the outside calls [`decide`](super::decide).
 ///
 /// The supertrait only names the command's `Outcome` type.
-pub(crate) trait DecideFlow: Yields {
+pub(crate) trait DecideFlow: HasOutcome {
     /// The flow it is about.
     fn flow_id(&self) -> FlowId;
     /// Returns the records to load besides the flow's header and summary.
@@ -146,7 +146,7 @@ macro_rules! flow_commands {
             }
         }
 
-        $(impl Yields for $name {
+        $(impl HasOutcome for $name {
             type Outcome = $outcome;
         }
 

@@ -2,7 +2,7 @@
 
 use super::view::missing;
 use super::{FlowView, Halt, On};
-use crate::command::{Step, Subject, retention};
+use crate::command::{PartitionRule, Subject, retention};
 use crate::flow::StateCounts;
 use crate::ids::FlowId;
 use crate::record::RecordKey;
@@ -21,7 +21,7 @@ pub struct RecountFlow {
     pub mends: bool,
 }
 
-impl Step for RecountFlow {
+impl PartitionRule for RecountFlow {
     fn subject(&self) -> Subject {
         Subject::Flow(self.flow_id)
     }

@@ -6,7 +6,7 @@
 use super::parking;
 use super::view::{FlowView, Halt};
 use crate::command::controls::replay_execution::ReplayAmongMany;
-use crate::command::{Decide, ReplayExecution, steps};
+use crate::command::{ExecutionRule, ReplayExecution, steps};
 use crate::decision::Context;
 use crate::ids::FlowId;
 use crate::record::flow::{Member, ReplayStep, Replays, Work};

@@ -2,7 +2,7 @@
 
 use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
 use crate::command::registry::lanes;
-use crate::command::{Decide, grants, text};
+use crate::command::{ExecutionRule, grants, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, ContentionKind};
 use crate::handle::HandleKind;
@@ -58,7 +58,7 @@ pub(super) fn check_fresh(execution: &Execution) -> Result<(), Rejection> {
     }
 }
 
-impl Decide for ClaimExecution {
+impl ExecutionRule for ClaimExecution {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

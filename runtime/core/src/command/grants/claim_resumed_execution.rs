@@ -3,7 +3,7 @@
 
 use crate::command::leases::leasing::{self, ClaimedExecution, Grantee};
 use crate::command::registry::lanes;
-use crate::command::{Decide, grants};
+use crate::command::{ExecutionRule, grants};
 use crate::decision::{Context, Rejection};
 use crate::error::ContentionKind;
 use crate::ids::{AttemptIndex, ExecutionId, LaneId, LeaseId, WorkerId, WorkerInstanceId};
@@ -39,7 +39,7 @@ pub struct ClaimResumedExecution {
     pub remaining_attempt_timeout_ms: Option<u64>,
 }
 
-impl Decide for ClaimResumedExecution {
+impl ExecutionRule for ClaimResumedExecution {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -6,7 +6,7 @@
 
 use crate::capability::CapabilitySet;
 use crate::command::registry::lanes;
-use crate::command::{Decide, grants};
+use crate::command::{ExecutionRule, grants};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, StateKind};
 use crate::ids::{ExecutionId, LaneId, WorkerId, WorkerInstanceId};
@@ -52,7 +52,7 @@ pub struct GrantIssued {
     pub expires_at: TimestampMs,
 }
 
-impl Decide for IssueClaimGrant {
+impl ExecutionRule for IssueClaimGrant {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

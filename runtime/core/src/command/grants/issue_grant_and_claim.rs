@@ -1,7 +1,7 @@
 //! `issue_grant_and_claim`: an operator takes one execution, without regard
 //! to capabilities.
 
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
 use crate::command::registry::lanes;
 use crate::decision::{Context, Rejection};
@@ -37,7 +37,7 @@ pub struct IssueGrantAndClaim {
     pub lease_duration_ms: u64,
 }
 
-impl Decide for IssueGrantAndClaim {
+impl ExecutionRule for IssueGrantAndClaim {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

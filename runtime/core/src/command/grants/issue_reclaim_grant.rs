@@ -4,7 +4,7 @@
 use super::reclaim_execution;
 use crate::capability::CapabilitySet;
 use crate::command::registry::lanes;
-use crate::command::{Decide, grants};
+use crate::command::{ExecutionRule, grants};
 use crate::decision::{Context, Rejection};
 use crate::error::StateKind;
 use crate::ids::{ExecutionId, LaneId, WorkerId, WorkerInstanceId};
@@ -66,7 +66,7 @@ pub enum IssueReclaimOutcome {
     },
 }
 
-impl Decide for IssueReclaimGrant {
+impl ExecutionRule for IssueReclaimGrant {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -6,7 +6,7 @@
 use crate::command::grants::{self, GrantStatus};
 use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
 use crate::command::registry::lanes;
-use crate::command::{Decide, text};
+use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::handle::HandleKind;
 use crate::ids::{AttemptId, ExecutionId, LeaseId, WorkerId, WorkerInstanceId};
@@ -73,7 +73,7 @@ pub enum ReclaimOutcome {
     },
 }
 
-impl Decide for ReclaimExecution {
+impl ExecutionRule for ReclaimExecution {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -1,7 +1,7 @@
 //! `append_frame`: a worker adds frames to the stream of its attempt.
 
 use super::fencing::{self, OnExpiry, Override, Source};
-use crate::command::{Decide, text};
+use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, StateKind, ValidationKind};
 use crate::ids::{ExecutionId, LeaseFence};
@@ -168,7 +168,7 @@ impl AppendFrame {
     }
 }
 
-impl Decide for AppendFrame {
+impl ExecutionRule for AppendFrame {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

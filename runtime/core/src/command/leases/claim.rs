@@ -6,7 +6,7 @@
 
 use super::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
 use crate::capability::{CapabilitySet, TIMEOUTS_CAPABILITY};
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::command::finish::expire_execution::{ExpirePhase, expire};
 use crate::command::finish::groups;
 use crate::command::grants::reclaim_execution;
@@ -81,7 +81,7 @@ impl Claim {
     }
 }
 
-impl Decide for Claim {
+impl ExecutionRule for Claim {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

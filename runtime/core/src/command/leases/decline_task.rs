@@ -8,7 +8,7 @@ use super::fencing::Source;
 use super::{give_back, leasing};
 use crate::backoff::FailureClass;
 use crate::catalogue::{DeclineOutcome, DeclineTask, Handlers, TaskDeclined, Unhandled};
-use crate::command::{Decide, FailExecution, mailbox};
+use crate::command::{ExecutionRule, FailExecution, mailbox};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -38,7 +38,7 @@ pub struct AwaitHandler {
     pub handlers: Handlers,
 }
 
-impl Decide for AwaitHandler {
+impl ExecutionRule for AwaitHandler {
     fn execution_id(&self) -> ExecutionId {
         self.call.execution_id
     }

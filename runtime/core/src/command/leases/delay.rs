@@ -4,7 +4,7 @@
 
 use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::leasing;
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
 use crate::record::Attempt;
@@ -38,7 +38,7 @@ pub struct Delayed {
     pub public_state: PublicState,
 }
 
-impl Decide for Delay {
+impl ExecutionRule for Delay {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -10,8 +10,8 @@ pub use super::fencing::GiveBack;
 use super::fencing::{self, Held, OnExpiry, Override, Source};
 use super::leasing::{self, Rerun};
 use crate::command::finish::expire_execution::{ExpirePhase, expire};
-use crate::command::flow::{FlowView, Halt, On, member_step};
-use crate::command::{Decide, Step, Subject};
+use crate::command::flow::{FlowView, Halt, On, member_rule};
+use crate::command::{ExecutionRule, PartitionRule, Subject};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::event::UNCLAIMED;
@@ -45,7 +45,7 @@ pub(crate) fn held(
     fencing::validate(view, context, id, &fence.into(), &Source::LeaseHolder, Override::Nobody, OnExpiry::Report)
 }
 
-impl Decide for GiveBack {
+impl ExecutionRule for GiveBack {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }
@@ -107,8 +107,8 @@ pub struct SettleDelivery {
     pub is_delivered: bool,
 }
 
-// The command is dispatched as a `Step`, which only forwards to the `Decide` rule below.
-impl Step for SettleDelivery {
+// The command is dispatched as a `PartitionRule`, which only forwards to the `ExecutionRule` rule below.
+impl PartitionRule for SettleDelivery {
     fn subject(&self) -> Subject {
         Subject::Execution(self.execution_id)
     }
@@ -118,11 +118,11 @@ impl Step for SettleDelivery {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<bool, Halt> {
-        member_step::decide(self, view, on)
+        member_rule::decide(self, view, on)
     }
 }
 
-impl Decide for SettleDelivery {
+impl ExecutionRule for SettleDelivery {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

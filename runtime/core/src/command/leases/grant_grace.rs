@@ -6,7 +6,7 @@
 //! wait for the handler to stop. It never revives a lease that is marked as expired.
 
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Command, Step, Subject, limits, steps};
+use crate::command::{Command, PartitionRule, Subject, limits, steps};
 use crate::decision::Context;
 use crate::ids::ExecutionId;
 use crate::index::next_due;
@@ -98,7 +98,7 @@ impl GrantGrace {
     }
 }
 
-impl Step for GrantGrace {
+impl PartitionRule for GrantGrace {
     fn subject(&self) -> Subject {
         Subject::Execution(self.execution_id)
     }

@@ -329,7 +329,7 @@ fn activate(
 /// Emits an event about the execution's lease, if it has one.
 pub(crate) fn emit_lease_event(view: &mut View<'_>, execution: &Execution, fact: LeaseFact, now: TimestampMs) {
     if let Some(lease) = &execution.lease {
-        view.tell(
+        view.emit(
             execution.id,
             now,
             Fact::Lease {
@@ -466,5 +466,5 @@ pub(crate) fn terminate(
     next.pending = None;
     let vector = next.vector().ended(outcome, next.attempt.is_some());
     next.transition(vector, now);
-    view.tell(next.id, now, Fact::Completed { outcome, flow_id: next.flow_id, cascade });
+    view.emit(next.id, now, Fact::Completed { outcome, flow_id: next.flow_id, cascade });
 }

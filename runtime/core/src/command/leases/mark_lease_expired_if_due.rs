@@ -2,7 +2,7 @@
 //! execution can be reclaimed.
 
 use super::leasing;
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
 use crate::state::OwnershipState;
@@ -29,7 +29,7 @@ pub enum MarkExpiredOutcome {
     },
 }
 
-impl Decide for MarkLeaseExpired {
+impl ExecutionRule for MarkLeaseExpired {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

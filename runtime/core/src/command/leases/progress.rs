@@ -1,7 +1,7 @@
 //! `progress`: store the progress that a worker reports.
 
 use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
-use crate::command::{Decide, text};
+use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::envelope::WAITS;
 use crate::error::EngineError;
@@ -46,7 +46,7 @@ impl UpdateProgress {
     }
 }
 
-impl Decide for UpdateProgress {
+impl ExecutionRule for UpdateProgress {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

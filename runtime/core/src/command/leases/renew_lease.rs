@@ -2,7 +2,7 @@
 
 use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::leasing;
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
 use crate::event::LeaseFact;
 use crate::ids::{AttemptIndex, ExecutionId, LeaseEpoch};
@@ -32,7 +32,7 @@ pub struct Renewed {
     pub lease_epoch: LeaseEpoch,
 }
 
-impl Decide for RenewLease {
+impl ExecutionRule for RenewLease {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -2,7 +2,7 @@
 //! reclaimed at once.
 
 use super::{fencing, leasing};
-use crate::command::{Decide, text};
+use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, StateKind};
 use crate::event::LeaseFact;
@@ -47,7 +47,7 @@ pub enum RevokeOutcome {
     },
 }
 
-impl Decide for RevokeLease {
+impl ExecutionRule for RevokeLease {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

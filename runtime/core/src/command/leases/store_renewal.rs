@@ -4,7 +4,7 @@
 //! now, so this write cannot extend the lease of a worker that has stopped renewing.
 
 use super::leasing;
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
 use crate::event::LeaseFact;
 use crate::ids::{ExecutionId, LeaseEpoch};
@@ -30,7 +30,7 @@ pub struct RenewalStored {
     pub expires_at: Option<TimestampMs>,
 }
 
-impl Decide for StoreRenewal {
+impl ExecutionRule for StoreRenewal {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -9,7 +9,9 @@
 
 use super::slots::Refusal;
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{AdmissionBlock, Age, BlockExecution, Command, Decide, Reply, Step, Subject, UnblockExecution};
+use crate::command::{
+    AdmissionBlock, Age, BlockExecution, Command, ExecutionRule, PartitionRule, Reply, Subject, UnblockExecution,
+};
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, QuotaPolicyId};
 use crate::partition::Partition;
@@ -33,8 +35,8 @@ pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
     let mut outdated = Vec::new();
     for change in view.staged() {
         let (Some(Record::Execution(old)), Some(Record::Execution(new))) = (&change.old, &change.new) else { continue };
-        let mut gate = new.gate();
-        if old.needs_admission() && new.is_taken() && gate.turn == old.gate().turn {
+        let mut gate = new.admission();
+        if old.needs_admission() && new.is_taken() && gate.turn == old.admission().turn {
             return Err(NEEDS_ADMISSION);
         }
 
@@ -45,7 +47,7 @@ pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
             // The rank is part of a waiter's key. Advance the turn, so the new entry never reuses an earlier key.
             gate.turn += u64::from(old.rank() != new.rank());
         }
-        if gate != new.gate() {
+        if gate != new.admission() {
             outdated.push((Arc::clone(new), gate));
         }
     }
@@ -67,7 +69,7 @@ pub struct Admitted {
     pub command: Command,
 }
 
-impl Step for Admitted {
+impl PartitionRule for Admitted {
     fn subject(&self) -> Subject {
         Subject::Execution(self.execution_id)
     }
@@ -81,8 +83,8 @@ impl Step for Admitted {
         let reply = self.command.rule(view, on)?;
 
         if let Some(taken) = view.view.find_execution(self.execution_id).filter(|found| needed && found.is_taken()) {
-            let turn = self.ticket.unwrap_or(taken.gate().turn + 1);
-            if turn <= taken.gate().turn {
+            let turn = self.ticket.unwrap_or(taken.admission().turn + 1);
+            if turn <= taken.admission().turn {
                 return Err(NEEDS_ADMISSION.into());
             }
             set_gate(
@@ -116,7 +118,7 @@ pub struct HoldBack {
     pub refusal: Refusal,
 }
 
-impl Step for HoldBack {
+impl PartitionRule for HoldBack {
     fn subject(&self) -> Subject {
         Subject::Execution(self.execution_id)
     }
@@ -150,7 +152,7 @@ impl Step for HoldBack {
         set_gate(
             view,
             &blocked,
-            AdmissionState { turn: before.gate().turn + 1, waits_for: Some(limit), ..AdmissionState::default() },
+            AdmissionState { turn: before.admission().turn + 1, waits_for: Some(limit), ..AdmissionState::default() },
         );
         Ok(())
     }
@@ -167,7 +169,7 @@ pub struct WakeWaiters {
     pub aged: Option<ExecutionId>,
 }
 
-impl Step for WakeWaiters {
+impl PartitionRule for WakeWaiters {
     fn subject(&self) -> Subject {
         Subject::Partition(self.home)
     }
@@ -211,7 +213,7 @@ pub struct AuditSlots {
     pub slots: Vec<(ExecutionId, Slot)>,
 }
 
-impl Step for AuditSlots {
+impl PartitionRule for AuditSlots {
     fn subject(&self) -> Subject {
         Subject::Partition(self.home)
     }
@@ -227,12 +229,12 @@ impl Step for AuditSlots {
             // The quota has a slot for this execution, so a lease or grant means that the slot is in use.
             let seated = execution.as_deref().is_some_and(Execution::is_taken);
             let lingering = execution.as_deref().map(Execution::extension::<Lingering>).transpose()?.flatten();
-            let unused = execution.filter(|found| slot.ticket > found.gate().turn);
+            let unused = execution.filter(|found| slot.ticket > found.admission().turn);
             if let Some(found) = &unused {
                 // Use up the ticket, so that a late claim cannot start on a freed slot. If the execution is running
                 // under an earlier ticket, it keeps the slot: a quota has only one per execution, and releases it only
                 // for a `turn` that has reached the slot's ticket.
-                set_gate(&mut view.view, found, AdmissionState { turn: slot.ticket, seated, ..found.gate() });
+                set_gate(&mut view.view, found, AdmissionState { turn: slot.ticket, seated, ..found.admission() });
             }
 
             // A slot *lingers* when its lease has ended but the handler may still be running.

@@ -8,7 +8,7 @@
 
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::leases::worker_calls::caller;
-use crate::command::{Command, Reply, Step, Subject, steps};
+use crate::command::{Command, PartitionRule, Reply, Subject, steps};
 use crate::decision::Context;
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, LeaseEpoch};
@@ -33,7 +33,7 @@ pub(in crate::command) fn keep_slots(
     let mut ended = Vec::new();
     for change in view.staged() {
         if let (Some(Record::Execution(old)), Some(Record::Execution(new))) = (&change.old, &change.new)
-            && let Some(lease) = old.lease.as_ref().filter(|_| old.gate().seated && new.lease.is_none())
+            && let Some(lease) = old.lease.as_ref().filter(|_| old.admission().seated && new.lease.is_none())
             && caller(command) != Some((old.id, lease.lease_epoch))
             && !old.vector().is_reclaimable()
         {
@@ -158,7 +158,7 @@ impl FreeSlot {
     }
 }
 
-impl Step for FreeSlot {
+impl PartitionRule for FreeSlot {
     fn subject(&self) -> Subject {
         Subject::Execution(self.execution_id)
     }

@@ -55,7 +55,7 @@ pub use stop::StopLease;
 pub use total::{QuotaChange, RecountTotal, SetTotal, TendTotal};
 
 use super::flow::{FlowView, Halt, On};
-use super::{Step, Subject};
+use super::{PartitionRule, Subject};
 use crate::error::EngineError;
 use crate::view::View;
 
@@ -65,10 +65,10 @@ pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
     reservations::follow(view)
 }
 
-/// Implements `Step` for commands that run in a limit's partition, by calling their `rule` with a fresh `LimitRecords`.
+/// Implements `PartitionRule` for commands that run in a limit's partition, by calling their `rule` with a fresh `LimitRecords`.
 macro_rules! steps {
     ($($step:ident),*) => {$(
-        impl Step for $step {
+        impl PartitionRule for $step {
             fn subject(&self) -> Subject {
                 Subject::Partition(self.home)
             }

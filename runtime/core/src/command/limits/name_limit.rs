@@ -1,7 +1,7 @@
 //! Stores the name of a budget or quota policy, so that lists can show it. The limit's id is derived from that name.
 
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject};
+use crate::command::{PartitionRule, Subject};
 use crate::error::EngineError;
 use crate::ids::{BudgetId, QuotaPolicyId};
 use crate::partition::{Partition, PartitionConfig};
@@ -74,7 +74,7 @@ impl NameLimit {
     }
 }
 
-impl Step for NameLimit {
+impl PartitionRule for NameLimit {
     fn subject(&self) -> Subject {
         Subject::Partition(self.home)
     }

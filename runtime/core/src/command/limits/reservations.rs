@@ -11,7 +11,7 @@
 
 use super::records::{LimitRecords, replace};
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject};
+use crate::command::{PartitionRule, Subject};
 use crate::error::EngineError;
 use crate::ids::{BudgetId, ExecutionId, LeaseEpoch};
 use crate::partition::Partition;
@@ -141,7 +141,7 @@ fn ties(execution: &Execution) -> Result<Option<Ties>, EngineError> {
     execution.extras.get().map_or(Ok(None), |extras| extras.extensions.get())
 }
 
-impl Step for TieLease {
+impl PartitionRule for TieLease {
     fn subject(&self) -> Subject {
         Subject::Execution(self.0.execution_id)
     }

@@ -1,8 +1,8 @@
 //! Ends the lease of an execution that breached a budget.
 
-use crate::command::flow::{FlowView, Halt, On, member_step};
+use crate::command::flow::{FlowView, Halt, On, member_rule};
 use crate::command::leases::leasing;
-use crate::command::{Decide, Step, Subject};
+use crate::command::{ExecutionRule, PartitionRule, Subject};
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
 use crate::record::limits::{AdmissionState, LimitId, Stop};
@@ -17,7 +17,7 @@ const CAUSE: &str = "budget_exceeded";
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct StopLease(pub Stop);
 
-impl Step for StopLease {
+impl PartitionRule for StopLease {
     fn subject(&self) -> Subject {
         Subject::Execution(self.0.execution_id)
     }
@@ -27,11 +27,11 @@ impl Step for StopLease {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
-        member_step::decide(self, view, on)
+        member_rule::decide(self, view, on)
     }
 }
 
-impl Decide for StopLease {
+impl ExecutionRule for StopLease {
     fn execution_id(&self) -> ExecutionId {
         self.0.execution_id
     }
@@ -59,7 +59,7 @@ impl Decide for StopLease {
             leasing::cut_off(view, &mut next, CAUSE, Park::Blocked(BlockedBy::Budget), now);
             next.blocked_at = Some(now);
             next.blocking_detail = Some(stop.detail.clone());
-            let turn = found.gate().turn + 1;
+            let turn = found.admission().turn + 1;
             let waits_for = Some(LimitId::Budget(stop.budget_id));
             next.extras.change(|extras| extras.gate = AdmissionState { turn, waits_for, ..AdmissionState::default() });
         }

@@ -4,13 +4,13 @@
 
 use super::losses::NoteLoss;
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject};
+use crate::command::{PartitionRule, Subject};
 use crate::partition::Partition;
 use crate::record::{Extensions, Loss, RecordKey, StoredCommand, Timer};
 
 const KEPT_MS: u64 = 86_400_000;
 
-impl Step for NoteLoss {
+impl PartitionRule for NoteLoss {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }
@@ -52,7 +52,7 @@ pub struct ForgetLoss {
     pub key: RecordKey,
 }
 
-impl Step for ForgetLoss {
+impl PartitionRule for ForgetLoss {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }

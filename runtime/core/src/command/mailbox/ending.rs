@@ -4,7 +4,7 @@
 
 use crate::backoff::FailureClass;
 use crate::command::leases::leasing::{self, FreshAttempt, Grantee};
-use crate::command::{CommandSource, CompleteExecution, Decide, FailExecution, FenceTriple};
+use crate::command::{CommandSource, CompleteExecution, ExecutionRule, FailExecution, FenceTriple};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::handle::HandleKind;

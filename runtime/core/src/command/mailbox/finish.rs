@@ -9,7 +9,7 @@ use super::enrol::check_size;
 use super::{Sender, open, reminders, state};
 use crate::command::create::seeds;
 use crate::command::leases::fencing::{self, OnExpiry, Override};
-use crate::command::{CommandSource, CreateExecution, CreateOutcome, Decide, posts};
+use crate::command::{CommandSource, CreateExecution, CreateOutcome, ExecutionRule, posts};
 use crate::decision::{Context, Rejection};
 use crate::erasure::tell_uuid;
 use crate::error::EngineError;
@@ -145,7 +145,7 @@ pub(super) fn move_up(view: &mut View<'_>, context: &Context, id: ExecutionId, a
     mailbox.close(view, context.now)
 }
 
-impl Decide for FinishMessages {
+impl ExecutionRule for FinishMessages {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -3,7 +3,7 @@
 use super::{LookAtMailbox, follow, open};
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{
-    CancelExecution, CommandSource, Decide, FenceTriple, ReplayExecution, Step, Subject, steps, text,
+    CancelExecution, CommandSource, ExecutionRule, FenceTriple, PartitionRule, ReplayExecution, Subject, steps, text,
 };
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
@@ -20,7 +20,7 @@ pub struct StopMailbox {
     pub reason: Option<String>,
 }
 
-impl Step for StopMailbox {
+impl PartitionRule for StopMailbox {
     fn subject(&self) -> Subject {
         self.address.subject()
     }
@@ -48,7 +48,7 @@ pub struct StartMailbox {
     pub poison: Option<PoisonChoice>,
 }
 
-impl Step for StartMailbox {
+impl PartitionRule for StartMailbox {
     fn subject(&self) -> Subject {
         self.address.subject()
     }
@@ -96,7 +96,7 @@ fn skip_front(view: &mut View<'_>, context: &Context, mailbox: &Mailbox) -> Resu
     Ok(follow(view, context.now)?)
 }
 
-impl Step for LookAtMailbox {
+impl PartitionRule for LookAtMailbox {
     fn subject(&self) -> Subject {
         self.address.subject()
     }

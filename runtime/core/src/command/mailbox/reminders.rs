@@ -5,7 +5,9 @@
 use super::{Sender, open};
 use crate::command::create::seeds::ReminderOrigin;
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{CancelExecution, CommandSource, CreateExecution, Decide, FenceTriple, Step, Subject, text};
+use crate::command::{
+    CancelExecution, CommandSource, CreateExecution, ExecutionRule, FenceTriple, PartitionRule, Subject, text,
+};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -221,7 +223,7 @@ impl FireReminder {
     }
 }
 
-impl Step for FireReminder {
+impl PartitionRule for FireReminder {
     fn subject(&self) -> Subject {
         self.address.subject()
     }
@@ -274,7 +276,7 @@ pub struct RemoveReminder {
     pub name: String,
 }
 
-impl Step for RemoveReminder {
+impl PartitionRule for RemoveReminder {
     fn subject(&self) -> Subject {
         self.address.subject()
     }

@@ -3,7 +3,7 @@
 use crate::command::create::create_execution::Writer;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::timers::deferred::is_fault;
-use crate::command::{CreateExecution, CreateOutcome, Decide, Step, Subject};
+use crate::command::{CreateExecution, CreateOutcome, ExecutionRule, PartitionRule, Subject};
 use crate::error::EngineError;
 use crate::mailbox::MailboxAddress;
 use crate::record::RecordKey;
@@ -17,7 +17,7 @@ pub struct SendMessages {
     pub creates: Vec<CreateExecution>,
 }
 
-impl Step for SendMessages {
+impl PartitionRule for SendMessages {
     fn subject(&self) -> Subject {
         self.address.subject()
     }

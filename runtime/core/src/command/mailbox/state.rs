@@ -2,7 +2,7 @@
 
 use super::open;
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject};
+use crate::command::{PartitionRule, Subject};
 use crate::envelope::differs_only_beside;
 use crate::error::{EngineError, ValidationKind};
 use crate::log::Notice;
@@ -98,7 +98,7 @@ pub struct ActorRecords {
     pub changed_at: Option<TimestampMs>,
 }
 
-impl Step for ReadMailbox {
+impl PartitionRule for ReadMailbox {
     fn subject(&self) -> Subject {
         self.address.subject()
     }
@@ -132,7 +132,7 @@ pub struct EditActor {
     pub force: bool,
 }
 
-impl Step for EditActor {
+impl PartitionRule for EditActor {
     fn subject(&self) -> Subject {
         self.address.subject()
     }
@@ -175,7 +175,7 @@ pub struct RemoveActor {
     pub if_version: Option<Uuid>,
 }
 
-impl Step for RemoveActor {
+impl PartitionRule for RemoveActor {
     fn subject(&self) -> Subject {
         self.address.subject()
     }

@@ -6,7 +6,7 @@
 use super::ending::{begin, end};
 use super::{fail_unrun, open};
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject};
+use crate::command::{PartitionRule, Subject};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -48,7 +48,7 @@ pub struct EndUnrun {
     pub execution_id: ExecutionId,
 }
 
-impl Step for EndUnrun {
+impl PartitionRule for EndUnrun {
     fn subject(&self) -> Subject {
         Subject::Execution(self.execution_id)
     }

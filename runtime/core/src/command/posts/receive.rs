@@ -8,7 +8,7 @@ use crate::command::flow::{FlowView, Halt, On};
 use crate::command::lost_work::losses;
 use crate::command::steps::{self, posted, probe, stranded};
 use crate::command::timers::deferred::is_fault;
-use crate::command::{CreateOutcome, Step, Subject};
+use crate::command::{CreateOutcome, PartitionRule, Subject};
 use crate::erasure::ToldBy;
 use crate::error::EngineError;
 use crate::log::Notice;
@@ -130,7 +130,7 @@ impl ReceivePosts {
     }
 }
 
-impl Step for ReceivePosts {
+impl PartitionRule for ReceivePosts {
     fn subject(&self) -> Subject {
         Subject::Partition(self.home)
     }

@@ -4,7 +4,7 @@
 use super::workers::{NAMESPACE, REGISTRY, within};
 use crate::catalogue::{DECLARE_TASKS_MAX, DeclareTasks, DeclaredCount, DeclaredKind, DeclaredTask, TasksDeclared};
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject, text};
+use crate::command::{PartitionRule, Subject, text};
 use crate::ids::Namespace;
 use crate::record::{Extensions, Named, RecordKey, StoredCommand, Timer};
 use crate::view::View;
@@ -23,7 +23,7 @@ const KEPT_MS: u64 = 30 * 24 * HOUR_MS + REFRESH_MS + HOUR_MS;
 /// The maximum number of declarations in a namespace.
 const TASKS_MAX: u32 = 4096;
 
-impl Step for DeclareTasks {
+impl PartitionRule for DeclareTasks {
     fn subject(&self) -> Subject {
         REGISTRY
     }
@@ -77,7 +77,7 @@ pub struct ExpireDeclaration {
     pub key: RecordKey,
 }
 
-impl Step for ExpireDeclaration {
+impl PartitionRule for ExpireDeclaration {
     fn subject(&self) -> Subject {
         REGISTRY
     }

@@ -3,7 +3,7 @@
 //! The settings are part of the [`LaneOrder`], which `lanes.rs` distributes to every partition.
 
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject, text};
+use crate::command::{PartitionRule, Subject, text};
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, LaneId};
 use crate::partition::Partition;
@@ -52,7 +52,7 @@ impl OrderShares {
     }
 }
 
-impl Step for OrderShares {
+impl PartitionRule for OrderShares {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }
@@ -80,7 +80,7 @@ impl Step for OrderShares {
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct GiveRound(pub ExecutionId);
 
-impl Step for GiveRound {
+impl PartitionRule for GiveRound {
     fn subject(&self) -> Subject {
         Subject::Execution(self.0)
     }

@@ -5,7 +5,7 @@
 //! ignores older versions, so concurrent and retried changes end in the same state everywhere.
 
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject, text};
+use crate::command::{PartitionRule, Subject, text};
 use crate::decision::Rejection;
 use crate::error::ContentionKind;
 use crate::ids::LaneId;
@@ -63,7 +63,7 @@ impl SetLaneState {
 /// The stored order, and the state before it.
 pub type LaneOrdered = (Arc<LaneOrder>, LaneState);
 
-impl Step for SetLaneState {
+impl PartitionRule for SetLaneState {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }
@@ -108,7 +108,7 @@ pub struct ApplyLaneOrder {
     pub order: Arc<LaneOrder>,
 }
 
-impl Step for ApplyLaneOrder {
+impl PartitionRule for ApplyLaneOrder {
     fn subject(&self) -> Subject {
         Subject::Partition(self.partition)
     }
@@ -139,7 +139,7 @@ impl Step for ApplyLaneOrder {
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SettleLaneOrder(pub Arc<LaneOrder>);
 
-impl Step for SettleLaneOrder {
+impl PartitionRule for SettleLaneOrder {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }

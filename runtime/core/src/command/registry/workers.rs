@@ -2,7 +2,7 @@
 
 use crate::capability::CapabilitySet;
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject, text};
+use crate::command::{PartitionRule, Subject, text};
 use crate::error::EngineError;
 use crate::ids::{LaneId, Namespace, NodeId, WorkerId, WorkerInstanceId};
 use crate::log::Notice;
@@ -126,7 +126,7 @@ pub struct EnlistWorker {
     pub node: Option<NodeId>,
 }
 
-impl Step for EnlistWorker {
+impl PartitionRule for EnlistWorker {
     fn subject(&self) -> Subject {
         REGISTRY
     }
@@ -186,7 +186,7 @@ pub enum HeartbeatOutcome {
     NotRegistered,
 }
 
-impl Step for HeartbeatWorker {
+impl PartitionRule for HeartbeatWorker {
     fn subject(&self) -> Subject {
         REGISTRY
     }
@@ -230,7 +230,7 @@ pub enum MarkDeadOutcome {
     NotRegistered,
 }
 
-impl Step for MarkWorkerDead {
+impl PartitionRule for MarkWorkerDead {
     fn subject(&self) -> Subject {
         REGISTRY
     }
@@ -260,7 +260,7 @@ pub struct SweepWorkers {
     pub dead_nodes: Vec<NodeId>,
 }
 
-impl Step for SweepWorkers {
+impl PartitionRule for SweepWorkers {
     fn subject(&self) -> Subject {
         REGISTRY
     }

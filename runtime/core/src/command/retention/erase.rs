@@ -5,7 +5,7 @@
 
 use crate::command::controls::saved_hold;
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject, mailbox, steps};
+use crate::command::{PartitionRule, Subject, mailbox, steps};
 use crate::erasure::{ERASED_TAG, Erasure};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -105,7 +105,7 @@ fn blank_stored(view: &mut View<'_>, owner: ExecutionId, key: &RecordKey) -> Res
     Ok(())
 }
 
-impl Step for Erase {
+impl PartitionRule for Erase {
     fn subject(&self) -> Subject {
         Subject::Partition(self.execution_id.home())
     }
@@ -155,7 +155,7 @@ pub struct EraseReasons {
     pub keys: Vec<RecordKey>,
 }
 
-impl Step for EraseReasons {
+impl PartitionRule for EraseReasons {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }

@@ -5,7 +5,7 @@
 
 use super::markers::{discard, free_key, set_marker};
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::step::Step;
+use crate::command::partition_rule::PartitionRule;
 use crate::command::{Subject, mailbox};
 use crate::error::EngineError;
 use crate::ids::{AttemptIndex, ExecutionId, FlowId};
@@ -45,7 +45,7 @@ pub struct Swept {
     pub flows: BTreeSet<FlowId>,
 }
 
-impl Step for RemoveExecutions {
+impl PartitionRule for RemoveExecutions {
     fn subject(&self) -> Subject {
         Subject::Partition(self.partition)
     }
@@ -199,7 +199,7 @@ pub struct PurgeExecution {
     pub last: bool,
 }
 
-impl Step for PurgeExecution {
+impl PartitionRule for PurgeExecution {
     fn subject(&self) -> Subject {
         Subject::Partition(self.execution_id.home())
     }

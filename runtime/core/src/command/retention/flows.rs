@@ -13,7 +13,7 @@ use super::markers::{discard, set_marker};
 use crate::command::Subject;
 use crate::command::create::create_execution::DEDUP_WINDOW_MS;
 use crate::command::flow::{FlowCommand, FlowView, Halt, On};
-use crate::command::step::Step;
+use crate::command::partition_rule::PartitionRule;
 use crate::error::{EngineError, Entity};
 use crate::ids::{ExecutionId, FlowId};
 use crate::record::flow::{Flow, FlowKey, FlowRecord, FlowSummary, PAGE_MEMBERS};
@@ -76,7 +76,7 @@ pub struct KeepFlow {
     pub retention_ms: Option<u64>,
 }
 
-impl Step for KeepFlow {
+impl PartitionRule for KeepFlow {
     fn subject(&self) -> Subject {
         Subject::Flow(self.flow_id)
     }
@@ -125,7 +125,7 @@ pub struct FlowSwept {
     pub executions: u64,
 }
 
-impl Step for RemoveFlow {
+impl PartitionRule for RemoveFlow {
     fn subject(&self) -> Subject {
         Subject::Flow(self.flow_id)
     }

@@ -4,7 +4,7 @@
 
 use crate::command::Subject;
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::step::Step;
+use crate::command::partition_rule::PartitionRule;
 use crate::partition::Partition;
 use crate::record::{AT_ONCE, IdempotencyKey, Kinded, Named, RecordKey};
 use crate::retention::{CleanupMarker, DAY_MS, Reminded};
@@ -71,7 +71,7 @@ pub struct DismissReminders {
     pub reminders: Vec<Arc<CleanupMarker>>,
 }
 
-impl Step for DismissReminders {
+impl PartitionRule for DismissReminders {
     fn subject(&self) -> Subject {
         Subject::Partition(self.partition)
     }

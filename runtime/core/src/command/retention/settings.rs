@@ -2,7 +2,7 @@
 
 use crate::command::Subject;
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::step::Step;
+use crate::command::partition_rule::PartitionRule;
 use crate::error::EngineError;
 use crate::ids::LaneId;
 use crate::partition::Partition;
@@ -72,7 +72,7 @@ impl ChangeRetention {
     }
 }
 
-impl Step for ChangeRetention {
+impl PartitionRule for ChangeRetention {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }
@@ -90,7 +90,7 @@ impl Step for ChangeRetention {
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SaveSweep(pub SweepProgress);
 
-impl Step for SaveSweep {
+impl PartitionRule for SaveSweep {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }

@@ -2,7 +2,7 @@
 
 use crate::command::Subject;
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::step::Step;
+use crate::command::partition_rule::PartitionRule;
 use crate::log::LogStart;
 use crate::partition::Partition;
 use crate::record::RecordKey;
@@ -16,7 +16,7 @@ pub struct TrimLog {
     pub start: LogStart,
 }
 
-impl Step for TrimLog {
+impl PartitionRule for TrimLog {
     fn subject(&self) -> Subject {
         Subject::Partition(self.partition)
     }

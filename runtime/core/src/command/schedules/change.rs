@@ -3,7 +3,7 @@
 use super::fire::{arm, next_due};
 use super::{find, home, loaded, overdue};
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject};
+use crate::command::{PartitionRule, Subject};
 use crate::error::EngineError;
 use crate::log::Notice;
 use crate::record::schedule::{Address, ReplaceUnclaimed, Schedule, ScheduleCounts, ScheduleTarget};
@@ -114,7 +114,7 @@ impl StoreSchedule {
     }
 }
 
-impl Step for StoreSchedule {
+impl PartitionRule for StoreSchedule {
     fn subject(&self) -> Subject {
         home(&self.address)
     }
@@ -199,7 +199,7 @@ fn check(view: &mut View<'_>, mut schedule: Schedule, repair: bool) -> Result<Sc
     Ok(response(ScheduleOutcome::Updated, None))
 }
 
-impl Step for ChangeSchedule {
+impl PartitionRule for ChangeSchedule {
     fn subject(&self) -> Subject {
         home(&self.address)
     }

@@ -8,7 +8,7 @@ use super::runs::{self, Run};
 use super::{find, home, loaded, log_dropped, overdue};
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::timers::deferred::is_fault;
-use crate::command::{Step, Subject};
+use crate::command::{PartitionRule, Subject};
 use crate::error::EngineError;
 use crate::record::schedule::{Address, CatchUp, DroppedInARow, Overlap, RunCause, Schedule, ScheduleCounts};
 use crate::record::{RecordKey, StoredCommand, Timer};
@@ -180,7 +180,7 @@ impl Due {
     }
 }
 
-impl Step for FireSchedule {
+impl PartitionRule for FireSchedule {
     fn subject(&self) -> Subject {
         home(&self.address)
     }

@@ -4,7 +4,7 @@
 
 use super::loaded;
 use crate::command::create::seeds;
-use crate::command::flow::{CancelFlow, DecideFlow, FlowCommand, FlowView, Halt, On, SetFlowTag, member_step};
+use crate::command::flow::{CancelFlow, DecideFlow, FlowCommand, FlowView, Halt, On, SetFlowTag, member_rule};
 use crate::command::{CancelExecution, Command, CommandSource, CreateExecution, FenceTriple, Operation};
 use crate::error::EngineError;
 use crate::flow::StateCounts;
@@ -63,7 +63,7 @@ pub(super) fn cancel(view: &mut FlowView<'_>, on: &On<'_>, id: RunId) -> Result<
             let notice = Notice::CancelRequested { reason: reason.clone(), source: source.clone() };
             let source = CommandSource::Custom(source);
             let fence = FenceTriple::default();
-            member_step::decide(&CancelExecution { execution_id, reason, source, fence }, view, on)?;
+            member_rule::decide(&CancelExecution { execution_id, reason, source, fence }, view, on)?;
             view.view.notify_of(execution_id, on.context.now, notice);
         }
         RunId::Flow(flow_id) => {

@@ -7,7 +7,7 @@ use super::change::{ChangeSchedule, ScheduleChange, StoreSchedule};
 use super::loaded;
 use crate::codec::encode;
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject};
+use crate::command::{PartitionRule, Subject};
 use crate::error::EngineError;
 use crate::ids::Namespace;
 use crate::partition::Partition;
@@ -131,7 +131,7 @@ impl DeclareSet {
     }
 }
 
-impl Step for DeclareSet {
+impl PartitionRule for DeclareSet {
     fn subject(&self) -> Subject {
         Subject::Partition(Partition::SYSTEM)
     }

@@ -3,7 +3,7 @@
 use super::runs::{self, Run};
 use super::{find, home, loaded};
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject};
+use crate::command::{PartitionRule, Subject};
 use crate::error::EngineError;
 use crate::record::RecordKey;
 use crate::record::schedule::{Address, RunCause, RunId};
@@ -28,7 +28,7 @@ pub struct TriggerRun {
     pub trace: Option<TraceContext>,
 }
 
-impl Step for TriggerRun {
+impl PartitionRule for TriggerRun {
     fn subject(&self) -> Subject {
         home(&self.address)
     }
@@ -87,7 +87,7 @@ pub struct RunsBackfilled {
     pub next: Option<TimestampMs>,
 }
 
-impl Step for BackfillRuns {
+impl PartitionRule for BackfillRuns {
     fn subject(&self) -> Subject {
         home(&self.address)
     }

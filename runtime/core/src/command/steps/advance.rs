@@ -8,9 +8,9 @@
 
 use super::writer::{self, JournalWriter};
 use super::{AdvanceJournal, adopt};
-use crate::command::flow::{FlowView, Halt, On, member_step};
+use crate::command::flow::{FlowView, Halt, On, member_rule};
 use crate::command::mailbox::give_way;
-use crate::command::{CancelExecution, CommandSource, FenceTriple, Step, Subject};
+use crate::command::{CancelExecution, CommandSource, FenceTriple, PartitionRule, Subject};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::partition::fnv1a64;
@@ -74,7 +74,7 @@ pub(in crate::command) fn cancel_child(
 
     let reason = reason.to_owned();
     let source = CommandSource::Custom("parent".to_owned());
-    member_step::decide(&CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE }, view, on)?;
+    member_rule::decide(&CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE }, view, on)?;
     Ok(child.flow_id.is_some())
 }
 
@@ -208,7 +208,7 @@ fn next_undo(view: &mut View<'_>, on: &On<'_>, writer: &mut JournalWriter) -> Re
     Ok(())
 }
 
-impl Step for AdvanceJournal {
+impl PartitionRule for AdvanceJournal {
     fn subject(&self) -> Subject {
         Subject::Execution(self.execution_id)
     }

@@ -31,7 +31,7 @@ use std::sync::Arc;
 fn concerned(view: &View<'_>) -> Vec<(Option<Arc<Execution>>, Arc<Execution>)> {
     let changed = view.staged().filter_map(|change| Some((&change.old, change.new.as_ref()?.as_execution()?)));
     let concerned = changed.filter(|(old, new)| {
-        let had_quota_slot = || old.as_ref().and_then(Record::as_execution).is_some_and(|old| old.gate().seated);
+        let had_quota_slot = || old.as_ref().and_then(Record::as_execution).is_some_and(|old| old.admission().seated);
         new.has_journal()
             || (new.is_lost() && had_quota_slot())
             || new.has_parent()

@@ -79,7 +79,7 @@ pub(super) fn begin(
 
     // Linger only if something waits for the handler: the next message, a quota slot, undos or a parent.
     let is_awaited = new.is_message()
-        || old.gate().seated
+        || old.admission().seated
         || new.journal()?.is_some_and(|journal| journal.last_write.is_some())
         || new.parent()?.is_some_and(|link| !link.is_reported && link.role != ChildRole::Detached);
     if is_awaited && context.lease_is_live(lease) {
@@ -94,7 +94,7 @@ pub(in crate::command) fn linger_after_timeout(
     context: &Context,
     old: &Execution,
 ) -> Result<(), EngineError> {
-    let is_exclusive = old.is_message() || old.gate().seated;
+    let is_exclusive = old.is_message() || old.admission().seated;
     let lease = old.lease.as_ref().filter(|lease| !old.vector().is_reclaimable() && context.lease_is_live(lease));
     let Some(lease) = lease.filter(|_| is_exclusive) else { return Ok(()) };
 

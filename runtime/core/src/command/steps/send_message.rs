@@ -3,7 +3,7 @@
 use super::check;
 use super::writer::JournalWriter;
 use crate::command::leases::fencing;
-use crate::command::{DEFAULT_MAX_SIGNALS_PER_EXECUTION, Decide};
+use crate::command::{DEFAULT_MAX_SIGNALS_PER_EXECUTION, ExecutionRule};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
 use crate::ids::ExecutionId;
@@ -18,7 +18,7 @@ impl SendMessage {
     }
 }
 
-impl Decide for SendMessage {
+impl ExecutionRule for SendMessage {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -6,7 +6,7 @@
 use super::writer::{self, JournalWriter};
 use super::{follow, posted};
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject};
+use crate::command::{PartitionRule, Subject};
 use crate::error::EngineError;
 use crate::format::Format;
 use crate::ids::ExecutionId;
@@ -104,7 +104,7 @@ pub struct RecoverChild {
     pub seq: u64,
 }
 
-impl Step for RecoverChild {
+impl PartitionRule for RecoverChild {
     fn subject(&self) -> Subject {
         Subject::Execution(self.execution_id)
     }

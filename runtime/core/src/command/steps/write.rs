@@ -9,7 +9,7 @@ use crate::command::leases::fencing::{self, OnExpiry, Override, Source};
 use crate::command::leases::leasing;
 use crate::command::lost_work::losses;
 use crate::command::waits::{postponed_waits, retried_waits};
-use crate::command::{Decide, fitted};
+use crate::command::{ExecutionRule, fitted};
 use crate::decision::{Context, Rejection};
 use crate::envelope::readable;
 use crate::error::{EngineError, RefusalCause};
@@ -254,7 +254,7 @@ fn restart(view: &mut View<'_>, writer: &mut JournalWriter, floor: u64, now: Tim
     Ok(())
 }
 
-impl Decide for AppendSteps {
+impl ExecutionRule for AppendSteps {
     fn execution_id(&self) -> ExecutionId {
         self.write.execution_id
     }

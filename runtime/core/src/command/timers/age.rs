@@ -2,7 +2,7 @@
 //! priority cannot starve it. The boost lasts for one claim.
 
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject};
+use crate::command::{PartitionRule, Subject};
 use crate::ids::ExecutionId;
 use crate::record::{Execution, RecordKey};
 use crate::time::TimestampMs;
@@ -30,7 +30,7 @@ impl Age {
     }
 }
 
-impl Step for Age {
+impl PartitionRule for Age {
     fn subject(&self) -> Subject {
         Subject::Execution(self.0)
     }

@@ -1,7 +1,7 @@
 //! Stores commands in timers and intents, and decides them when they are due or arrive.
 
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::step::Step;
+use crate::command::partition_rule::PartitionRule;
 use crate::command::{Command, Decision, Reply, Subject};
 use crate::decision::Change;
 use crate::error::EngineError;
@@ -53,7 +53,7 @@ impl Defer {
     }
 }
 
-impl Step for Defer {
+impl PartitionRule for Defer {
     fn subject(&self) -> Subject {
         Subject::Partition(self.home)
     }
@@ -117,7 +117,7 @@ impl RunDeferred {
     }
 }
 
-impl Step for RunDeferred {
+impl PartitionRule for RunDeferred {
     fn subject(&self) -> Subject {
         self.command.subject()
     }

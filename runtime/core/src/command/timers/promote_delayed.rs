@@ -3,7 +3,7 @@
 //!
 //! An outcome whose name ends in `Cleaned` means that there was nothing to do. Nothing is deleted.
 
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
 use crate::record::Execution;
@@ -47,7 +47,7 @@ impl PromoteOutcome {
     }
 }
 
-impl Decide for PromoteDelayed {
+impl ExecutionRule for PromoteDelayed {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

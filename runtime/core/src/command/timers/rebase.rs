@@ -3,7 +3,7 @@
 //! Records store absolute times. Leases, attempt timeouts, grants, backoffs and resume delays are meant as durations,
 //! so they move with the jump. Requested start dates, deadlines and suspension timeouts do not move.
 
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
 use crate::record::AttemptTimeout;
@@ -28,7 +28,7 @@ pub struct Rebased {
     pub moved: bool,
 }
 
-impl Decide for Rebase {
+impl ExecutionRule for Rebase {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -1,7 +1,7 @@
 //! `close_waitpoint`: closes a pending waitpoint that has expired or will not be used.
 
 use super::waiting::close_waitpoints;
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, StateKind};
 use crate::ids::{ExecutionId, WaitpointId};
@@ -42,7 +42,7 @@ pub enum CloseWaitpointOutcome {
     NotYetDue,
 }
 
-impl Decide for CloseWaitpoint {
+impl ExecutionRule for CloseWaitpoint {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

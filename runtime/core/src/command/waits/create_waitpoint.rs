@@ -4,7 +4,7 @@
 use super::interrupted_wait;
 use super::waiting::OPEN_WAITPOINTS_MAX;
 use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Override, Source};
-use crate::command::{Decide, text};
+use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, EngineError};
 use crate::ids::{AttemptIndex, ExecutionId, WaitpointId};
@@ -43,7 +43,7 @@ pub struct PendingWaitpoint {
     pub hmac_token: WaitpointToken,
 }
 
-impl Decide for CreateWaitpoint {
+impl ExecutionRule for CreateWaitpoint {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -4,7 +4,7 @@
 
 use super::deliver_signal::{DEFAULT_SIGNAL_ENCODING, DeliverSignal, SignalOutcome};
 use crate::access::votes::{personal_key, voted_already};
-use crate::command::{Decide, text};
+use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, Entity};
 use crate::ids::{ExecutionId, LaneId, SignalId, WaitpointId};
@@ -84,7 +84,7 @@ impl DeliverApprovalSignal {
     }
 }
 
-impl Decide for DeliverApprovalSignal {
+impl ExecutionRule for DeliverApprovalSignal {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

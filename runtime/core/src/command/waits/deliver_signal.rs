@@ -5,7 +5,7 @@
 
 use super::postponed_waits::PostponedWaits;
 use super::waiting::{BUFFERED_SIGNALS_MAX, close_suspension, resume};
-use crate::command::{Decide, text};
+use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, EngineError, StateKind, ValidationKind};
 use crate::event::Fact;
@@ -330,7 +330,7 @@ impl DeliverSignal {
             close_suspension(view, waits, closed);
         }
 
-        view.tell(
+        view.emit(
             self.execution_id,
             now,
             Fact::SignalDelivered {
@@ -385,7 +385,7 @@ fn limit(whose: &str, max: u64) -> EngineError {
     EngineError::validation(ValidationKind::SignalLimitExceeded, format!("{whose} takes at most {max}"))
 }
 
-impl Decide for DeliverSignal {
+impl ExecutionRule for DeliverSignal {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -4,7 +4,7 @@
 //! An outcome whose name ends in `Cleaned` means that there was nothing to do. Nothing is deleted.
 
 use super::waiting::{close_suspension, close_waitpoints, resume};
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::command::leases::fencing::Source;
 use crate::command::leases::leasing;
 use crate::decision::{Context, Rejection};
@@ -59,7 +59,7 @@ impl ExpireSuspensionOutcome {
     }
 }
 
-impl Decide for ExpireSuspension {
+impl ExecutionRule for ExpireSuspension {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -1,7 +1,7 @@
 //! `resume_execution`: resume a suspended execution regardless of its condition.
 
 use super::waiting::{close_suspension, resume};
-use crate::command::Decide;
+use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
 use crate::error::StateKind;
 use crate::ids::ExecutionId;
@@ -29,7 +29,7 @@ pub struct Resumed {
     pub public_state: PublicState,
 }
 
-impl Decide for ResumeExecution {
+impl ExecutionRule for ResumeExecution {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -11,7 +11,7 @@ use super::interrupted_wait;
 use super::waiting::{abandon_suspension, check_open_waitpoints, close_suspension};
 use crate::command::leases::fencing::{self, FenceTriple, Held, OnExpiry, Override, Source};
 use crate::command::leases::leasing;
-use crate::command::{Decide, text};
+use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, ContentionKind, EngineError, StateKind, ValidationKind};
 use crate::format::Format;
@@ -345,7 +345,7 @@ impl Suspend {
     }
 }
 
-impl Decide for Suspend {
+impl ExecutionRule for Suspend {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

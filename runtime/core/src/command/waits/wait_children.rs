@@ -2,11 +2,11 @@
 //!
 //! The "children" are its upstreams in the flow, not executions that a workflow step has spawned.
 
-use crate::command::Decide;
+use crate::command::ExecutionRule;
+use crate::command::execution_rule::InFlow;
 use crate::command::leases::delay::Delayed;
 use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use crate::command::leases::leasing;
-use crate::command::rule::InFlow;
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
 use crate::state::Park;
@@ -26,7 +26,7 @@ pub struct WaitChildren {
     pub source: Source,
 }
 
-impl Decide for WaitChildren {
+impl ExecutionRule for WaitChildren {
     // The closure selects the response's state field, which the flow updates if it blocks the execution.
     const IN_FLOW: Option<InFlow<Self>> =
         Some(InFlow::AwaitDependencies(|outcome: &mut Delayed| &mut outcome.public_state));

@@ -15,11 +15,11 @@ pub fn effects(change: &Change, list: &mut Vec<Effect>) {
         let Some(new) = change.new.as_ref().and_then(Record::as_execution) else {
             return list.extend(old.budget_ids().iter().map(|id| Effect::Forget(*id, old.id)));
         };
-        if old.gate().seated && new.gate().turn < old.gate().turn {
+        if old.admission().seated && new.admission().turn < old.admission().turn {
             // The claim was undone, so its ticket is unused.
             list.extend(old.quota_id().map(|id| Effect::Doubt(id, old.id)));
         } else if old.holds_slot() && !new.holds_slot() {
-            list.extend(old.quota_id().map(|id| Effect::Release(id, old.id, old.gate().turn)));
+            list.extend(old.quota_id().map(|id| Effect::Release(id, old.id, old.admission().turn)));
         }
         if old.waiter() != new.waiter() {
             list.extend(old.waiter().map(Effect::Leave).into_iter().chain(new.waiter().map(Effect::Wait)));
@@ -33,8 +33,14 @@ pub fn effects(change: &Change, list: &mut Vec<Effect>) {
 
 impl Execution {
     /// Returns its admission state with its limits.
-    pub fn gate(&self) -> AdmissionState {
+    pub fn admission(&self) -> AdmissionState {
         self.extras.get().map(|extras| extras.gate).unwrap_or_default()
+    }
+
+    /// The released name of [`Self::admission`].
+    #[doc(hidden)]
+    pub fn gate(&self) -> AdmissionState {
+        self.admission()
     }
 
     /// Returns the budgets that it is attached to.
@@ -77,7 +83,7 @@ impl Execution {
 
     /// Returns its entry among the waiters of a limit.
     pub fn waiter(&self) -> Option<Waiter> {
-        let gate = self.gate();
+        let gate = self.admission();
         Some(Waiter { limit: gate.waits_for?, rank: self.rank(), execution_id: self.id, turn: gate.turn })
     }
 }

@@ -71,7 +71,7 @@ fn every_way_to_end_counts_as_what_it_is() {
     world.cancel(cancelled);
     assert_eq!(world.state(child), P::WaitingChildren);
     world.pass(10);
-    world.run(leasehold_core::command::Settle { execution_id: expired, holder_gone: None }).unwrap();
+    world.run(leasehold_core::command::ApplyDueTimers { execution_id: expired, holder_gone: None }).unwrap();
     assert_eq!(world.states([expired, child]), [P::Expired, P::Skipped]);
     assert_eq!(world.member_record(flow_id, child).inbound.failed, 2);
     world.check(flow_id);

@@ -4,7 +4,7 @@ use crate::fixture::{START, World};
 use leasehold_core::bulk::{BulkAction, BulkJob, Order, Target};
 use leasehold_core::command::flow::ReplayFlow;
 use leasehold_core::command::{
-    ActInBulk, HoldExecution, ReleaseHold, ReleaseOutcome, ReplayExecution, RescheduleExecution, Settle,
+    ActInBulk, ApplyDueTimers, HoldExecution, ReleaseHold, ReleaseOutcome, ReplayExecution, RescheduleExecution,
 };
 use leasehold_core::ids::{ExecutionId, FlowId};
 use leasehold_core::search::Filter;
@@ -114,7 +114,7 @@ fn a_single_execution_keeps_its_hold_and_only_a_replay_by_name_ends_its_date() {
             order(&mut world, execution_id, holds, Some(DATE));
             if expires {
                 world.pass(10);
-                world.run(Settle { execution_id, holder_gone: None }).unwrap();
+                world.run(ApplyDueTimers { execution_id, holder_gone: None }).unwrap();
             } else {
                 world.cancel(execution_id);
             }

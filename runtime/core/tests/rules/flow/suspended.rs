@@ -4,7 +4,7 @@
 use super::fixture::{PARTITION, cancel_flow};
 use crate::fixture::{World, holder, refused};
 use leasehold_core::command::flow::{AddExecutionToFlow, CancelFlowHeader};
-use leasehold_core::command::{ResumeExecution, Settle, WaitChildren};
+use leasehold_core::command::{ApplyDueTimers, ResumeExecution, WaitChildren};
 use leasehold_core::flow::{EdgeGroupPolicy, OnSatisfied};
 use leasehold_core::ids::{ExecutionId, FlowId};
 use leasehold_core::record::flow::CancellationPolicy as C;
@@ -89,7 +89,7 @@ fn a_deadline_of_a_suspended_member_is_followed_in_the_same_change() {
             let (mut world, flow_id, ids @ [a, _], _) = suspended(behavior);
             world.pass(TIMEOUT_MS);
             if by_timer {
-                let done = world.run(Settle { execution_id: a, holder_gone: None }).unwrap();
+                let done = world.run(ApplyDueTimers { execution_id: a, holder_gone: None }).unwrap();
                 assert_eq!(done.suspension_expired, Some(behavior));
             } else {
                 world.expire(a);

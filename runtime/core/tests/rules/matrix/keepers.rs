@@ -4,8 +4,8 @@ use super::{NOT_FOUND, check};
 use crate::fixture::{code, operator};
 use crate::situation::{self, Situation as S, Staged};
 use leasehold_core::command::{
-    CancelExecution, ChangePriority, ExpireExecution, ExpirePhase, FenceTriple, MarkExpiredOutcome, MarkLeaseExpired,
-    PromoteDelayed, ReplayExecution, RevokeLease, RevokeOutcome, SetExecutionTag, Settle,
+    ApplyDueTimers, CancelExecution, ChangePriority, ExpireExecution, ExpirePhase, FenceTriple, MarkExpiredOutcome,
+    MarkLeaseExpired, PromoteDelayed, ReplayExecution, RevokeLease, RevokeOutcome, SetExecutionTag,
 };
 
 #[test]
@@ -170,7 +170,7 @@ fn set_execution_tag() {
 fn settle_where_nothing_is_due() {
     let rows = [(S::Lapsed, "lease_expired"), (S::GrantVoid, "grant_dropped")];
     check("", &rows, |world, id, _| {
-        let done = world.run(Settle { execution_id: id, holder_gone: None }).unwrap();
+        let done = world.run(ApplyDueTimers { execution_id: id, holder_gone: None }).unwrap();
         let parts = [
             ("promoted", done.promoted),
             ("lease_expired", done.lease_expired),

@@ -69,9 +69,9 @@ fn a_child_inherits_the_quota_key_unless_it_names_a_key_or_a_policy() {
 #[test]
 fn a_park_frees_the_slot_of_its_quota_at_once() {
     let (mut world, id) = limited();
-    assert!(world.execution(id).gate().seated);
+    assert!(world.execution(id).admission().seated);
     world.park_for(id, 1);
-    assert!(!world.execution(id).gate().seated);
+    assert!(!world.execution(id).admission().seated);
     assert_eq!(world.last.changes.len(), 1, "no timer keeps the slot");
 }
 

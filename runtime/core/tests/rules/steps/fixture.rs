@@ -4,7 +4,7 @@ use crate::fixture::{TTL_MS, World, instance, offered, worker};
 use crate::situation::fail_args;
 use leasehold_core::catalogue::{DeclineTask, Handlers};
 use leasehold_core::command::{
-    AppendSteps, AwaitHandler, Claim, ClaimOutcome, GiveBack, ReplayExecution, Replayed, RunDeferred, Settle,
+    AppendSteps, ApplyDueTimers, AwaitHandler, Claim, ClaimOutcome, GiveBack, ReplayExecution, Replayed, RunDeferred,
 };
 use leasehold_core::error::EngineError;
 use leasehold_core::explain::{Facts, explain};
@@ -160,7 +160,7 @@ impl World {
     /// Lets time pass and applies the execution's own timers.
     pub fn wait(&mut self, execution_id: ExecutionId, ms: u64) {
         self.pass(ms);
-        self.run(Settle { execution_id, holder_gone: None }).unwrap();
+        self.run(ApplyDueTimers { execution_id, holder_gone: None }).unwrap();
     }
 
     /// Fires the timer of a journal. Returns false if it has none.

@@ -4,8 +4,8 @@ use super::fixture::at;
 use crate::fixture::{START, World, operator, refused};
 use crate::situation::complete_args;
 use leasehold_core::command::{
-    CancelExecution, CommandSource, ExpireExecution, ExpirePhase, ExpireSuspensionOutcome, FenceTriple, RenewLease,
-    ResumeExecution, Settle,
+    ApplyDueTimers, CancelExecution, CommandSource, ExpireExecution, ExpirePhase, ExpireSuspensionOutcome, FenceTriple,
+    RenewLease, ResumeExecution,
 };
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LeaseEpoch};
 use leasehold_core::record::{CloseReason, RecordKey, ResumeTrigger, SignalKey, TimeoutBehavior, WaitpointState};
@@ -75,7 +75,7 @@ fn an_operator_may_delay_the_resume() {
     let claim = w.resume_args(id);
     refused(w.run(claim.clone()), "execution_not_leaseable");
     w.pass(40);
-    w.run(Settle { execution_id: id, holder_gone: None }).unwrap();
+    w.run(ApplyDueTimers { execution_id: id, holder_gone: None }).unwrap();
     w.grant(id);
     w.run(claim).unwrap();
 }
@@ -217,7 +217,7 @@ fn a_timer_that_ends_the_execution_closes_everything_too() {
     w.run(args).unwrap();
     w.now = w.execution(id).attempt_timeout_at().unwrap();
     w.promised_until = Some(w.now.plus(1));
-    w.run(Settle { execution_id: id, holder_gone: None }).unwrap();
+    w.run(ApplyDueTimers { execution_id: id, holder_gone: None }).unwrap();
     assert_eq!(w.vector(id).1, "expired");
     assert_eq!(closed_as(&w, id), ["expired:attempt_timeout"]);
 }

@@ -4,7 +4,8 @@ use super::fixture::at;
 use crate::fixture::{TTL_MS, World, operator, reclaim_grant_args};
 use crate::situation::{complete_args, fail_args};
 use leasehold_core::command::{
-    CancelExecution, CommandSource, ExpireExecution, ExpirePhase, FenceTriple, ReclaimOutcome, ReplayExecution, Settle,
+    ApplyDueTimers, CancelExecution, CommandSource, ExpireExecution, ExpirePhase, FenceTriple, ReclaimOutcome,
+    ReplayExecution,
 };
 use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::record::{CloseReason, WaitpointState};
@@ -60,7 +61,7 @@ fn every_way_to_end_a_suspended_execution_closes_its_waits() {
         let (mut w, id, waitpoints) = suspended();
         w.now = at(90_000).unwrap();
         if by_timer {
-            w.run(Settle { execution_id: id, holder_gone: None }).unwrap();
+            w.run(ApplyDueTimers { execution_id: id, holder_gone: None }).unwrap();
         } else {
             let phase = ExpirePhase::ExecutionDeadline;
             w.run(ExpireExecution { execution_id: id, phase, attempt_index: None }).unwrap();
@@ -94,7 +95,7 @@ fn every_way_to_end_an_active_execution_closes_its_pending_waitpoints() {
 fn the_last_reclaim_closes_what_the_execution_waited_for() {
     let (mut w, id, pending, _) = active();
     w.pass(TTL_MS);
-    w.run(Settle { execution_id: id, holder_gone: None }).unwrap();
+    w.run(ApplyDueTimers { execution_id: id, holder_gone: None }).unwrap();
     w.run(reclaim_grant_args(id)).unwrap();
     let mut args = w.reclaim_args(id);
     args.max_reclaim_count = Some(0);

@@ -3,7 +3,7 @@
 use super::fixture::{at, single};
 use crate::fixture::World;
 use leasehold_core::command::limits::Admitted;
-use leasehold_core::command::{Operation, Settle, Suspend};
+use leasehold_core::command::{ApplyDueTimers, Operation, Suspend};
 use leasehold_core::explain::{Facts, explain};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::{SuspensionReason, TimeoutBehavior};
@@ -57,7 +57,7 @@ fn a_wait_escalates_on_time_during_its_notification() {
     call(&mut world, &wait, Notification::Started);
 
     world.pass(50);
-    let settled = world.run(Settle { execution_id: id, holder_gone: None }).unwrap();
+    let settled = world.run(ApplyDueTimers { execution_id: id, holder_gone: None }).unwrap();
     assert_eq!(settled.suspension_expired, Some(TimeoutBehavior::Escalate));
     assert_eq!(world.suspended_list()[0].reason, SuspensionReason::WaitingForOperatorReview);
     assert_eq!(world.vector(id).1, "active");

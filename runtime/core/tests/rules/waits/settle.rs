@@ -3,7 +3,7 @@
 
 use super::fixture::at;
 use crate::fixture::{START, World};
-use leasehold_core::command::{CloseWaitpoint, ExpirePhase, GiveUp, Settle, SettleOutcome};
+use leasehold_core::command::{ApplyDueTimers, CloseWaitpoint, ExpirePhase, GiveUp, SettleOutcome};
 use leasehold_core::ids::{AttemptIndex, ExecutionId, WaitpointId};
 use leasehold_core::index::{DueKind, next_due};
 use leasehold_core::record::{CloseReason, TimeoutBehavior, WaitpointState};
@@ -14,7 +14,7 @@ use leasehold_core::wait_lists::observed_signals;
 const DUE: i64 = 5_000;
 
 fn settle(w: &mut World, id: ExecutionId) -> SettleOutcome {
-    w.run(Settle { execution_id: id, holder_gone: None }).unwrap()
+    w.run(ApplyDueTimers { execution_id: id, holder_gone: None }).unwrap()
 }
 
 fn suspended_with(behavior: TimeoutBehavior) -> (World, ExecutionId) {

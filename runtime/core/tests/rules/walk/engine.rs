@@ -4,8 +4,9 @@ use leasehold_core::capability::CapabilitySet;
 use leasehold_core::catalogue::Handlers;
 use leasehold_core::command::schedules::{BackfillRuns, ChangeSchedule, ScheduleChange, StoreSchedule, TriggerRun};
 use leasehold_core::command::{
-    Admit, AppendSteps, AwaitHandler, CancelExecution, Claim, Command, CompleteExecution, CreateWaitpoint, Delay,
-    ExpireSuspension, FailExecution, Operation, RenewLease, Settle, StoreRenewal, UpdateProgress, WaitChildren,
+    Admit, AppendSteps, ApplyDueTimers, AwaitHandler, CancelExecution, Claim, Command, CompleteExecution,
+    CreateWaitpoint, Delay, ExpireSuspension, FailExecution, Operation, RenewLease, StoreRenewal, UpdateProgress,
+    WaitChildren,
 };
 use leasehold_core::decision::ChangeSet;
 use leasehold_core::handle::{BackendTag, Handle, HandleKind, HandlePayload};
@@ -153,7 +154,7 @@ pub fn timer(draw: &Chooser<'_>, execution: &Execution) -> Command {
     if dice.one_in(4) {
         return StoreRenewal { execution_id, lease_epoch }.into_command();
     }
-    Settle { execution_id, holder_gone: dice.one_in(6).then_some(lease_epoch) }.into_command()
+    ApplyDueTimers { execution_id, holder_gone: dice.one_in(6).then_some(lease_epoch) }.into_command()
 }
 
 /// Updates the model from written records.

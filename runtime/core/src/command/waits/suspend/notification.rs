@@ -107,7 +107,7 @@ fn keep_lease(
     let mut next = execution.clone();
     next.set_timeout_paused(is_notifying_several, now)?;
     // The notification may wait for another task with the same quota, such as one that sends the mail.
-    if is_notifying_several && next.gate().seated {
+    if is_notifying_several && next.admission().seated {
         next.extras.change(|extras| extras.gate.seated = false);
     }
 

@@ -1,4 +1,4 @@
-//! Defines `Decide`, the trait of a command on one execution. Other commands implement `Step`, in `step.rs`.
+//! Defines `ExecutionRule`, the trait of a command on one execution. Other commands implement `PartitionRule`.
 
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
@@ -7,13 +7,13 @@ use crate::record::{RecordKey, WaitKey};
 use crate::state::PublicState;
 use crate::view::View;
 
-/// Gives a command its outcome type. The `commands!` macro implements it. It is unrelated to a message's yield.
-pub(crate) trait Yields {
+/// Gives a command its outcome type. The `commands!` macro implements it.
+pub(crate) trait HasOutcome {
     type Outcome;
 }
 
 /// Extra work that is needed when a command's execution is a member of a flow.
-pub(crate) enum InFlow<C: Yields + ?Sized> {
+pub(crate) enum InFlow<C: HasOutcome + ?Sized> {
     /// Blocks the member while it has unmet dependencies. The function returns the outcome's state field to update.
     AwaitDependencies(fn(&mut C::Outcome) -> &mut PublicState),
     /// Evaluates the member's dependencies again. The function returns the outcome's state field to update.
@@ -23,7 +23,7 @@ pub(crate) enum InFlow<C: Yields + ?Sized> {
 }
 
 /// The rule that decides an operation. Private to the core: the outside calls [`decide`](super::decide).
-pub(crate) trait Decide: Yields {
+pub(crate) trait ExecutionRule: HasOutcome {
     /// The extra work after this command succeeds on a member of a flow.
     const IN_FLOW: Option<InFlow<Self>> = None;
 

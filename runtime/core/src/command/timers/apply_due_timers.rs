@@ -1,15 +1,13 @@
-//! `settle`: apply every timer of an execution that is due now.
+//! Applies every timer of an execution that is due now. In metrics and spans, the command is called `settle`.
 //!
 //! The partition sends this command when a timer fires, and after a takeover for leases whose worker is known to be
 //! dead. It uses the same rules as the individual commands, such as `expire_execution` and `promote_delayed`.
-//!
-//! The name is unrelated to a *settled* execution, which has finished all its undos.
 
 use super::promote_delayed;
 use crate::command::finish::expire_execution::{self, ExpirePhase};
 use crate::command::leases::leasing;
 use crate::command::waits::waiting::close_waitpoints;
-use crate::command::{Decide, ExpireSuspension, ExpireSuspensionOutcome};
+use crate::command::{ExecutionRule, ExpireSuspension, ExpireSuspensionOutcome};
 use crate::decision::{Context, Rejection};
 use crate::ids::{ExecutionId, LeaseEpoch, SignalId};
 use crate::index::{DueKind, next_due};
@@ -18,16 +16,17 @@ use crate::state::OwnershipState;
 use crate::view::View;
 use std::sync::Arc;
 
-/// Arguments of `settle`.
+/// Applies the due timers of one execution.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-pub struct Settle {
+#[serde(rename = "Settle")]
+pub struct ApplyDueTimers {
     /// The id of the execution.
     pub execution_id: ExecutionId,
     /// The epoch of a lease whose worker is known to be dead. That lease expires immediately.
     pub holder_gone: Option<LeaseEpoch>,
 }
 
-/// Answer of `settle`: what was done, in order.
+/// What [`ApplyDueTimers`] did, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct SettleOutcome {
     /// A delayed execution became eligible.
@@ -44,7 +43,7 @@ pub struct SettleOutcome {
     pub waitpoints_closed: u32,
 }
 
-impl Decide for Settle {
+impl ExecutionRule for ApplyDueTimers {
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }
@@ -109,7 +108,7 @@ impl Decide for Settle {
     }
 }
 
-impl Settle {
+impl ApplyDueTimers {
     /// Expires the pending waitpoints and the suspension that are due. Returns true if any was.
     fn settle_waits(
         &self,

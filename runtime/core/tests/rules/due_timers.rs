@@ -2,12 +2,12 @@
 
 use crate::fixture::{GRANT_TTL_MS, START, TTL_MS, World, holder};
 use crate::situation::{Situation as S, Staged};
-use leasehold_core::command::{Delay, ExpirePhase, Settle, SettleOutcome};
+use leasehold_core::command::{ApplyDueTimers, Delay, ExpirePhase, SettleOutcome};
 use leasehold_core::ids::{ExecutionId, LeaseEpoch};
 use leasehold_core::state::PublicState;
 
-fn settle(id: ExecutionId) -> Settle {
-    Settle { execution_id: id, holder_gone: None }
+fn settle(id: ExecutionId) -> ApplyDueTimers {
+    ApplyDueTimers { execution_id: id, holder_gone: None }
 }
 
 fn run(world: &mut World, id: ExecutionId) -> SettleOutcome {
@@ -105,10 +105,10 @@ fn a_void_grant_is_dropped() {
 #[test]
 fn a_holder_known_to_be_gone_loses_its_lease_at_once() {
     let Staged { mut world, id, .. } = S::Leased.stage();
-    let other = Settle { execution_id: id, holder_gone: Some(LeaseEpoch(2)) };
+    let other = ApplyDueTimers { execution_id: id, holder_gone: Some(LeaseEpoch(2)) };
     assert_eq!(world.run(other).unwrap(), SettleOutcome::default());
     world.promised_until = Some(world.now.plus(TTL_MS * 2));
-    let gone = Settle { execution_id: id, holder_gone: Some(LeaseEpoch(1)) };
+    let gone = ApplyDueTimers { execution_id: id, holder_gone: Some(LeaseEpoch(1)) };
     assert!(world.run(gone).unwrap().lease_expired);
     assert_eq!(world.told(), ["expired"]);
 }

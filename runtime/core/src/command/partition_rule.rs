@@ -1,14 +1,14 @@
-//! Defines `Step`, the trait of a command that is not limited to one execution. It is unrelated to workflow steps.
+//! Defines `PartitionRule`, the trait of a command that is not limited to one execution.
 
 use super::Subject;
+use super::execution_rule::HasOutcome;
 use super::flow::{FlowView, Halt, On};
-use super::rule::Yields;
 use crate::record::RecordKey;
 
-/// A rule on any records of one partition, of any family. `Yields` only supplies its `Outcome` type.
+/// A rule on any records of one partition, of any family. `HasOutcome` only supplies its `Outcome` type.
 ///
-/// To change an execution's state, call its rule through `member_step::decide`, so that its flow is updated too.
-pub(crate) trait Step: Yields {
+/// To change an execution's state, call its rule through `member_rule::decide`, so that its flow is updated too.
+pub(crate) trait PartitionRule: HasOutcome {
     /// Returns the subject, which determines the partition.
     fn subject(&self) -> Subject;
 

@@ -9,7 +9,7 @@ use super::edges::in_edges;
 use super::view::{FlowView, Halt};
 use super::{On, parking, replay_step};
 use crate::command::CommandSource;
-use crate::command::rule::{Decide, InFlow};
+use crate::command::execution_rule::{ExecutionRule, InFlow};
 use crate::decision::{Context, Rejection};
 use crate::error::StateKind;
 use crate::flow::{EdgeGroupPolicy, GroupState, NAMES_SHOWN, SlotState, name_list, replay_first};
@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Decides a command on an execution by its own rule.
-pub(in crate::command) fn decide<C: Decide>(
+pub(in crate::command) fn decide<C: ExecutionRule>(
     command: &C,
     view: &mut FlowView<'_>,
     on: &On<'_>,
