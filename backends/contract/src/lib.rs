@@ -3,7 +3,7 @@
 //! This crate is internal to `leasehold`. Applications should use only the items that the stable crates expose.
 //!
 //! A [`Backend`] loads records, commits change sets and scans indexes. It implements none of the engine's rules, such
-//! as retries or joins. The engine's sources of time and randomness are also defined here.
+//! as retries or joins. It re-exports the sources of time and randomness, which every store needs.
 //!
 //! # Authority
 //!
@@ -12,13 +12,9 @@
 //! protects the data from a delayed write, a process that resumes after a pause, or a second node.
 
 mod audit;
-#[doc(hidden)]
-pub mod background;
 mod batch;
-mod clock;
 #[doc(hidden)]
 pub mod credentials;
-mod entropy;
 mod error;
 #[doc(hidden)]
 pub mod heartbeats;
@@ -48,13 +44,14 @@ pub use audit::AuditCursor as AuditPlace;
 pub use batch::{
     Acknowledged, Batch, Commits, Expected, Part, PartOutcome, Prerequisite, Replication, replaces_execution,
 };
-pub use clock::{Clock, ManualClock, Sleep, SystemClock};
-pub use entropy::{Entropy, SeededEntropy, SystemEntropy};
 pub use error::{StoreError, StoreResult};
 pub use inbox::{Hinter, Hints, INBOX_PAGE_BYTES, InboxEntry};
 pub use inspect::{Capacity, ClockReading, Holdings, Obstacle};
 pub use joint::{HeadLimits, HeadPages, JointReads, Wanted};
 pub use kept::{kept_bounds, kept_name, kept_record, kept_row};
+#[doc(hidden)]
+pub use leasehold_platform::background;
+pub use leasehold_platform::{Clock, Entropy, ManualClock, SeededEntropy, Sleep, SystemClock, SystemEntropy};
 pub use membership::{Member, Membership, Owner, Roster, Setting};
 #[doc(hidden)]
 pub use read_gate::ReadGate;

@@ -2,10 +2,10 @@
 //!
 //! No index of the catalogue finds an actor in all namespaces. So a node reads it whole, and keeps the lanes.
 
-use leasehold_backend::Clock;
 use leasehold_contract::{Engine, EngineResult, ListTasks, TaskEntry};
 use leasehold_core::access::lane_owner;
 use leasehold_core::ids::LaneId;
+use leasehold_platform::Clock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::Mutex;

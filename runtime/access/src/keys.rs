@@ -9,11 +9,11 @@
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
-use leasehold_backend::Clock;
 use leasehold_contract::{EngineError, EngineResult, Keystore};
 use leasehold_core::access::{ApiKey, ApiKeyId};
 use leasehold_core::error::BackendErrorKind;
 use leasehold_core::time::TimestampMs;
+use leasehold_platform::Clock;
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! Keeps the logouts that a node has read. It reads those of a key when a cookie of that key arrives.
 
 use crate::keys::{PATIENCE, READ_MAX, TRUST, undecided};
-use leasehold_backend::Clock;
 use leasehold_contract::{EngineError, EngineResult, Keystore};
 use leasehold_core::access::{ApiKeyId, EndedLogins};
 use leasehold_core::time::TimestampMs;
+use leasehold_platform::Clock;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -103,14 +103,14 @@ pub use trace::{current_trace, mark_failed, step_span};
 pub use {registry::Fleets, run::panic_message, timing::POLL_WAIT_MS};
 
 use async_trait::async_trait;
-use leasehold_backend::background::Background;
-use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::{
     Assignment, ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, RegisterWorker,
     SuspendArgs, SuspendOutcome,
 };
 use leasehold_core::error::{ContentionKind, ValidationKind};
 use leasehold_core::time::TimestampMs;
+use leasehold_platform::background::Background;
+use leasehold_platform::{Clock, Entropy};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 

@@ -1,8 +1,8 @@
 //! The identity and the surroundings of one end of a link.
 
 use crate::Network;
-use leasehold_backend::{Clock, Entropy};
 use leasehold_core::ids::NodeId;
+use leasehold_platform::{Clock, Entropy};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;

@@ -5,13 +5,14 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 use super::Finding;
 
-const FOLDERS: [&str; 6] = [
+const FOLDERS: [&str; 7] = [
     "actors/src/cluster/",
     "actors/src/supervision/",
     "actors/src/write/",
     "backends/contract/",
     "runtime/core/src/command/",
     "runtime/fleet/",
+    "runtime/platform/",
 ];
 
 /// Checks one file. It relies on rustfmt to start each statement on a new line.

@@ -9,10 +9,10 @@
 use super::subject::Name;
 use super::{Checked, Guarded};
 use crate::access::Begun;
-use leasehold_backend::Entropy;
 use leasehold_contract::{AuditView, CommandSource, EngineResult, ListAudit, Reads};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::{Rfc3339, TimestampMs};
+use leasehold_platform::Entropy;
 use serde_json::Value;
 
 /// The most by which the clocks of two nodes are taken to differ.

@@ -6,12 +6,12 @@
 use super::Checked;
 use crate::caller::{Opened, beyond_token};
 use crate::denial::Denial;
-use leasehold_backend::Entropy;
 use leasehold_contract::{EngineError, EngineResult, FenceTriple, Handle};
 use leasehold_core::error::Entity;
 use leasehold_core::handle::{BackendTag, HandlePayload};
 use leasehold_core::ids::{BudgetId, BulkId, ExecutionId, FlowId, LaneId, LeaseId, Namespace, QuotaPolicyId};
 use leasehold_operations::Scope;
+use leasehold_platform::Entropy;
 use std::fmt::Display;
 use uuid::Uuid;
 

@@ -2,11 +2,11 @@
 
 use super::Checked;
 use super::creates::taken;
-use leasehold_backend::Entropy;
 use leasehold_contract::{EngineResult, FenceTriple, Handle, SuspendArgs, SuspendOutcome, WaitpointTokenRead};
 use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::partition::Partition;
 use leasehold_core::suspension::WaitpointBinding;
+use leasehold_platform::Entropy;
 
 impl Checked {
     pub(super) async fn read_waitpoint_token(

@@ -5,7 +5,6 @@
 use async_trait::async_trait;
 use leasehold_access::{Access, AccessOptions, Denial, Guarded};
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
-use leasehold_backend::{Clock, Entropy, ManualClock, SeededEntropy};
 use leasehold_contract::*;
 use leasehold_core::access::{AuditCall, AuditId, EndedLogins};
 use leasehold_core::capability::CapabilitySet;
@@ -14,6 +13,7 @@ use leasehold_core::ids::{ExecutionId, FlowId, LaneId, Namespace, WorkerId, Work
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
 use leasehold_memory::{FaultPlan, MemoryBackend, MemoryStore};
+use leasehold_platform::{Clock, Entropy, ManualClock, SeededEntropy};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

@@ -3,7 +3,7 @@
 use super::Pipes;
 use crate::lock;
 use bytes::Bytes;
-use leasehold_backend::Sleep;
+use leasehold_platform::Sleep;
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

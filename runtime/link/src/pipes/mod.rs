@@ -5,7 +5,7 @@ mod port;
 mod world;
 
 use crate::{Network, lock};
-use leasehold_backend::Clock;
+use leasehold_platform::Clock;
 use port::Port;
 use std::fmt;
 use std::sync::{Arc, Mutex};

@@ -1,8 +1,8 @@
 //! The faults of pipes, as links see them.
 
 use crate::pair::{A, B, HELLO, Pair, assert_broken, assert_unsent, ended, endpoint, link, pattern, settle};
-use leasehold_backend::{Clock, Entropy, SeededEntropy};
 use leasehold_link::{Channel, serve};
+use leasehold_platform::{Clock, Entropy, SeededEntropy};
 use std::sync::mpsc;
 
 #[tokio::test(start_paused = true)]

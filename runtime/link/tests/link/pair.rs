@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
-use leasehold_backend::{Clock, ManualClock, SeededEntropy};
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
 use leasehold_link::{Answer, Channel, Endpoint, Failure, Handler, Link, MESSAGE_BYTES_MAX, Network, Pipes, serve};
+use leasehold_platform::{Clock, ManualClock, SeededEntropy};
 use std::convert::Infallible;
 use std::fmt::Debug;
 use std::future::{pending, ready};

@@ -1,8 +1,8 @@
 //! Real sockets on the loopback address, with and without TLS.
 
 use crate::pair::{A, B, HELLO, Seen, assert_broken, assert_unsent, endpoint, link, pattern};
-use leasehold_backend::SystemClock;
 use leasehold_link::{Channel, Link, Tcp, Tls, local_address_towards, serve};
+use leasehold_platform::SystemClock;
 use leasehold_services::Authority;
 use std::convert::Infallible;
 use std::fs;
