@@ -50,12 +50,18 @@ macro_rules! cases_of {
     ($name:ident []) => { pub mod $name; };
 }
 
+/// Declares the folder of a concern. The concern `looking` keeps its name only because that is a released OpenAPI tag.
+macro_rules! folder_of {
+    (looking $cases:tt) => { mod search $cases };
+    ($concern:ident $cases:tt) => { mod $concern $cases };
+}
+
 /// Requires the file `<topic>/<operation>.rs` of each derived operation.
 macro_rules! modules {
     ($($(#[$about:meta])* $concern:ident: $trait:ident {
         $($(#[$doc:meta])* $kind:ident $name:ident $args:tt -> $outcome:ident: $method:ident $path:literal $more:tt;)*
     })*) => {
-        $(mod $concern { $(cases_of!($name $more);)* })*
+        $(folder_of!($concern { $(cases_of!($name $more);)* });)*
     };
 }
 

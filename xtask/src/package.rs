@@ -47,7 +47,7 @@ fn unpack(workspace: &Workspace, folder: &Path) -> Outcome<String> {
     // Verifying builds each crate anew. The program builds all that it links once.
     let mut pack = workspace.cargo(&["package", "--workspace", "--no-verify", "--allow-dirty", "--target-dir"]);
     // The benches and the proofs depend on the tests by a path alone.
-    execute(pack.arg(folder).args(["--exclude", "leasehold-bench", "--exclude", "leasehold-proofs"]))?;
+    execute(pack.arg(folder).args(["--exclude", "leasehold-bench", "--exclude", "leasehold-faults"]))?;
     let mut patches = "[patch.crates-io]\n".to_owned();
     for entry in fs::read_dir(folder.join("package")).during("the packages")? {
         let entry = entry.during("the packages")?;

@@ -73,7 +73,7 @@ const SITE: Lane = (
 
 /// The provider and the judge of the twins. The tests of each SDK play their rows.
 const TWINS: Lane = (
-    "tests/twins",
+    "tests/agents",
     &[
         "ruff check --no-cache .",
         "ruff format --no-cache --check .",

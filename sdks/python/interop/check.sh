@@ -5,9 +5,9 @@ set -eu
 cd "$(dirname "$0")/.."
 pip install --quiet --disable-pip-version-check --no-deps --no-compile -r interop/requirements.txt
 mypy --strict src/leasehold/agents/*.py ../../examples/chat/chat.py
-ruff check --no-cache ../../tests/twins
-ruff format --no-cache --check ../../tests/twins
-MYPYPATH=../../tests/twins mypy --strict ../../tests/twins/*.py
+ruff check --no-cache ../../tests/agents
+ruff format --no-cache --check ../../tests/agents
+MYPYPATH=../../tests/agents mypy --strict ../../tests/agents/*.py
 PYDANTIC_AI_REQUIRE_CONFORMANCE_EXTRAS=1 pytest -q interop
 pytest -q -m interop tests/test_agents.py tests/test_openai_agents.py tests/test_twins.py tests/test_supervisor.py
 pytest -q -m interop tests/test_parallel_agents.py

@@ -1,4 +1,4 @@
-"""The Python worker of `cargo xtask faults --overload`. tests/proofs/src/faults/overload/worker.rs describes it."""
+"""The Python worker of `cargo xtask faults --overload`. tests/faults/src/faults/overload/worker.rs describes it."""
 
 import asyncio
 import os

@@ -1,4 +1,4 @@
-"""Plays each row of `tests/twins` plain, durable, and durable with a new run after each step."""
+"""Plays each row of `tests/agents` plain, durable, and durable with a new run after each step."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-// All rows of `tests/twins`, and what a row cannot show: slots, requests to the server, and an upgrade of the SDK.
+// All rows of `tests/agents`, and what a row cannot show: slots, requests to the server, and an upgrade of the SDK.
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";

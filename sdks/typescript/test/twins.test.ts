@@ -1,4 +1,4 @@
-// The rows of `tests/twins` that CI plays. interop/twins.test.ts plays all.
+// The rows of `tests/agents` that CI plays. interop/twins.test.ts plays all.
 import { expect, test } from "vitest";
 import { table } from "./twins/play.js";
 

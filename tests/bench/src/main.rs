@@ -46,7 +46,7 @@ mod throughput;
 mod verify;
 
 use clap::Parser;
-use leasehold_proofs::report;
+use leasehold_faults::report;
 use options::{Command, Options};
 use std::process::ExitCode;
 

@@ -2,7 +2,7 @@
 
 use crate::report::Report;
 use clap::{Args, Parser, Subcommand, ValueEnum};
-pub(crate) use leasehold_proofs::rig::options::BackendName;
+pub(crate) use leasehold_faults::rig::options::BackendName;
 use std::path::PathBuf;
 
 /// Measures Leasehold beside the disk or the server it runs on.

@@ -6,7 +6,7 @@ use leasehold_core::event::{Fact, LeaseFact};
 use leasehold_core::partition::Partition;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
-pub(super) use leasehold_proofs::rig::contents::executions;
+pub(super) use leasehold_faults::rig::contents::executions;
 use std::collections::HashMap;
 use uuid::Uuid;
 

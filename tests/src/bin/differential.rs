@@ -163,7 +163,7 @@ struct Totals {
 impl Totals {
     /// Returns the drawn operations that never succeeded. One that is only ever refused proves little.
     fn missing(&self) -> Vec<&'static str> {
-        let is_drawn = |name: &&str| leasehold_programs::EXEMPT.iter().all(|(exempt, _)| exempt != name);
+        let is_drawn = |name: &&str| leasehold_generators::EXEMPT.iter().all(|(exempt, _)| exempt != name);
         self.offered.iter().copied().filter(is_drawn).filter(|name| !self.granted.contains_key(name)).collect()
     }
 

@@ -3,7 +3,7 @@
 use leasehold_contract::{ApiKeyView, EngineError, EngineResult, Prepared, SuspendOutcome, TaskSteps};
 use leasehold_core::error::ValidationKind;
 use leasehold_core::handle::BackendTag;
-use leasehold_programs::{Held, Reply};
+use leasehold_generators::{Held, Reply};
 
 /// Returns the whole result as text.
 pub fn describe(result: &EngineResult<Reply>, tag: BackendTag) -> String {

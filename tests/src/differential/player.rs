@@ -10,7 +10,7 @@ use crate::harness::{self, Harness, Options, Target};
 use futures::FutureExt as _;
 use leasehold_contract::{CancelBulk, DescribeBulk, EngineResult, Maintenance, SetRetention, TrimRetention};
 use leasehold_core::handle::BackendTag;
-use leasehold_programs::{Call, Chooser, Dice, Model, Reply};
+use leasehold_generators::{Call, Chooser, Dice, Model, Reply};
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 use tokio::task::JoinHandle;

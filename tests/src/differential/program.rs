@@ -9,7 +9,7 @@ use crate::harness::Options;
 use leasehold_actors::EngineOptions;
 use leasehold_core::command::flow::Limits;
 use leasehold_core::partition::PartitionConfig;
-use leasehold_programs::{Batches, Dice, EXEMPT, Profile};
+use leasehold_generators::{Batches, Dice, EXEMPT, Profile};
 use std::time::Duration;
 
 /// The fewest and the most steps of a program.

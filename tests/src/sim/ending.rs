@@ -10,7 +10,7 @@ use leasehold_core::record::Record;
 use leasehold_core::record::flow::{FlowKey, FlowRecord};
 use leasehold_core::record::{LaneOrder, RecordKind, Timer};
 use leasehold_core::state::LaneState;
-use leasehold_programs::{Call, Model, ending};
+use leasehold_generators::{Call, Model, ending};
 
 /// A timer that is due so long after the start belongs to a schedule that has no time in any seed.
 const FAR_MS: u64 = 30 * 86_400_000;

@@ -23,7 +23,7 @@ use leasehold_core::invariant::{check_flow, check_member};
 use leasehold_core::record::Execution;
 use leasehold_core::record::flow::CancellationPolicy;
 use leasehold_core::state::TerminalOutcome;
-use leasehold_programs::arguments::UNIQUE_BYTES;
+use leasehold_generators::arguments::UNIQUE_BYTES;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

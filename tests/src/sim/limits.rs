@@ -18,7 +18,7 @@ use leasehold_core::ids::{BudgetId, LaneId, QuotaPolicyId, WorkerId, WorkerInsta
 use leasehold_core::partition::PartitionFamily;
 use leasehold_core::record::limits::{Amounts, Budget, Intent, Quota};
 use leasehold_core::state::PublicState;
-use leasehold_programs::{Dice, Reply, arguments};
+use leasehold_generators::{Dice, Reply, arguments};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use uuid::Uuid;

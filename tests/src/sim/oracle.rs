@@ -19,7 +19,7 @@ use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use leasehold_core::state::TerminalOutcome;
 use leasehold_core::time::TimestampMs;
-use leasehold_programs::{KnownWaitpoint, arguments::LASTING_KEY};
+use leasehold_generators::{KnownWaitpoint, arguments::LASTING_KEY};
 use std::collections::{BTreeMap, BTreeSet};
 use waits::WaitsOracle;
 

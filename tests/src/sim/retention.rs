@@ -9,7 +9,7 @@ use crate::harness::act::{cancellation, replay};
 use leasehold_contract::{SetFlowRetention, SetRetention, TrimRetention};
 use leasehold_core::record::{Execution, Named, Record, RecordKey, RecordKind};
 use leasehold_core::retention::{CleanupMarker, Reminded, RemovedFlow};
-use leasehold_programs::{Call, Dice, Reply};
+use leasehold_generators::{Call, Dice, Reply};
 use std::collections::BTreeSet;
 use uuid::Uuid;
 

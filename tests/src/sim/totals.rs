@@ -17,7 +17,7 @@ use leasehold_core::ids::{ExecutionId, LaneId, QuotaPolicyId};
 use leasehold_core::partition::PartitionFamily;
 use leasehold_core::record::limits::{Quota, Total};
 use leasehold_core::state::PublicState;
-use leasehold_programs::{Dice, arguments};
+use leasehold_generators::{Dice, arguments};
 use std::collections::BTreeMap;
 use tokio::task::JoinHandle;
 use uuid::Uuid;

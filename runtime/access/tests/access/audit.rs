@@ -5,7 +5,7 @@ use crate::scopes::wait_for;
 use crate::world::*;
 use leasehold_contract::*;
 use leasehold_core::time::Rfc3339;
-use leasehold_programs::{Call, ending};
+use leasehold_generators::{Call, ending};
 
 /// Returns entries as `operation | target | detail`, oldest first.
 async fn lines(world: &World, list: ListAudit) -> Vec<String> {

@@ -3,7 +3,7 @@
 use crate::world::*;
 use leasehold_access::{Access, Caller, CallerKind, Grant, LOGIN_TTL, Proxy, Scope};
 use leasehold_contract::*;
-use leasehold_programs::Call;
+use leasehold_generators::Call;
 use std::time::Duration;
 
 async fn resolved(access: &Access, bearer: &str) -> &'static str {

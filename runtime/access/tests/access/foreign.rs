@@ -8,7 +8,7 @@ use leasehold_core::ids::{BulkId, WorkerId, WorkerInstanceId};
 use leasehold_core::record::SuspensionReason;
 use leasehold_core::state::{LaneState, PublicState};
 use leasehold_core::suspension::{ResumeCondition, WaitpointBinding};
-use leasehold_programs::{Call, ending};
+use leasehold_generators::{Call, ending};
 use uuid::Uuid;
 
 #[tokio::test(start_paused = true)]

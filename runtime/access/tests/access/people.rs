@@ -7,7 +7,7 @@ use leasehold_access::{Access, Caller, Grant, GrantTerms, Guarded, Proxy, Scope}
 use leasehold_contract::*;
 use leasehold_core::access::EndedLogins;
 use leasehold_core::time::TimestampMs;
-use leasehold_programs::{Dice, suspending};
+use leasehold_generators::{Dice, suspending};
 use uuid::Uuid;
 
 pub async fn vote(voter: &Guarded, at: &str, answer: &str) -> &'static str {

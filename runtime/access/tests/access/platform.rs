@@ -6,7 +6,7 @@ use leasehold_backend::prelude::*;
 use leasehold_contract::*;
 use leasehold_core::ids::{BudgetId, ExecutionId, LeaseEpoch, LeaseFence, QuotaPolicyId};
 use leasehold_core::time::TimestampMs;
-use leasehold_programs::{Call, Reply};
+use leasehold_generators::{Call, Reply};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -84,7 +84,7 @@ impl Round {
             own(self.keyed(1, "billing", "billing")).into(),
             own(self.keyed(2, "mail", "mail")).into(),
             own(self.create(6, "billing")).into(),
-            Call::SubmitFlow(leasehold_programs::Declared(flow(flow_id(self.0 as usize), "a", members.into()))),
+            Call::SubmitFlow(leasehold_generators::Declared(flow(flow_id(self.0 as usize), "a", members.into()))),
         ];
         calls.push(args!(DeclareTasks, {"tasks": [{"kind": "ledger.add", "lane": "mail"}]}).into());
         for to in ["billing", "mail"] {

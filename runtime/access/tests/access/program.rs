@@ -5,7 +5,7 @@ use leasehold_contract::*;
 use leasehold_core::ids::{ExecutionId, LaneId, LeaseFence, Namespace, RequestId};
 use leasehold_core::record::ResumeTrigger;
 use leasehold_core::time::TimestampMs;
-use leasehold_programs::{Batches, Call, Chooser, Dice, Model, Profile, Reply};
+use leasehold_generators::{Batches, Call, Chooser, Dice, Model, Profile, Reply};
 use std::time::Duration;
 use uuid::Uuid;
 

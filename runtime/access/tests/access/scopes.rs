@@ -6,7 +6,7 @@ use leasehold_contract::*;
 use leasehold_core::record::{SuspendDetails, SuspensionReason};
 use leasehold_core::state::PublicState;
 use leasehold_core::suspension::{CompositeBody, CountKind, ResumeCondition, WaitpointBinding};
-use leasehold_programs::ending;
+use leasehold_generators::ending;
 use uuid::Uuid;
 
 /// Suspends an execution until it has `n` signals at these waitpoints.

@@ -7,7 +7,7 @@ use leasehold_access::Scope;
 use leasehold_contract::*;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::stream::StreamMode;
-use leasehold_programs::{Call, Held, State, suspending};
+use leasehold_generators::{Call, Held, State, suspending};
 use serde_json::value::RawValue;
 use std::io::Write;
 use std::sync::{Arc, Mutex};

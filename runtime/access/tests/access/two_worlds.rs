@@ -9,7 +9,7 @@ use leasehold_access::{Denial, Guarded, Subject, named};
 use leasehold_backend::prelude::*;
 use leasehold_contract::*;
 use leasehold_core::handle::BackendTag;
-use leasehold_programs::{Call, Reply};
+use leasehold_generators::{Call, Reply};
 use std::collections::BTreeSet;
 
 /// The turns of each tenant, and the steps of a turn.
@@ -105,7 +105,7 @@ fn uncalled(called: &BTreeSet<&str>) -> Vec<&'static str> {
 }
 
 fn is_drawn(name: &str) -> bool {
-    leasehold_programs::EXEMPT.iter().all(|(exempt, _)| *exempt != name)
+    leasehold_generators::EXEMPT.iter().all(|(exempt, _)| *exempt != name)
 }
 
 /// Lets the platform add work in both worlds, of which the tenant learns.

@@ -1,1 +1,1 @@
-"""The runner and the agents for the table in `tests/twins` of the repository."""
+"""The runner and the agents for the table in `tests/agents` of the repository."""

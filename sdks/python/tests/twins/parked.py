@@ -1,6 +1,6 @@
 """Records the journal that a released SDK has at a row's first approval, and plants it for the present SDK.
 
-In `sdks/python/tests`: PYTHONPATH=RELEASE/sdks/python/src:../../../tests/twins python -m twins.parked CASE_ID
+In `sdks/python/tests`: PYTHONPATH=RELEASE/sdks/python/src:../../../tests/agents python -m twins.parked CASE_ID
 """
 
 import json

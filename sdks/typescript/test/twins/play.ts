@@ -1,4 +1,4 @@
-// Plays a row of `tests/twins` plain and durable, and has the judge there compare the plays.
+// Plays a row of `tests/agents` plain and durable, and has the judge there compare the plays.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
@@ -31,7 +31,7 @@ async function call<T>(url: string, body?: object): Promise<T> {
 
 /** Starts the provider and the judge. They end with the test file. */
 export async function table() {
-  const cwd = join(root, "../../tests/twins");
+  const cwd = join(root, "../../tests/agents");
   const child = spawn("python3", ["-B", "serve.py"], { cwd, stdio: ["pipe", "pipe", "inherit"] });
   const closed = once(child, "close");
   afterAll(async () => void (child.stdin.end(), await closed));

@@ -4,7 +4,7 @@ import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
 import type * as leasehold from "leasehold";
 import type { AgentOptions, durable } from "leasehold/ai";
 
-/** The fields that a runner reads. `tests/twins/README.md` of the repository describes them. */
+/** The fields that a runner reads. `tests/agents/README.md` of the repository describes them. */
 export interface Case {
   id: string;
   api: "chat" | "responses";

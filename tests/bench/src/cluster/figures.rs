@@ -3,7 +3,7 @@
 use crate::machine;
 use crate::report::Report;
 use crate::summary::{median, percentile};
-use leasehold_proofs::rig::options::Setup;
+use leasehold_faults::rig::options::Setup;
 use serde_json::{Value, json};
 
 /// The bounds of a figure, as pairs such as `("at_most", 1.0)` and `("aim", 0.15)`.

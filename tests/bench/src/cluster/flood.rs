@@ -15,9 +15,9 @@ use leasehold_client::{Client, HttpEngine, Request};
 use leasehold_contract::{Executions, Leases, Maintenance, Work};
 use leasehold_core::handle::{BackendTag, Handle};
 use leasehold_core::partition::PartitionConfig;
-use leasehold_proofs::rig::nodes::{self, Seat};
-use leasehold_proofs::rig::time;
-use leasehold_proofs::rig::work::{self, Kind};
+use leasehold_faults::rig::nodes::{self, Seat};
+use leasehold_faults::rig::time;
+use leasehold_faults::rig::work::{self, Kind};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -39,7 +39,7 @@ pub(super) async fn run(args: &Flood) -> BenchResult<()> {
     let engine = HttpEngine::new(client.clone());
     let mut handles = Vec::new();
     for partition in 0..TASKS {
-        let id = leasehold_proofs::rig::load::id_in(partition, config, &SystemEntropy::default());
+        let id = leasehold_faults::rig::load::id_in(partition, config, &SystemEntropy::default());
         engine.create_execution(work::create(Kind::Plain, 0, id)).await?;
         let task = engine.poll_tasks(work::poll(work::LANE, PAUSE * 20)?).await?.pop().ok_or("no task was offered")?;
         handles

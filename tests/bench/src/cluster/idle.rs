@@ -6,9 +6,9 @@
 use super::figures::{self, figure};
 use super::options::Idle;
 use crate::BenchResult;
-use leasehold_proofs::rig::nodes::{self, BRISK, Nodes};
-use leasehold_proofs::rig::site::Site;
-use leasehold_proofs::rig::time;
+use leasehold_faults::rig::nodes::{self, BRISK, Nodes};
+use leasehold_faults::rig::site::Site;
+use leasehold_faults::rig::time;
 use leasehold_services::{Postgres, Redis};
 use serde_json::json;
 use std::collections::BTreeMap;

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 /// Runs one mode.
 pub(super) async fn run(command: &Command) -> BenchResult<()> {
-    leasehold_proofs::rig::raise_handle_limit()?;
+    leasehold_faults::rig::raise_handle_limit()?;
     match command {
         Command::Flood(args) => flood::run(args).await,
         Command::Moves(args) => restarts::moves(args).await,

@@ -2,7 +2,7 @@
 
 use crate::options::Common;
 use clap::{Args, Subcommand, value_parser};
-use leasehold_proofs::rig::options::{Server, Setup};
+use leasehold_faults::rig::options::{Server, Setup};
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::path::PathBuf;
 

@@ -8,10 +8,10 @@ use super::figures::{self, Bounds, figure, spread};
 use super::options::{Moves, Rolling};
 use crate::BenchResult;
 use crate::report::Report;
-use leasehold_proofs::rig::load::{Calls, Load};
-use leasehold_proofs::rig::nodes::{self, BRISK, Nodes, READY_FOR};
-use leasehold_proofs::rig::site::Site;
-use leasehold_proofs::rig::time;
+use leasehold_faults::rig::load::{Calls, Load};
+use leasehold_faults::rig::nodes::{self, BRISK, Nodes, READY_FOR};
+use leasehold_faults::rig::site::Site;
+use leasehold_faults::rig::time;
 
 pub(super) async fn moves(args: &Moves) -> BenchResult<()> {
     let (shape, mut report) = (&args.bench.shape, figures::report("moves", &args.bench));

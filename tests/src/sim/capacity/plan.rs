@@ -1,7 +1,7 @@
 //! Draws the store, the load and the outage of a seed.
 
+use leasehold_generators::Dice;
 use leasehold_memory::{Costs, READERS};
-use leasehold_programs::Dice;
 use std::time::Duration;
 
 /// The cases. Seeds take them in turn.

@@ -14,8 +14,8 @@ use leasehold_contract::{CreateExecution, CreateQuotaPolicy, EngineResult, Execu
 use leasehold_core::event::{Fact, LeaseFact};
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace, QuotaPolicyId};
 use leasehold_core::state::PublicState;
+use leasehold_generators::Dice;
 use leasehold_memory::{Costs, Traffic};
-use leasehold_programs::Dice;
 use serde_json::json;
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,7 +5,7 @@ use super::{COMMAND_DEADLINE, Cluster, Invariant, lock};
 use leasehold_actors::EngineHandle;
 use leasehold_backend::Clock;
 use leasehold_contract::{CancelWait, EngineResult};
-use leasehold_programs::{Call, Reply};
+use leasehold_generators::{Call, Reply};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;

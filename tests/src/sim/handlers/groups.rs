@@ -5,7 +5,7 @@ use super::{CALM, Call, call};
 use crate::sim::kept;
 use crate::sim::world::PARTITIONS;
 use leasehold_core::ids::{ExecutionId, LeaseEpoch};
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 use leasehold_sdk::{Child, Client, Data, HandlerError, Payload, Steps, TaskInfo, WorkerBuilder};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use leasehold_contract::{CreateQuotaPolicy, Quotas};
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::record::RecordKind;
 use leasehold_core::record::limits::LimitId;
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 use leasehold_sdk::{Client, Data, HandlerError, Payload, TaskInfo, WorkerBuilder};
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -19,7 +19,7 @@ use futures::future::BoxFuture;
 use leasehold_actors::EngineHandle;
 use leasehold_contract::{EngineError, EngineResult, Retention, SetRetention};
 use leasehold_core::record::Execution;
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 use leasehold_sdk::{Worker, WorkerBuilder, WorkerRuntime};
 use ledger::Ledger;
 use std::collections::VecDeque;

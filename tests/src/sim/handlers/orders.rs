@@ -11,7 +11,7 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::policy::Backoff;
 use leasehold_core::record::{Record, RecordKey, RecordKind};
 use leasehold_core::steps::{EntryKind, StoredStep};
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 use leasehold_sdk::steps::StepFailed;
 use leasehold_sdk::{Child, Client, Data, Failure, HandlerError, Payload, Step, Steps, TaskInfo, WorkerBuilder};
 use serde::{Deserialize, Serialize};

@@ -11,7 +11,7 @@ use super::{Outcome, run_acts};
 use actor::{ADD, COUNTED, Counter, KEYS, PANIC, SINGLETON, STOP, UNWATCHED, Work};
 use history::{Answer, Event, History};
 use leasehold_actors::partition::PartitionMsg;
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 use leasehold_sdk::Client;
 use leasehold_sdk::live::{LiveActor, LiveError};
 use nodes::{LEASE, Nodes, pass};

@@ -12,7 +12,7 @@ use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::record::SignalKey;
 use leasehold_core::time::TimestampMs;
-use leasehold_programs::{Call, Held, KnownWaitpoint, Reply};
+use leasehold_generators::{Call, Held, KnownWaitpoint, Reply};
 use std::collections::BTreeMap;
 
 /// The key of a suspend is still remembered when a repeat within this time arrives, however long that is under way.

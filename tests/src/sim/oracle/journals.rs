@@ -5,7 +5,7 @@ use leasehold_backend::Backend;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::Execution;
 use leasehold_core::steps::{EntryKind, StoredStep};
-use leasehold_programs::{Call, Reply};
+use leasehold_generators::{Call, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

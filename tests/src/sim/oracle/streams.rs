@@ -7,7 +7,7 @@ use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{AttemptId, AttemptIndex, ExecutionId};
 use leasehold_core::record::{Record, RecordKey, RecordKind};
 use leasehold_core::stream::{StreamHead, StreamId};
-use leasehold_programs::{Call, Reply};
+use leasehold_generators::{Call, Reply};
 use std::collections::BTreeMap;
 
 type Known = (FrameId, StreamMode, String);

@@ -12,7 +12,7 @@ use leasehold_core::record::{
 };
 use leasehold_core::suspension::SignalEffect;
 use leasehold_core::time::TimestampMs;
-use leasehold_programs::KnownWaitpoint;
+use leasehold_generators::KnownWaitpoint;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

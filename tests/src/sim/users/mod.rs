@@ -13,7 +13,7 @@ use super::world::{PARTITIONS, World, settle};
 use super::{Outcome, kept};
 use crate::checker;
 use account::Account;
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 use operator::Operator;
 use std::sync::Arc;
 use tokio::task::JoinHandle;

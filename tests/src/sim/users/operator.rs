@@ -15,7 +15,7 @@ use leasehold_core::ids::{BudgetId, ExecutionId, FlowId, LaneId, Namespace, Quot
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::record::limits::Amounts;
 use leasehold_core::time::TimestampMs;
-use leasehold_programs::{Dice, arguments};
+use leasehold_generators::{Dice, arguments};
 use serde_json::json;
 use std::sync::Arc;
 use uuid::Uuid;

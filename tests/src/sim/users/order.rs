@@ -10,7 +10,7 @@ use crate::harness::act::completion;
 use crate::sim::world::{PARTITIONS, World};
 use leasehold_contract::{CreateExecution, CreateQuotaPolicy, Executions, Leases, Quotas, Work};
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 use serde_json::json;
 use std::collections::BTreeMap;
 use uuid::Uuid;

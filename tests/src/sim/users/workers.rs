@@ -10,7 +10,7 @@ use leasehold_backend::Clock;
 use leasehold_contract::{Budgets, ClaimedExecution, Leases, PollTasks, ReportUsage, Task, UsageOutcome, Work};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, WorkerId, WorkerInstanceId};
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use leasehold_core::ids::LaneId;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::record::{Lane, RecordKey};
 use leasehold_core::state::{LaneState, PublicState};
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 
 fn set_lane(w: &mut World, lane: &'static str, state: LaneState) {
     let lane = Lane { lane_id: LaneId::new(lane), state, registered_at: START };

@@ -2,7 +2,7 @@
 
 use super::*;
 use ScheduleChange::{Pause, Resume};
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 use std::collections::BTreeSet;
 
 const HOUR_MS: i64 = 3_600_000;

@@ -7,7 +7,7 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::Record;
 use leasehold_core::state::OwnershipState;
 use leasehold_core::steps::{EntryKind, StepEntry};
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 use serde_json::json;
 use std::collections::BTreeSet;
 

@@ -2,7 +2,7 @@
 
 use crate::fixture::World;
 use leasehold_core::suspension::{ResumeCondition, WaitpointBinding};
-use leasehold_programs::{Dice, suspending};
+use leasehold_generators::{Dice, suspending};
 
 /// Buffering then suspending and suspending then signalling agree on whether
 /// the condition holds, on the closer and on the satisfiers.

@@ -15,7 +15,7 @@ use leasehold_core::inbox;
 use leasehold_core::record::{Execution, Holder, Record, WaitRecord, WaitpointState};
 use leasehold_core::schedule::{Address, Definition, RunPolicy, Target, Timing};
 use leasehold_core::state::AttemptState;
-use leasehold_programs::{Call, Chooser, Dice, Held, KnownWaitpoint, Model, State, ending};
+use leasehold_generators::{Call, Chooser, Dice, Held, KnownWaitpoint, Model, State, ending};
 
 /// Returns the command of a call, if the call is a write on one execution or one schedule.
 pub fn command(call: Call, draw: &Chooser<'_>) -> Option<Command> {

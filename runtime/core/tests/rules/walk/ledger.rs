@@ -9,7 +9,7 @@ use leasehold_core::event::{Fact, LeaseFact};
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LeaseEpoch, LeaseFence, LeaseId, WorkerId, WorkerInstanceId};
 use leasehold_core::record::{AttemptKey, Execution, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
-use leasehold_programs::arguments::{WORKERS, worker};
+use leasehold_generators::arguments::{WORKERS, worker};
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// The facts published about one lease.

@@ -19,7 +19,7 @@ use leasehold_core::tail::Tail;
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use leasehold_core::token::{SecretHex, WaitpointToken};
 use leasehold_core::{ids, inbox, search, state, steps, wire};
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 use serde_json::json;
 
 use crate::fixture::World;

@@ -9,7 +9,7 @@ use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::{CreateExecution, CreateOutcome, EngineError, FollowExecution, FollowItem, Streams, Work};
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
 use leasehold_core::state::PublicState;
-use leasehold_programs::Reply;
+use leasehold_generators::Reply;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

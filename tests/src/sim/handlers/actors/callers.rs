@@ -10,7 +10,7 @@ use leasehold_contract::{
     ReplayKeepingSteps, ResumeMailbox, Retention, SendToActor, Streams, TrimRetention, WatchActor,
 };
 use leasehold_core::state::PublicState;
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 use leasehold_sdk::DurableActor;
 use std::sync::Arc;
 

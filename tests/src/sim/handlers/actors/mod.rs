@@ -13,8 +13,8 @@ use crate::sim::Outcome;
 use crate::sim::world::{PARTITIONS, World};
 use history::History;
 use leasehold_contract::{Retention, SetRetention};
+use leasehold_generators::Dice;
 use leasehold_memory::MemoryStore;
-use leasehold_programs::Dice;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The cases that a long run must meet, or its judges had nothing to judge.

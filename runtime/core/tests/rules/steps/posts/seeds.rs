@@ -8,7 +8,7 @@ use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::{Record, Seed};
 use leasehold_core::state::PublicState;
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -15,7 +15,7 @@ use leasehold_contract::{CreateExecution, CreateQuotaPolicy, Executions, Quotas,
 use leasehold_core::event::{Fact, LeaseFact};
 use leasehold_core::ids::{LaneId, QuotaPolicyId};
 use leasehold_core::state::PublicState;
-use leasehold_programs::{Dice, arguments};
+use leasehold_generators::{Dice, arguments};
 use leasehold_services::{Flavour, Program};
 use leasehold_tests::checker;
 use rustix::process::Signal;

@@ -14,7 +14,7 @@ use leasehold_client::HttpEngine;
 use leasehold_contract::{Budgets, EngineError, EngineResult, GetBudgetStatus, Reads};
 use leasehold_core::ids::{BudgetId, ExecutionId};
 use leasehold_core::state::BlockingReason;
-use leasehold_programs::Call;
+use leasehold_generators::Call;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Sends the same seeded calls over HTTP to a cluster and to a lone older node in memory, and compares the answers.
 //!
-//! The calls are those that [`leasehold_programs`] draws, without the ones whose answer depends on a real clock or on a
+//! The calls are those that [`leasehold_generators`] draws, without the ones whose answer depends on a real clock or on a
 //! race. Policies are removed, leases last an hour, and all dates lie a day ahead. Generated ids are compared by
 //! their order of appearance. Times are not compared, and waitpoint tokens never appear in the text.
 //! After each call, both sides wait for its delayed effects on budgets ([`Waiters`]).
@@ -19,7 +19,7 @@ use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::SecretHex;
-use leasehold_programs::{Batches, Call, Chooser, Dice, Model, Profile, Reply, State};
+use leasehold_generators::{Batches, Call, Chooser, Dice, Model, Profile, Reply, State};
 use leasehold_tests::differential::answer::describe;
 use leasehold_tests::differential::transcript::{Transcript, compare};
 use std::collections::{BTreeMap, VecDeque};

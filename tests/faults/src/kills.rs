@@ -14,7 +14,7 @@ use crate::rig::site::Store;
 use crate::rig::time::{self, Patience};
 use leasehold_backend::{Entropy, SystemEntropy};
 use leasehold_core::partition::PartitionConfig;
-use leasehold_programs::Dice;
+use leasehold_generators::Dice;
 use rustix::process::Signal;
 use std::ops::Range;
 use std::time::Duration;
