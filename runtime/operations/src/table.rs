@@ -1,12 +1,23 @@
 //! The rows of the derived operations.
 //!
 //! One call of a macro must get all rows. So each file adds its own to those before it, and calls the next file.
+//! Where several topics share one trait, the file of the last topic declares the trait around all their rows.
 
+mod access;
+mod actors;
+mod budgets;
+mod bulk;
 mod controls;
-mod limits;
+mod events;
+mod quotas;
+mod retention;
+mod schedules;
 mod search;
+mod stats;
+mod steps;
 mod streams;
 mod upkeep;
+mod workers;
 
 /// Passes the rows of derived operations to the macro `$then`, grouped by concern and trait.
 ///
