@@ -185,6 +185,11 @@ impl PartitionClock {
     ///
     /// Only a difference that the round trip cannot explain counts.
     pub fn measured(&self, sent: Duration, store: TimestampMs) {
+        // A database server knows nothing of the time that a test has skipped. Following it would undo each skip.
+        if self.clock.skips() {
+            return;
+        }
+
         let mut course = self.course();
         course.advance(ms(self.clock.monotonic()));
         let latest = store.0 + (course.monotonic_ms - ms(sent)).max(0);
@@ -265,6 +270,36 @@ mod tests {
         fn sleep_until(&self, until: Duration) -> leasehold_backend::Sleep {
             self.0.sleep_until(until)
         }
+    }
+
+    struct Skipping(ManualClock);
+
+    impl Clock for Skipping {
+        fn now(&self) -> TimestampMs {
+            self.0.now()
+        }
+
+        fn monotonic(&self) -> Duration {
+            self.0.monotonic()
+        }
+
+        fn sleep_until(&self, until: Duration) -> leasehold_backend::Sleep {
+            self.0.sleep_until(until)
+        }
+
+        fn skips(&self) -> bool {
+            true
+        }
+    }
+
+    #[test]
+    fn a_heartbeat_does_not_undo_the_time_that_a_test_has_skipped() {
+        let clock = Arc::new(Skipping(ManualClock::new(TimestampMs(1_000_000))));
+        let time = PartitionClock::new(clock.clone());
+        time.not_before(TimestampMs(0));
+        clock.0.advance(86_400_000);
+        time.measured(clock.monotonic(), TimestampMs(1_000_005));
+        assert_eq!(time.now(), TimestampMs(87_400_000));
     }
 
     fn clocks() -> (Arc<ManualClock>, PartitionClock) {
