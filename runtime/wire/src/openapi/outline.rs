@@ -42,6 +42,12 @@ impl Endpoint {
         self.other().map_or_else(|| scopes_of_route(self.method, self.path), |(scope, _)| Vec::from_iter(scope))
     }
 
+    /// Returns true if a caller may send the request again after an unknown outcome, whichever row it selects.
+    fn is_repeatable(&self) -> bool {
+        let mut rows = leasehold_operations::all().filter(|row| (row.method, row.path) == (self.method, self.path));
+        self.row().is_some() && rows.all(|row| row.repeatable)
+    }
+
     /// Returns the sentences that name the scopes.
     fn needs(&self) -> Option<String> {
         let scopes = self.scopes();
@@ -71,7 +77,7 @@ impl Endpoint {
     }
 }
 
-/// Adds the summary, the description, the scopes and the tags.
+/// Adds the summary, the description, the scopes, the tags, and whether a request other than `GET` is safe to retry.
 ///
 /// Generators take the first tag for the module, so the concern stays ahead of a topic and of `everyday`.
 pub(super) fn describe(endpoint: &Endpoint, operation: &mut Value) {
@@ -83,6 +89,9 @@ pub(super) fn describe(endpoint: &Endpoint, operation: &mut Value) {
         let details = endpoint.row().map(|row| row.details.replace('\n', "")).unwrap_or_default();
         operation["description"] = format!("{details} {needs}").trim().into();
         operation["x-scopes"] = endpoint.scopes().into_iter().map(Scope::name).collect();
+    }
+    if endpoint.method != "GET" && endpoint.is_repeatable() {
+        operation["x-repeatable"] = true.into();
     }
     if OF_READ_TOKEN.contains(&endpoint.name) {
         operation["security"] = json!([{"token": []}, {"read_token": []}, {}]);
