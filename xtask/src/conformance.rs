@@ -43,7 +43,7 @@ pub struct Case {
 }
 
 /// Runs the cases and prints the report, as a table or with `--json` as a line per operation
-/// and target; with `--write` the page of the documentation is written anew.
+/// and target; with `--write` it also writes the [`page`] of operations.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let (mut json, mut write) = (false, false);
     for flag in args {

@@ -57,7 +57,7 @@ usage: cargo xtask <command>
   browser [--programs FOLDER] [readme | FILE]
                              the dashboard and `leasehold/browser` in Chromium; saves a picture of each page
   conformance [--json]       the conformance cases, by operation and target
-  operations                 writes docs/operations.md
+  operations                 writes target/operations.md
   docs [--no-references] [--check]
                              builds the manual and the SDKs' references as a site in target/site;
                              --check tries its search, tabs and layout in Chromium

@@ -1,9 +1,9 @@
 // Prints src/api/operations.ts: the route of each operation that takes and returns JSON.
 import { readFileSync } from "node:fs";
 
-const read = (name) => readFileSync(new URL(`../../../docs/${name}`, import.meta.url), "utf8");
-const rows = read("operations.md").split("\n");
-const { paths, components } = JSON.parse(read("openapi.json"));
+const document = readFileSync(new URL("../../../docs/openapi.json", import.meta.url), "utf8");
+if (!document.includes('"x-repeatable"')) throw new Error("docs/openapi.json marks no route as x-repeatable");
+const { paths, components } = JSON.parse(document);
 
 /** Returns the members of an object, or of the items of a list. */
 function membersOf({ $ref, properties, allOf = [], oneOf = [], items } = {}) {
@@ -20,12 +20,12 @@ function namespaceHolder(query, requestBody) {
 const lines = [];
 const holders = [];
 for (const [path, methods] of Object.entries(paths)) {
-  for (const [lower, { operationId, parameters = [], requestBody, responses }] of Object.entries(methods)) {
+  for (const [lower, operation] of Object.entries(methods)) {
+    const { operationId, parameters = [], requestBody, responses } = operation;
     const answers = Object.entries(responses).filter(([status]) => status < 300);
     if (answers.some(([, { content }]) => content && !content["application/json"])) continue;
     const method = lower.toUpperCase();
-    const forms = rows.filter((row) => row.includes(`\`${method} ${path}\``));
-    const repeatable = method === "GET" || (forms.length > 0 && forms.every((row) => /[|,] repeatable\b/.test(row)));
+    const repeatable = method === "GET" || operation["x-repeatable"] === true;
     const query = parameters.filter((parameter) => parameter.in === "query").map(({ name }) => name);
     const route = [method, path, repeatable, ...(requestBody ? [query] : [])];
     lines.push(`  ${operationId}: ${JSON.stringify(route).replaceAll(",", ", ")},`);
@@ -33,7 +33,7 @@ for (const [path, methods] of Object.entries(paths)) {
     if (holder !== undefined) holders.push(`  ${operationId}: "${holder}",`);
   }
 }
-console.log(`// Written by \`npm run generate\` from docs/openapi.json and docs/operations.md.
+console.log(`// Written by \`npm run generate\` from docs/openapi.json.
 
 /** The method, the path, and whether a repeat is safe. A route with a body also lists the names of its query. */
 export type Route = readonly [method: string, path: string, repeatable: boolean, query?: readonly string[]];

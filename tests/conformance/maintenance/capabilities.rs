@@ -5,12 +5,6 @@ use crate::case::Case;
 pub async fn every_operation_of_the_table_is_supported(case: &mut Case) {
     let table = leasehold_operations::all().map(|row| (row.name, true)).collect();
     assert_eq!(case.engine.capabilities().supports, table);
-    // The manual's table lists an operation together with the codes that its cases reach.
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operations.md")).unwrap();
-    let cells = manual.lines().filter_map(|line| line.strip_prefix("| `")?.split("` |").next());
-    let mut listed: Vec<_> = cells.flat_map(|names| names.split("`, `")).collect();
-    listed.sort_unstable();
-    assert!(case.engine.capabilities().supports.into_keys().eq(listed), "run `cargo xtask operations`");
 }
 
 pub async fn the_version_is_that_of_the_build(case: &mut Case) {

@@ -1,4 +1,4 @@
-//! `cargo xtask operations`: writes `docs/operations.md` from the table of operations.
+//! `cargo xtask operations`: writes the table of operations as a page, `target/operations.md`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,7 +10,7 @@ use super::codes;
 use crate::failure::{During, Failure, Outcome};
 use crate::workspace::Workspace;
 
-const PAGE: &str = "docs/operations.md";
+const PAGE: &str = "operations.md";
 
 const HEAD: &str = "\
 # Operations
@@ -27,7 +27,7 @@ Rust. OpenAPI names the route after the second.
 The error codes are those that the operation's conformance cases reach. An overloaded engine or a failing store adds
 others.
 
-A [key](access.md) needs the scope of the operation. With `or`, the arguments decide which one; `any` is every key.
+An API key needs the scope of the operation. With `or`, the arguments decide which one; `any` is every key.
 
 | attribute | meaning |
 | --- | --- |
@@ -56,12 +56,16 @@ const TIERS: [(Tier, &str); 3] = [
 const COLUMNS: &str = "\n| operation | purpose | route | CLI | scope | attributes | error codes |\n\
     | --- | --- | --- | --- | --- | --- | --- |\n";
 
-/// Writes the page.
+/// Writes the page and prints its path.
 pub fn write(workspace: &Workspace, args: &[String]) -> Outcome {
     if !args.is_empty() {
         return Err(Failure::usage("operations"));
     }
-    fs::write(workspace.root().join(PAGE), render(workspace.root())?).during(PAGE)
+    let path = workspace.target().join(PAGE);
+    fs::create_dir_all(workspace.target()).during(workspace.target().display())?;
+    fs::write(&path, render(workspace.root())?).during(path.display())?;
+    println!("{}", path.display());
+    Ok(())
 }
 
 fn render(root: &Path) -> Outcome<String> {
@@ -122,9 +126,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_agrees_with_the_table() {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let page = fs::read_to_string(root.join(PAGE)).unwrap();
-        assert!(page == render(&root).unwrap(), "{PAGE} is outdated: run `cargo xtask operations`");
+    fn the_page_lists_every_operation_once() {
+        let page = render(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
+        let cells = page.lines().filter_map(|line| line.strip_prefix("| `")?.split("` |").next());
+        let mut listed: Vec<_> = cells.flat_map(|names| names.split("`, `")).collect();
+        let mut names: Vec<_> = all().map(|row| row.name).collect();
+        listed.sort_unstable();
+        names.sort_unstable();
+        assert_eq!(listed, names);
     }
 }

@@ -1,4 +1,4 @@
-// Written by `npm run generate` from docs/openapi.json and docs/operations.md.
+// Written by `npm run generate` from docs/openapi.json.
 
 /** The method, the path, and whether a repeat is safe. A route with a body also lists the names of its query. */
 export type Route = readonly [method: string, path: string, repeatable: boolean, query?: readonly string[]];
