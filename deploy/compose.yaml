@@ -1,4 +1,5 @@
-# Three nodes on one PostgreSQL server. docs/cluster.md explains the image.
+# Three nodes on one PostgreSQL server. Tag the image from docs/install.md as `leasehold`.
+# This file is validated with `docker-compose config`, but has not been run in Docker.
 #
 #   export TOKEN=$(openssl rand -hex 16) PASSWORD=$(openssl rand -hex 16)
 #   docker compose up --wait

@@ -1,5 +1,8 @@
 # Three nodes on an existing PostgreSQL server, and two Python workers. Replace both images with your own.
-# This file is validated against the Kubernetes schemas, but has not been run on a cluster. See docs/cluster.md.
+# For a TypeScript worker, replace the Python worker's command and probe.
+# This file is validated against the schemas of Kubernetes 1.30 and 1.37, but has not been run on a cluster.
+# A new node becomes ready only after another node has connected to it. So if the cluster port is blocked,
+# a rolling update stops at the first new node. See docs/cluster.md.
 #
 #   kubectl create secret generic leasehold --from-literal=url=postgres://… --from-literal=token=…
 #   kubectl apply -f kubernetes.yaml

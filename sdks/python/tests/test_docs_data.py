@@ -19,7 +19,7 @@ from leasehold.testing import find_binary
 ON_ANY_PAGE = "(python|ts|typescript)( no_run)?|rust(,no_run)?|sh|console|toml|jsonc?|sql|yaml|text"
 ON_ONE_PAGE = {
     "docs/tutorial.md": r"(python|ts) \w+\.\w+|(sh|console) (python|typescript)",
-    "docs/proxies.md": "nginx|haproxy",
+    "docs/cluster.md": "nginx|haproxy",
     "docs/extending.md": "rust,ignore",  # excerpts of the engine's source
     "docs/traces.md": "rust,ignore",  # needs the OpenTelemetry crates, which the workspace does not build
 }
