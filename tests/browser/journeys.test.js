@@ -108,7 +108,7 @@ test("500 executions are cancelled by a filter, and no other", async (t) => {
   await page.getByRole("combobox").first().fill("lane:media");
   await page.keyboard.press("Enter");
   await page.waitForURL(/lane=media/);
-  await page.press(/^Cancel/);
+  await page.press(/^Cancel all/);
   await page.sees("Cancel 500 executions?");
   await page.press("Cancel 500", page.getByRole("dialog"));
   await page.waitForURL(/bulk/);
@@ -168,5 +168,23 @@ test("a choice of rows and a folded payload outlast an update, and the copy is w
   await page.press(/^Copy$/);
   await until("it is copied", () => page.evaluate(() => window.navigator.clipboard.readText()));
   assert.deepEqual(JSON.parse(await page.evaluate(() => window.navigator.clipboard.readText())), payload);
+  assert.deepEqual(page.faults, []);
+});
+
+test("a list shows the payload and the end of the id, and a click on the id copies all of it", async (t) => {
+  const shop = await server(t);
+  await shop.client.submit("order.pack", { order: "A-20417" });
+  const [{ id }] = (await shop.client.call("search_executions", {})).items;
+  const page = await visit(t, shop.url, ROOT_KEY, { permissions: ["clipboard-read", "clipboard-write"] });
+  await page.press("Executions", page.getByRole("navigation").first());
+  await page.press("Waiting 1");
+  await page.waitForURL(/state=waiting/);
+  await page.sees('{"order":"A-20417"}');
+
+  const shown = page.getByTitle(id);
+  assert.ok((await shown.boundingBox()).width < 80);
+  await shown.click();
+  await page.keyboard.press("ControlOrMeta+C");
+  assert.equal(await page.evaluate(() => window.navigator.clipboard.readText()), id);
   assert.deepEqual(page.faults, []);
 });

@@ -17,6 +17,9 @@ use std::sync::Arc;
 /// The time for which viewers share a read that walks the partitions.
 pub(crate) const SHARED_MS: u64 = 10_000;
 
+/// Slightly less than the two seconds between polls, so that a single viewer gets new data from each poll.
+const POLL_SHARED_MS: u64 = 1900;
+
 /// The zone in which a page shows times, and the other one, which stands in tooltips.
 #[derive(Clone, Debug)]
 pub(crate) struct Zones {
@@ -48,7 +51,10 @@ pub(crate) struct Cx {
     pub zones: Zones,
     /// The address of the API, for snippets.
     pub server: String,
+    /// Every `POST` clears this cache.
     pub cache: Arc<Cache>,
+    /// The entries of this cache only expire.
+    pub lasting_cache: Arc<Cache>,
 }
 
 impl Cx {
@@ -80,9 +86,41 @@ impl Cx {
         for_ms: u64,
         read: impl Future<Output = EngineResult<T>> + Send,
     ) -> EngineResult<Arc<T>> {
+        self.cached_in(&self.cache, key, for_ms, read).await
+    }
+
+    /// Like [`Self::cached`], but a `POST` does not clear the value.
+    pub async fn cached_across_changes<T: Any + Send + Sync>(
+        &self,
+        key: &str,
+        for_ms: u64,
+        read: impl Future<Output = EngineResult<T>> + Send,
+    ) -> EngineResult<Arc<T>> {
+        self.cached_in(&self.lasting_cache, key, for_ms, read).await
+    }
+
+    /// Shares a read between the browsers that poll the same URL. A person who opens the page gets a new read.
+    pub async fn shared_between_polls<T: Any + Send + Sync>(
+        &self,
+        read: impl Future<Output = EngineResult<T>> + Send,
+    ) -> EngineResult<Arc<T>> {
+        if self.is_poll() {
+            self.cached(&self.here.to_string(), POLL_SHARED_MS, read).await
+        } else {
+            read.await.map(Arc::new)
+        }
+    }
+
+    async fn cached_in<T: Any + Send + Sync>(
+        &self,
+        cache: &Cache,
+        key: &str,
+        for_ms: u64,
+        read: impl Future<Output = EngineResult<T>> + Send,
+    ) -> EngineResult<Arc<T>> {
         let read = Box::pin(async move { read.await.map(|value| Arc::new(value) as Kept) });
         let key = (self.caller.rights(), self.namespace.clone(), TypeId::of::<T>(), key.to_owned());
-        let kept = self.cache.get(key, self.now, for_ms, read).await?;
+        let kept = cache.get(key, self.now, for_ms, read).await?;
         Ok(kept.downcast().expect("the key names the type"))
     }
 

@@ -7,7 +7,7 @@ use crate::parts::mark::{Tone, icon, mark};
 use crate::parts::number::{grouped, plural};
 use crate::parts::refusal::sentence;
 use crate::reply::{Page, Section};
-use crate::{assets, switch};
+use crate::{assets, switch, usage};
 use axum::http::StatusCode;
 use axum::response::{Html, IntoResponse, Response};
 use leasehold_access::{CallerKind, Scope};
@@ -21,22 +21,31 @@ pub(crate) struct Visit {
     pub theme: Option<String>,
 }
 
-/// Each section with its name and its path, which also names its icon. Some open a group.
-const SECTIONS: [(Section, &str, &str, Option<&str>); 14] = [
-    (Section::Overview, "Overview", "", None),
-    (Section::Executions, "Executions", "/executions", None),
-    (Section::Tasks, "Tasks", "/tasks", None),
-    (Section::Flows, "Flows", "/flows", None),
-    (Section::Actors, "Actors", "/actors", None),
-    (Section::Schedules, "Schedules", "/schedules", None),
-    (Section::Approvals, "Approvals", "/approvals", None),
-    (Section::Errors, "Errors", "/errors", None),
-    (Section::Lanes, "Lanes", "/lanes", Some("Capacity")),
-    (Section::Workers, "Workers", "/workers", None),
-    (Section::Limits, "Limits", "/limits", None),
-    (Section::Bulk, "Bulk jobs", "/bulk", Some("Operate")),
-    (Section::System, "System", "/system", None),
-    (Section::Access, "Access", "/access", None),
+/// An entry of the side bar.
+struct Entry {
+    section: Section,
+    name: &'static str,
+    /// The path of the section's list. It is also the name of the icon.
+    path: &'static str,
+    /// The heading above the entry, or nothing for the first group.
+    group: &'static str,
+}
+
+const SECTIONS: [Entry; 14] = [
+    Entry { section: Section::Overview, name: "Overview", path: "", group: "" },
+    Entry { section: Section::Executions, name: "Executions", path: "/executions", group: "" },
+    Entry { section: Section::Tasks, name: "Tasks", path: "/tasks", group: "" },
+    Entry { section: Section::Flows, name: "Flows", path: "/flows", group: "" },
+    Entry { section: Section::Actors, name: "Actors", path: "/actors", group: "" },
+    Entry { section: Section::Schedules, name: "Schedules", path: "/schedules", group: "" },
+    Entry { section: Section::Approvals, name: "Approvals", path: "/approvals", group: "" },
+    Entry { section: Section::Errors, name: "Errors", path: "/errors", group: "" },
+    Entry { section: Section::Lanes, name: "Lanes", path: "/lanes", group: "Capacity" },
+    Entry { section: Section::Workers, name: "Workers", path: "/workers", group: "Capacity" },
+    Entry { section: Section::Limits, name: "Limits", path: "/limits", group: "Capacity" },
+    Entry { section: Section::Bulk, name: "Bulk jobs", path: "/bulk", group: "Operate" },
+    Entry { section: Section::System, name: "System", path: "/system", group: "Operate" },
+    Entry { section: Section::Access, name: "Access", path: "/access", group: "Operate" },
 ];
 
 /// The symbols of all icons and marks. They are our own markup, and the only text that is not escaped.
@@ -119,7 +128,7 @@ fn explained(status: StatusCode, text: &str, back: &Link) -> Markup {
 
 /// Draws a page in its frame, with the message of the `POST` before it.
 pub(crate) async fn framed(visit: &Visit, cx: &Cx, page: Page, said: Option<&str>) -> Response {
-    let path = SECTIONS.iter().find(|entry| Some(entry.0) == page.section).map_or("", |entry| entry.2);
+    let path = SECTIONS.iter().find(|entry| Some(entry.section) == page.section).map_or("", |entry| entry.path);
     let (switch, side) = futures::join!(Box::pin(switch::show(cx, path)), Box::pin(side(cx, page.section)));
     let body = html! {
         a.skip href="#page" { "Skip to the content" }
@@ -166,28 +175,39 @@ fn badge(tone: Tone, count: &EngineResult<u64>) -> Markup {
 }
 
 /// Draws the sections and the state of the nodes.
-async fn side(cx: &Cx, present: Option<Section>) -> Markup {
-    let (mut approvals, mut errors, mut cluster) = (Ok(0), Ok(0), None);
+async fn side(cx: &Cx, current: Option<Section>) -> Markup {
+    let mut approvals = Ok(0);
+    let mut errors = Ok(0);
+    let mut cluster = None;
+    let mut unused = Vec::new();
     if cx.has(Scope::Read) {
         let nodes = async { if cx.is_confined() { None } else { Some(cx.cluster().await) } };
         let waiting = async { cx.approvals().await.map(|page| u64::from(page.total)) };
-        (approvals, errors, cluster) = futures::join!(Box::pin(waiting), Box::pin(failing(cx)), Box::pin(nodes));
+        (approvals, errors, cluster, unused) = futures::join!(
+            Box::pin(waiting),
+            Box::pin(failing(cx)),
+            Box::pin(nodes),
+            Box::pin(usage::unused_sections(cx)),
+        );
     }
-    let is_offered = |section| match section {
+
+    let is_shown = |section| match section {
         Section::System => !cx.is_confined(),
         Section::Access => !cx.is_confined() && cx.has(Scope::Admin),
-        _ => true,
+        _ => current == Some(section) || !unused.contains(&section),
     };
+    let entries: Vec<_> = SECTIONS.iter().filter(|entry| is_shown(entry.section)).collect();
+
     html! {
         nav #sections aria-label="Pages" {
-            @for (section, name, path, group) in SECTIONS {
-                @if let Some(group) = group { small { (group) } }
-                @if is_offered(section) {
-                    a href=(cx.links.to(path)) aria-current=[(present == Some(section)).then_some("page")] {
+            @for group in entries.chunk_by(|one, next| one.group == next.group) {
+                @if !group[0].group.is_empty() { small { (group[0].group) } }
+                @for Entry { section, name, path, .. } in group {
+                    a href=(cx.links.to(path)) aria-current=[(current == Some(*section)).then_some("page")] {
                         (icon(path.strip_prefix('/').unwrap_or("overview")))
                         (name)
-                        @if section == Section::Approvals { (badge(Tone::Ask, &approvals)) }
-                        @if section == Section::Errors { (badge(Tone::Bad, &errors)) }
+                        @if *section == Section::Approvals { (badge(Tone::Ask, &approvals)) }
+                        @if *section == Section::Errors { (badge(Tone::Bad, &errors)) }
                     }
                 }
             }
@@ -226,14 +246,14 @@ fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
 }
 
 fn top(visit: &Visit, cx: &Cx, page: &Page) -> Markup {
-    let section = SECTIONS.iter().find(|entry| Some(entry.0) == page.section && entry.1 != page.title);
+    let section = SECTIONS.iter().find(|entry| Some(entry.section) == page.section && entry.name != page.title);
     let prefer = |name, value| visit.links.bare("/prefer").with(name, value).back_to(&cx.here);
     let (clock, other) = if cx.zones.is_local { ("utc", "Show times in UTC") } else { ("local", "Show local times") };
     let theme = if visit.theme.as_deref() == Some("dark") { "light" } else { "dark" };
     html! {
         div.top {
             nav #crumbs aria-label="Breadcrumb" {
-                @if let Some((_, name, path, _)) = section {
+                @if let Some(Entry { name, path, .. }) = section {
                     a href=(cx.links.to(path)) { (name) } span.faint { " / " }
                 }
                 @for (text, to) in &page.crumbs { a href=(to) { (text) } span.faint { " / " } }

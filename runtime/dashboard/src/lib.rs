@@ -27,6 +27,7 @@ mod reply;
 mod route;
 mod serve;
 mod switch;
+mod usage;
 
 pub use options::Options;
 

@@ -42,12 +42,20 @@ pub(crate) struct Dashboard {
     prefix: String,
     policy: HeaderValue,
     cache: Arc<Cache>,
+    lasting_cache: Arc<Cache>,
 }
 
 impl Dashboard {
     pub fn new(access: Access, options: Options) -> Self {
         let policy = HeaderValue::try_from(options.content_security_policy()).expect("the options are checked");
-        Self { access, prefix: options.clean_prefix(), options, policy, cache: Arc::default() }
+        Self {
+            access,
+            prefix: options.clean_prefix(),
+            options,
+            policy,
+            cache: Arc::default(),
+            lasting_cache: Arc::default(),
+        }
     }
 
     pub async fn answer(self: Arc<Self>, request: Request) -> Response {
@@ -154,6 +162,7 @@ impl Dashboard {
             zones: zones(&request.headers),
             server: self.options.server.clone().unwrap_or_else(|| self.api_url(request)),
             cache: self.cache.clone(),
+            lasting_cache: self.lasting_cache.clone(),
         })
     }
 

@@ -204,7 +204,7 @@ fn refusals(cx: &Cx, job: &BulkReport) -> Markup {
         @for refusal in &job.examples {
             tr {
                 th scope="row" {
-                    a.link href=(cx.links.execution(refusal.execution_id)) { code { (short_id(refusal.execution_id)) } }
+                    a.link href=(cx.links.execution(refusal.execution_id)) { (short_id(refusal.execution_id)) }
                 }
                 td.wrap.soft {
                     @match parent(refusal) {

@@ -220,7 +220,7 @@ fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
                 dt { "Latest" }
                 dd.row {
                     @for id in &group.execution_ids {
-                        a.tag href=(cx.links.execution(*id)) { code { (short_id(*id)) } }
+                        a.tag href=(cx.links.execution(*id)) { (short_id(*id)) }
                     }
                 }
             }

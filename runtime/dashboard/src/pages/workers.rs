@@ -177,7 +177,7 @@ async fn one(cx: &Cx) -> Answer {
                         th scope="row" {
                             (state_mark(status.info.public_state)) " "
                             a.name href=(cx.links.execution(*id)) { (status.info.execution_kind) }
-                            " " code.faint.extra { (short_id(*id)) }
+                            " " span.extra { (short_id(*id)) }
                         }
                         td.extra { (status.info.lane_id) }
                         td.extra.clip.part.soft {

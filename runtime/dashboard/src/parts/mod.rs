@@ -6,6 +6,7 @@ pub(crate) mod chart;
 pub(crate) mod confirm;
 pub(crate) mod controls;
 pub(crate) mod figures;
+pub(crate) mod id;
 pub(crate) mod json;
 pub(crate) mod mark;
 pub(crate) mod number;

@@ -1,6 +1,5 @@
 //! Writes numbers, durations and sizes for people.
 
-use leasehold_core::ids::ExecutionId;
 use maud::{Markup, html};
 
 /// Groups the digits: `1,052`.
@@ -66,15 +65,4 @@ pub(crate) fn size(bytes: usize) -> String {
         1024..1_048_576 => format!("{:.1} KiB", bytes as f64 / 1024.0),
         _ => format!("{:.1} MiB", bytes as f64 / 1_048_576.0),
     }
-}
-
-/// Returns the last eight digits of an id. Its first digits are a time, which neighbours share.
-pub(crate) fn short_id(id: ExecutionId) -> String {
-    format!("{:08x}", id.uuid().as_u128() as u32)
-}
-
-/// Returns the last eight digits of the id of a budget or a quota policy.
-pub(crate) fn short(id: &dyn std::fmt::Display) -> String {
-    let text = id.to_string();
-    text[text.floor_char_boundary(text.len().saturating_sub(8))..].to_owned()
 }

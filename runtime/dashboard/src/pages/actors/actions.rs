@@ -63,7 +63,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             };
             let (verb, flag) = if skips { ("Skip", "--skip") } else { ("Retry", "--retry") };
             let kind = info.as_ref().map_or("the message", |info| &info.execution_kind);
-            let question = Confirm::new(format!("{verb} {kind} {}?", short_id(id)), verb, back, body);
+            let question = Confirm::new(format!("{verb} {kind} {}?", id.plain()), verb, back, body);
             Confirm { destroys: skips, ..question }.command(line(mailbox, &["resume", flag])?)
         }
     };

@@ -134,7 +134,7 @@ fn message(cx: &Cx, status: &ExecutionStatus) -> Markup {
         tr id={ "message-" (status.id) } {
             th.clip.two scope="row" {
                 (state_mark(state))
-                a href=(cx.links.execution(id)) { (status.info.execution_kind) " " code.faint { (short_id(id)) } }
+                a href=(cx.links.execution(id)) { (status.info.execution_kind) } " " (short_id(id))
                 @if let Some(error) = &status.failure_reason { small.cause.late { (readable(error)) } }
             }
             td.extra.soft { (word) }

@@ -62,7 +62,7 @@ fn row(cx: &Cx, message: &FoundExecution) -> Markup {
         tr id={ "ended-" (message.id) } {
             th.clip.two scope="row" {
                 (state_mark(message.state))
-                a href=(cx.links.execution(id)) { (message.kind) " " code.faint { (short_id(id)) } }
+                a href=(cx.links.execution(id)) { (message.kind) } " " (short_id(id))
                 @if let Some(error) = &message.error { small.cause.bad { (readable(error)) } }
             }
             td.num.extra.soft { @if let Some(ms) = took { (duration(ms)) } @else { (dash()) } }

@@ -3,7 +3,6 @@
 use super::{address, history, line, page, read};
 use crate::fields::refused;
 use crate::pages::tasks::methods;
-use crate::parts::number::short;
 use crate::parts::refusal::absent;
 use crate::prelude::*;
 use leasehold_contract::{ActorSnapshot, DeleteActor, JsonText, MailboxView, PutActor, ReadActor};
@@ -23,7 +22,7 @@ pub(super) async fn show(cx: &Cx, mailbox: &MailboxView) -> Markup {
                 small {
                     (size(state.bytes().len()))
                     @if let Some(schema) = schema { " · schema " (schema) }
-                    @if let Some(version) = version { " · version " span title=(version) { (short(&version)) } }
+                    @if let Some(version) = version { " · version " (clipped(&version.to_string())) }
                 }
                 a.more href=(link) download aria-label="Download the state" { "Download" }
             };

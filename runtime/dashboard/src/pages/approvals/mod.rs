@@ -149,7 +149,7 @@ fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<Matter>>) ->
                 h2 { a href=(to) { (item.kind) } }
                 (pill(tone, &left))
                 small.end {
-                    code { (short_id(item.execution_id)) }
+                    (short_id(item.execution_id))
                     " · " (item.namespace) " · requested " (cx.ago(item.suspended_at.0))
                 }
             }

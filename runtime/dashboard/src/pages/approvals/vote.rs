@@ -176,7 +176,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         }
     };
     let line = command(&[&verb.to_lowercase(), &id, first, "--by", cx.caller.name()]);
-    let heading = format!("{verb} {} {}?", item.kind, short_id(item.execution_id));
+    let heading = format!("{verb} {} {id}?", item.kind);
     let question = Confirm::new(heading, verb, cx.links.approvals(), body).command(line);
     Confirm { destroys: signal == "rejected", ..question }.reply(cx, Section::Approvals)
 }

@@ -122,7 +122,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let (id, action) = requested(cx)?;
     let subject = Subject::read(cx, id).await?.ok_or_else(EngineError::execution_not_found)?;
     let (plain, priority) = (id.plain(), subject.status.info.priority.to_string());
-    let name = format!("{} {}", subject.kind(), short_id(id));
+    let name = format!("{} {plain}", subject.kind());
     let topic = awaited_topic(&subject).unwrap_or_default();
     let (question, button, more, body): (_, _, &[&str], _) = match action {
         Action::Restart => return restart::question(cx, &subject, &name),

@@ -64,7 +64,7 @@ async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, st
         }
         @if let Some(undo) = &step.undo { dt { "Undo" } dd.wrap { (undo) } }
         @if let Some(id) = step.child_id {
-            dt { "Execution" } dd { a.link href=(cx.links.execution(id)) { code { (short_id(id)) } } }
+            dt { "Execution" } dd { a.link href=(cx.links.execution(id)) { (short_id(id)) } }
         }
         @if let Some(category) = entry.iter().flatten().find_map(|entry| entry.category.as_ref()) {
             dt { "Category" } dd.wrap { (category) }

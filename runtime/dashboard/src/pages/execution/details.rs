@@ -2,7 +2,6 @@
 
 use super::Subject;
 use super::rows::History;
-use crate::parts::number::short;
 use crate::prelude::*;
 use bytes::Bytes;
 use leasehold_contract::{AttachedLimit, ExecutionTerms, FindExecutions, GetBudgetStatus};
@@ -67,7 +66,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
             a href=(search(&|filter| filter.namespace = Some(info.namespace.clone()))) { (info.namespace.as_str()) }
         }
         @if let Some(id) = terms.and_then(|terms| terms.parent_id) {
-            dt { "Parent" } dd { a.link href=(cx.links.execution(id)) { code { (short_id(id)) } } }
+            dt { "Parent" } dd { a.link href=(cx.links.execution(id)) { (short_id(id)) } }
         }
         (hook(cx, subject))
         @if let Some(id) = info.flow_id {
@@ -144,14 +143,15 @@ fn hook(cx: &Cx, subject: &Subject) -> Markup {
     html! {
         @if let Some(kind) = kind { dt { "After failure" } dd.wrap { a.link href=(cx.links.search(&hooks)) { (kind) } } }
         @if let Some(id) = failed {
-            dt { "Failure of" } dd { a.link href=(cx.links.execution(id)) { code { (short_id(id)) } } }
+            dt { "Failure of" } dd { a.link href=(cx.links.execution(id)) { (short_id(id)) } }
         }
     }
 }
 
 /// Names a limit. A budget also shows its fullest dimension, if the caller may read it.
 async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
-    let (is_budget, name) = (limit.kind == "budget", limit.name.clone().unwrap_or_else(|| short(&limit.id)));
+    let is_budget = limit.kind == "budget";
+    let name = limit.name.as_ref().map_or_else(|| clipped(&limit.id), |name| html! { code { (name) } });
     let is_readable = limit.exists && (!cx.is_confined() || cx.caller.limits().contains(&limit.id));
     let status = match limit.id.parse() {
         Ok(budget_id) if is_budget && is_readable => {
@@ -174,7 +174,7 @@ async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
                     (percent(used, most)) span.faint { " of " (dimension) }
                     @if let Some(name) = &limit.name { span.faint { " in " } (name) }
                 }
-            } @else if is_readable { a.link href=(link) { code { (name) } } } @else { code { (name) } }
+            } @else if is_readable { a.link href=(link) { (name) } } @else { (name) }
             @if let Some(Err(error)) = &status { span.faint title=(sentence(error)) { " · usage unknown" } }
             @if let Some(key) = &limit.key { span.faint { " key " } (key) }
             @if !limit.exists { span.faint { " does not exist, so it has no effect" } }

@@ -4,6 +4,7 @@ use super::Subject;
 use super::rows::ROWS_MAX;
 use crate::prelude::*;
 use leasehold_contract::{EventView, ExecutionEvents, ListExecutionEvents};
+use leasehold_core::ids::ExecutionId;
 use serde_json::Value;
 
 pub(super) async fn show(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
@@ -56,7 +57,11 @@ fn row(cx: &Cx, event: &EventView) -> Markup {
                             span.faint { "retry at " } (cx.exact(leasehold_core::time::TimestampMs(ms)))
                         },
                         (_, Value::String(text), _) => {
-                            span.faint { (name.trim_end_matches("_id").replace('_', " ")) " " } (text)
+                            span.faint { (name.trim_end_matches("_id").replace('_', " ")) " " }
+                            @match ExecutionId::parse(text).ok().filter(|_| name.ends_with("_id")) {
+                                Some(id) => (id.plain()),
+                                None => (text),
+                            }
                         },
                         _ => { span.faint { (name.replace('_', " ")) " " } (value.to_string()) },
                     }

@@ -29,7 +29,7 @@ pub(super) fn cell(row: &FoundExecution) -> Markup {
     html! {
         td.box { label {
             input.choice id={ "choose-" (row.id) } type="checkbox" form="choice" name="row" value=(row.id)
-                aria-label={ "Select " (row.kind) " " (short_id(row.execution_id)) };
+                aria-label={ "Select " (row.kind) " " (row.id) };
         } }
     }
 }
@@ -90,7 +90,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             ul.named tabindex="0" { @for info in &taken {
                 li {
                     (state_mark(info.public_state)) " " (info.execution_kind)
-                    " " code.faint { (short_id(info.execution_id)) }
+                    " " (short_id(info.execution_id))
                     input type="hidden" name="row" value=(info.execution_id.plain());
                 }
             } }
@@ -143,7 +143,7 @@ pub(super) async fn change(cx: &Cx) -> Answer {
     }
     let body = html! {
         ul.named tabindex="0" { @for (id, error) in &failures {
-            li { a.link href=(cx.links.execution(*id)) { code { (short_id(*id)) } } " " (sentence(error)) }
+            li { a.link href=(cx.links.execution(*id)) { (short_id(*id)) } " " (sentence(error)) }
         } }
     };
     let question = format!("{done}, but not {}", if failures.len() == 1 { "this one" } else { "these" });

@@ -2,7 +2,9 @@
 
 use super::filter::{Filter, OF_JOBS, TERMS, shown_error};
 use super::find::{Names, names};
+use super::previews::Previews;
 use super::search::{self, Found};
+use super::states::{self, Tab};
 use super::{choice, row};
 use crate::parts::refusal::status;
 use crate::prelude::*;
@@ -11,8 +13,6 @@ use leasehold_core::search::{ANY_KEY, IGNORE_CASE, SearchCursor, is_end};
 use leasehold_core::state::PublicState;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-const TABS: [(&str, Option<&str>); 3] = [("Open", Some("open")), ("Failed", Some("failed,expired")), ("All", None)];
 
 /// A search that reads more is not repeated every two seconds.
 const LIVE_READS_MAX: u64 = 2000;
@@ -26,16 +26,19 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let found = searched.as_ref().ok().map(|(_, found)| &**found);
     let is_live = found.is_some_and(|found| found.examined <= LIVE_READS_MAX && found.payloads_read == 0)
         && cx.query.get("cursor").is_none();
-    let state = cx.query.get("state");
-    let choices = TABS.map(|(name, value)| (name, first.clone().maybe("state", value), state == value));
-    let names = names(cx).await;
+
+    let rows = found.map_or(&[][..], |found| &found.rows);
+    let (tabs, names, previews) =
+        futures::join!(Box::pin(states::show(cx, &first)), Box::pin(names(cx)), Box::pin(Previews::read(cx, rows)));
+
     let buttons = html! { @if cx.may(Scope::Submit) { (button("Submit", &cx.links.submit())) } };
     let body = html! {
         (title("Executions", buttons, html! {}))
-        div.sieve { (tabs("States", &choices)) (field_with_chips(cx, &first, &names, found)) }
+        (tabs)
+        div.sieve { (field_with_chips(cx, &first, &names, found)) }
         section #matches .card {
             @match &searched {
-                Ok((filter, found)) => (matches(cx, &first, filter, found, is_live)),
+                Ok((filter, found)) => (matches(cx, &first, filter, found, previews.as_ref(), is_live)),
                 Err(error) => (failed(error)),
             }
         }
@@ -49,21 +52,19 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     .reply()
 }
 
-/// Viewers who watch one list share its search. A person who opens it gets a new one.
 async fn searched(cx: &Cx) -> EngineResult<(Filter, Arc<Found>)> {
     let filter = Filter::read(cx)?;
     if filter.payload.is_some() && !cx.has(Scope::Payloads) {
         return Err(Denial::ScopeMissing.error("searching payloads needs the scope `payloads`; remove that filter"));
     }
-    let run = Box::pin(search::run(cx, &filter));
-    let found = if cx.is_poll() { cx.cached(&cx.here.to_string(), 1900, run).await? } else { Arc::new(run.await?) };
+    let found = cx.shared_between_polls(Box::pin(search::run(cx, &filter))).await?;
     Ok((filter, found))
 }
 
 /// Returns the terms of the query by their names and their words. The state of a tab is none.
 fn terms(cx: &Cx) -> Vec<(&'static str, &'static str, &str)> {
     let given = TERMS.iter().filter_map(|(name, word, _)| Some((*name, *word, cx.query.get(word)?)));
-    given.filter(|(name, _, value)| *name != "state" || !TABS.iter().any(|tab| tab.1 == Some(value))).collect()
+    given.filter(|(name, ..)| *name != "state" || Tab::current(cx).is_none()).collect()
 }
 
 fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>) -> Markup {
@@ -118,7 +119,14 @@ fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>)
     }
 }
 
-fn matches(cx: &Cx, first: &Link, filter: &Filter, found: &Found, is_live: bool) -> Markup {
+fn matches(
+    cx: &Cx,
+    first: &Link,
+    filter: &Filter,
+    found: &Found,
+    previews: Option<&Previews>,
+    is_live: bool,
+) -> Markup {
     let is_all = found.next.is_none() && filter.search.cursor.is_none();
     let reached = found.next.as_ref().and_then(|next| next.parse::<SearchCursor>().ok()).filter(|_| !found.is_full());
     html! {
@@ -130,7 +138,7 @@ fn matches(cx: &Cx, first: &Link, filter: &Filter, found: &Found, is_live: bool)
                 small { "newest first" }
                 div.row.end { (changes(cx, first, filter, found)) }
             }
-            (row::all(cx, first, &found.rows))
+            (row::all(cx, first, &found.rows, previews))
             @if cx.may(Scope::Operate) { (choice::bar(cx, &found.rows)) }
         }
         @if !is_all || !is_live {
@@ -159,13 +167,11 @@ fn matches(cx: &Cx, first: &Link, filter: &Filter, found: &Found, is_live: bool)
 fn nothing(cx: &Cx, first: &Link, filter: &Filter, is_all: bool) -> Markup {
     let terms = terms(cx);
     let ago = cx.query.get("since").and_then(|since| leasehold_input::duration(since).ok());
-    let text = match (ago, cx.query.get("state")) {
+    let text = match (ago, Tab::current(cx)) {
         _ if !is_all => "Nothing matches in the range searched.".to_owned(),
         (Some(ago), _) => format!("Nothing matches in the last {}.", duration(ago.as_millis() as u64)),
-        _ if !terms.is_empty() => "Nothing matches.".to_owned(),
-        (_, Some("open")) => "No open executions.".to_owned(),
-        (_, Some(_)) => "Nothing has failed.".to_owned(),
-        (_, None) => "No executions yet.".to_owned(),
+        (None, Some(tab)) if terms.is_empty() => tab.if_empty.to_owned(),
+        (None, _) => "Nothing matches.".to_owned(),
     };
     let guessed = filter.search.error.as_deref().and_then(|error| error.strip_prefix(IGNORE_CASE));
     let as_tag = guessed.filter(|_| !is_all && filter.search.tag.is_none());

@@ -5,8 +5,10 @@ mod choice;
 mod filter;
 mod find;
 mod list;
+mod previews;
 mod row;
 mod search;
+mod states;
 
 pub(super) use change::conditions;
 pub(super) use filter::{instant, shown_error};

@@ -1,6 +1,7 @@
 //! Draws the rows of the list of executions.
 
 use super::choice;
+use super::previews::Previews;
 use crate::parts::cause;
 use crate::prelude::*;
 use leasehold_contract::FoundExecution;
@@ -8,14 +9,14 @@ use leasehold_core::explain::Cause;
 use leasehold_core::search::is_end;
 use leasehold_core::state::PublicState;
 
-const HEADINGS: [&str; 8] =
-    ["_Select", "Execution", "~State", "~Error and tags", "~Lane", "~>Attempts", "~>Took", ">Age"];
+const HEADINGS: [&str; 8] = ["_Select", "Execution", "~State", "~Details", "~Lane", "~>Attempts", "~>Took", ">Age"];
 const TAGS_MAX: usize = 3;
 
 /// Draws the table. `list` is the address to which a tag, a lane or a namespace adds its term.
-pub(super) fn all(cx: &Cx, list: &Link, rows: &[FoundExecution]) -> Markup {
+pub(super) fn all(cx: &Cx, list: &Link, rows: &[FoundExecution], previews: Option<&Previews>) -> Markup {
     let headings = &HEADINGS[usize::from(!cx.may(Scope::Operate))..];
-    html! { div.executions { (table("Executions", headings, html! { @for row in rows { (one(cx, list, row)) } })) } }
+    let rows = html! { @for row in rows { (one(cx, list, row, previews)) } };
+    html! { div.executions { (table("Executions", headings, rows)) } }
 }
 
 /// Names the wait where the state would not tell it, and the time at which it ends by itself.
@@ -28,26 +29,32 @@ fn standing(cx: &Cx, row: &FoundExecution) -> Markup {
     }
 }
 
-fn one(cx: &Cx, list: &Link, row: &FoundExecution) -> Markup {
+fn one(cx: &Cx, list: &Link, row: &FoundExecution, previews: Option<&Previews>) -> Markup {
     let tone = match row.state {
         PublicState::Failed | PublicState::Expired => Tone::Bad,
         state if is_end(state) => Tone::Idle,
         _ => Tone::Late,
     };
     let (error, standing) = (row.error.as_deref().and_then(|error| error.lines().next()), standing(cx, row));
+    let preview = previews.map(|previews| previews.show(row)).filter(|preview| !preview.0.is_empty());
     html! {
         tr id={ "row-" (row.id) } {
             @if cx.may(Scope::Operate) { (choice::cell(row)) }
             th scope="row" {
-                a.lead href=(cx.links.execution(row.execution_id)) title=(look(row.state).2) {
-                    (state_mark(row.state)) span.name { (row.kind) } " " code.faint { (short_id(row.execution_id)) }
+                div.lead {
+                    a href=(cx.links.execution(row.execution_id)) title=(look(row.state).2) {
+                        (state_mark(row.state)) span.name { (row.kind) }
+                    }
+                    (short_id(row.execution_id))
                 }
                 @if !is_end(row.state) { small.below { (standing) } }
                 @if let Some(error) = error { small.below.cause.(tone) { (error) } }
+                @if let Some(preview) = &preview { small.below { (preview) } }
             }
             td.standing.soft.extra { (standing) }
             td.clip.extra {
                 @if let Some(error) = error { div.cause.(tone) title=[&row.error] { (error) } }
+                @if let Some(preview) = &preview { div { (preview) } }
                 div {
                     @for (key, value) in row.tags.iter().take(TAGS_MAX) {
                         @let tag = format!("{key}={value}");

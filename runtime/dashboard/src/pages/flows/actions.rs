@@ -2,7 +2,6 @@
 
 use super::members::name;
 use super::read::{Flow, id};
-use super::short;
 use crate::fields::refused;
 use crate::prelude::*;
 use leasehold_contract::{CancelFlow, CancelWait, ReplayFlow};
@@ -32,7 +31,7 @@ fn followers(flow: &Flow, from: usize) -> u64 {
 pub(super) async fn ask_replay(cx: &Cx) -> Answer {
     let flow = Flow::read(cx).await?;
     let (header, id) = (&flow.header, flow.header.flow_id.to_string());
-    let called = format!("{} {}", header.flow_kind, short(header.flow_id));
+    let called = format!("{} {id}", header.flow_kind);
     let (question, text, line) = match (cx.query.get("member"), flow.member(cx, "member")) {
         (Some(_), None) => return Err(refused("member", &"the flow has no such member")),
         (_, Some(at)) => {
@@ -83,7 +82,7 @@ pub(super) async fn ask_cancel(cx: &Cx) -> Answer {
         }
         (reason_field())
     };
-    let question = format!("Cancel {} {}?", header.flow_kind, short(header.flow_id));
+    let question = format!("Cancel {} {}?", header.flow_kind, header.flow_id);
     let confirm = Confirm::new(question, "Cancel the flow", cx.links.flow(header.flow_id), body).destroys();
     confirm.command(command(&["flow", "cancel", &header.flow_id.to_string()])).reply(cx, Section::Flows)
 }

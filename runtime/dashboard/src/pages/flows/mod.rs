@@ -45,11 +45,6 @@ pub(super) const fn flow_look(state: PublicFlowState) -> (&'static str, Tone, &'
     }
 }
 
-/// Returns the last eight digits of an id.
-fn short(id: FlowId) -> String {
-    format!("{:08x}", id.as_uuid().as_u128() as u32)
-}
-
 async fn list(cx: &Cx) -> Answer {
     let cursor = cx.query.parse::<FlowId>("after")?;
     let sieve = Sieve::read(cx);
@@ -60,8 +55,10 @@ async fn list(cx: &Cx) -> Answer {
     };
     let page = cx.cached(&format!("{cursor:?} {limit}"), SHARED_MS, read).await?;
     let mut kept = page.flows.iter().filter(|flow| {
-        let (state, id) = (flow_look(flow.public_flow_state).2, short(flow.flow_id));
-        sieve.keeps(&[&flow.flow_kind, state, flow.namespace.as_str()]) || cx.query.get("q") == Some(&id)
+        let state = flow_look(flow.public_flow_state).2;
+        // People paste the whole id, or type the last eight digits, which the list shows.
+        let is_id = |text: &str| text.len() >= 8 && flow.flow_id.to_string().ends_with(text);
+        sieve.keeps(&[&flow.flow_kind, state, flow.namespace.as_str()]) || cx.query.get("q").is_some_and(is_id)
     });
     let flows: Vec<_> = kept.by_ref().take(PAGE).collect();
     let next = kept.next().and(flows.last()).map(|last| last.flow_id).or(page.next_cursor);
@@ -72,7 +69,7 @@ async fn list(cx: &Cx) -> Answer {
             tr id={ "flow-" (flow.flow_id) } {
                 th.clip.marked scope="row" {
                     (mark(symbol, tone, word))
-                    a href=(cx.links.flow(flow.flow_id)) { (flow.flow_kind) " " code.faint { (short(flow.flow_id)) } }
+                    a href=(cx.links.flow(flow.flow_id)) { (flow.flow_kind) } " " (clipped(&flow.flow_id.to_string()))
                 }
                 td.extra { (word) }
                 td.extra { (flow.namespace.as_str()) }

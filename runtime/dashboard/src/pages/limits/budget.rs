@@ -1,6 +1,6 @@
 //! Shows a budget, changes its limits, and resets, stops or resumes it.
 
-use super::{action, amount, ask_switch, changed, may_change, said, share, short};
+use super::{action, amount, ask_switch, changed, may_change, said, share};
 use crate::pages::schedules::words;
 use crate::prelude::*;
 use leasehold_contract::{
@@ -15,7 +15,7 @@ const ACTIONS: [&str; 4] = ["update", "reset", "stop", "resume"];
 const DIMENSIONS_SHOWN: usize = 3;
 
 fn name(budget: &BudgetStatus) -> String {
-    let unnamed = || if budget.scope_id.is_empty() { short(&budget.budget_id) } else { budget.scope_id.clone() };
+    let unnamed = || if budget.scope_id.is_empty() { budget.budget_id.to_string() } else { budget.scope_id.clone() };
     budget.name.clone().unwrap_or_else(unnamed)
 }
 
@@ -67,7 +67,7 @@ pub(super) fn rows(cx: &Cx, budgets: &[BudgetStatus]) -> Markup {
                     @if let Some((_, tone, word)) = label(budget) { " " (pill(tone, word)) }
                     small.name {
                         (budget.scope_type)
-                        @if !budget.scope_id.is_empty() { " " code { (short(&budget.budget_id)) } }
+                        @if !budget.scope_id.is_empty() { " " (clipped(&budget.budget_id.to_string())) }
                     }
                 }
                 td.two.wrap {

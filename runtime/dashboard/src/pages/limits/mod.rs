@@ -5,7 +5,6 @@ mod load;
 mod quota;
 
 use crate::fields::refused;
-use crate::parts::number::short;
 use crate::parts::paging::by_cursor;
 use crate::prelude::*;
 use futures::future::join_all;

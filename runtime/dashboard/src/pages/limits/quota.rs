@@ -1,6 +1,6 @@
 //! Shows a quota policy with its keys, and changes the limits of either.
 
-use super::{Load, ROWS, action, amount, ask_switch, changed, may_change, said, share, short};
+use super::{Load, ROWS, action, amount, ask_switch, changed, may_change, said, share};
 use crate::fields::refused;
 use crate::parts::figures::figures;
 use crate::parts::paging::by_cursor;
@@ -16,7 +16,7 @@ use std::fmt::Display;
 const ACTIONS: [&str; 5] = ["update", "stop", "resume", "set-key", "unset-key"];
 
 fn name(quota: &QuotaStatus) -> String {
-    quota.name.clone().unwrap_or_else(|| short(&quota.quota_policy_id))
+    quota.name.clone().unwrap_or_else(|| quota.quota_policy_id.to_string())
 }
 
 fn window(seconds: u64) -> String {

@@ -138,7 +138,7 @@ impl Facts {
 }
 
 /// Counts know no namespaces. With a chosen one, this keeps its private lanes and sums them anew.
-async fn stats(cx: &Cx) -> EngineResult<EngineStats> {
+pub(crate) async fn stats(cx: &Cx) -> EngineResult<EngineStats> {
     let prefix = cx.namespace.as_ref().filter(|_| !cx.is_confined()).map(|name| format!("{name}:"));
     // A cursor excludes its own lane, and the sign 9 sorts just before the colon.
     let cursor = prefix.as_ref().and_then(|prefix| format!("{}9~", prefix.trim_end_matches(':')).parse().ok());

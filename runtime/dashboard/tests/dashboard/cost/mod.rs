@@ -4,11 +4,13 @@ mod counted;
 mod nodes;
 mod store;
 
-use crate::site::{PREFIX, Site, Visitor};
+use crate::site::{PREFIX, START, Site, Visitor};
 use counted::{Cost, Counted};
 use futures::future::join_all;
 use leasehold_backend::ManualClock;
 use leasehold_contract::SEARCH_READ_MAX;
+use leasehold_memory::{MemoryBackend, MemoryStore};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use store::Store;
@@ -166,4 +168,51 @@ async fn ten_viewers_of_the_overview_cost_at_most_twice_as_much_as_one() {
         costs[0].calls > 0 && costs[1].calls <= 2 * costs[0].calls && costs[1].rows <= 2 * costs[0].rows,
         "{costs:?}"
     );
+}
+
+#[tokio::test]
+async fn a_list_reads_each_payload_once() {
+    let store = Store::new().await;
+    store.add_ended(200).await;
+    let (site, counted, _) = store.serve().await;
+    let (reader, viewer) = (site.root().await, site.person("ann", &[], "viewer"));
+    let calls = async |visitor: &Visitor| {
+        rest(&counted).await;
+        visitor.get("/executions?state=open").await;
+        counted.take().calls
+    };
+
+    let first = [calls(&reader).await, calls(&viewer).await];
+    let second = [calls(&reader).await, calls(&viewer).await];
+
+    show(&format!("calls for a list with and without previews: first {first:?}, then {second:?}"));
+    assert!(first[0] > first[1] && first[0] <= first[1] + 50, "{first:?}");
+    assert_eq!(second[0], second[1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_side_bar_scans_for_unused_sections_once_a_minute_even_after_a_change() {
+    let clock = Arc::new(ManualClock::new(START));
+    let counted = Arc::new(Counted::new(MemoryBackend::new(MemoryStore::new(), clock.clone())));
+    let site = Site::on(counted.clone(), clock, |_| {}).await;
+    let viewer = site.person("ann", &[], "operator");
+    let calls_after = async |seconds| {
+        site.advance(Duration::from_secs(seconds));
+        rest(&counted).await;
+        viewer.get("/errors").await;
+        counted.take().calls
+    };
+    calls_after(0).await;
+
+    let at_once = calls_after(0).await;
+    let within_the_minute = calls_after(20).await;
+    viewer.post("/lane/state?name=mail&to=paused", &[]).await;
+    let after_a_change = calls_after(20).await;
+    let after_the_minute = calls_after(20).await;
+
+    show(&format!("calls for the frame: {:?}", [at_once, within_the_minute, after_a_change, after_the_minute]));
+    assert_eq!(at_once, 0);
+    assert_eq!(after_a_change, within_the_minute);
+    // Actors and schedules cost one scan in each of four partitions, and budgets and quotas one each.
+    assert_eq!(after_the_minute, within_the_minute + 10);
 }
