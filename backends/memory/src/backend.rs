@@ -1,11 +1,11 @@
 //! Implements one node's connection to the memory store.
 
+use crate::connection::Wire;
 use crate::data::{Data, MemoryStore};
 use crate::inbox::{self, InboxRows};
 use crate::partition::PartitionData;
 use crate::plan::FaultPlan;
 use crate::size::Measured;
-use crate::wire::Wire;
 use leasehold_backend::{
     Acknowledged, Batch, Clock, Commits, DueEntry, Hints, Inbox, InboxEntry, KeyPage, Lifecycle, Membership, NodeRow,
     Ownership, PAGE_MAX, Part, PartOutcome, Prerequisite, Queues, ReadyGroup, Replication, Scans, StoreError,

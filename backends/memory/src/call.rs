@@ -1,10 +1,10 @@
 //! Passes calls to the store and applies their injected faults.
 
 use crate::backend::MemoryBackend;
+use crate::connection::Pool;
 use crate::data::Data;
 use crate::fault::{CallFault, CommitFault, Crash, CrashPoint, HeartbeatFault, PartFault};
 use crate::size::{Measured, Size};
-use crate::wire::Pool;
 use leasehold_backend::{Batch, Part, PartOutcome, Prerequisite, StoreError, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;

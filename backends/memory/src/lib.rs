@@ -31,6 +31,7 @@
 mod audit;
 mod backend;
 mod call;
+mod connection;
 mod data;
 mod entries;
 mod fault;
@@ -43,10 +44,9 @@ mod nodes;
 mod partition;
 mod plan;
 mod size;
-mod wire;
 
 pub use backend::MemoryBackend;
+pub use connection::{Costs, READERS, Traffic, Wire};
 pub use data::{LateCommits, MemoryStore};
 pub use fault::{CallFault, CommitFault, Crash, CrashPoint, Damage, HeartbeatFault, LateAfter, PartFault, Rates};
 pub use plan::FaultPlan;
-pub use wire::{Costs, READERS, Traffic, Wire};

@@ -8,13 +8,13 @@
 //! have changed, and all pools then discard their older connections.
 
 use crate::address::Address;
+use crate::connection::{Connection, ConnectionSettings, Purpose, within};
 use crate::errors;
 use crate::options::PostgresOptions;
 use crate::refusal::Cause;
 use crate::session;
 use crate::stats::Counters;
 use crate::timeouts::Timeouts;
-use crate::wire::{ConnectionSettings, Purpose, Wire, within};
 use leasehold_backend::heartbeats::Heartbeats;
 use leasehold_backend::{Clock, Obstacle, StoreError, StoreResult, SystemClock};
 use sqlx::postgres::{PgConnectOptions, PgConnection};
@@ -114,13 +114,13 @@ impl Dialer {
     }
 
     /// Connects an open store. Every failure is `Busy`, because work waits until a person has mended it.
-    pub(crate) async fn reconnect(&self) -> StoreResult<Wire> {
+    pub(crate) async fn reconnect(&self) -> StoreResult<Connection> {
         match self.connect().await {
-            Ok(wire) => {
+            Ok(connection) => {
                 if self.address.credentials.set_refused(false) {
                     tracing::info!("the PostgreSQL server accepts new connections again");
                 }
-                Ok(wire)
+                Ok(connection)
             }
             Err(StoreError::Refused { message }) => {
                 if self.address.credentials.set_refused(true) {
@@ -141,7 +141,7 @@ impl Dialer {
     /// # Errors
     ///
     /// `Refused` if the failure of any host needs a person; `Busy` otherwise.
-    pub(crate) async fn connect(&self) -> StoreResult<Wire> {
+    pub(crate) async fn connect(&self) -> StoreResult<Connection> {
         let (last, count) = (self.host.load(SeqCst), self.address.host_count());
         let mut readable = None;
         let mut failures = Vec::new();
@@ -190,12 +190,12 @@ impl Dialer {
         }
     }
 
-    fn adopt(&self, host: usize, probed: Probed) -> Wire {
+    fn adopt(&self, host: usize, probed: Probed) -> Connection {
         self.host.store(host, SeqCst);
         if self.started.swap(probed.started, SeqCst) != probed.started {
             self.retire_all();
         }
-        Wire::over(probed.connection, Arc::clone(&self.settings), probed.pooler, self.generation())
+        Connection::over(probed.connection, Arc::clone(&self.settings), probed.pooler, self.generation())
     }
 
     fn failure(&self, failures: Vec<(Cause, String)>) -> StoreError {

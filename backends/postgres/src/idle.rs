@@ -1,11 +1,11 @@
 //! Holds the idle connections of pools that lend them to each other while the server refuses new ones.
 
-use crate::wire::Wire;
+use crate::connection::Connection;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 struct Group {
-    lists: Vec<Mutex<Vec<Wire>>>,
+    lists: Vec<Mutex<Vec<Connection>>>,
     returned: Notify,
 }
 
@@ -28,16 +28,16 @@ impl Idle {
         self.group.lists.len() > 1
     }
 
-    pub(crate) fn own(&self) -> MutexGuard<'_, Vec<Wire>> {
+    pub(crate) fn own(&self) -> MutexGuard<'_, Vec<Connection>> {
         self.list(self.index)
     }
 
-    fn list(&self, index: usize) -> MutexGuard<'_, Vec<Wire>> {
+    fn list(&self, index: usize) -> MutexGuard<'_, Vec<Connection>> {
         self.group.lists[index].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn push(&self, wire: Wire) {
-        self.own().push(wire);
+    pub(crate) fn push(&self, connection: Connection) {
+        self.own().push(connection);
         self.group.returned.notify_waiters();
     }
 
@@ -49,15 +49,15 @@ impl Idle {
     /// Waits for an idle connection of this generation, and takes it.
     ///
     /// Only a pool that has no connection at all takes one from another. So reads cannot starve commits.
-    pub(crate) async fn borrow(&self, generation: u64) -> Wire {
-        let take = |index| self.list(index).pop_if(|wire| wire.generation == generation);
+    pub(crate) async fn borrow(&self, generation: u64) -> Connection {
+        let take = |index| self.list(index).pop_if(|connection| connection.generation == generation);
         loop {
             // This comes before the search, so that no connection is missed that returns in between.
             let returned = self.group.returned.notified();
 
             let lenders = if Arc::strong_count(&self.users) == 1 { self.group.lists.len() } else { 0 };
-            if let Some(wire) = take(self.index).or_else(|| (0..lenders).find_map(take)) {
-                return wire;
+            if let Some(connection) = take(self.index).or_else(|| (0..lenders).find_map(take)) {
+                return connection;
             }
             returned.await;
         }

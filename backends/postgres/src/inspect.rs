@@ -6,10 +6,10 @@
 
 use crate::address::without_password;
 use crate::binds::Binds;
+use crate::connection::Purpose;
 use crate::ownership;
 use crate::pool::Transaction;
 use crate::schema::{MARK, MIGRATIONS, UNCONVERTED, WITH_KEPT, WITH_LEASES, format_of};
-use crate::wire::Purpose;
 use crate::{PostgresBackend, PostgresOptions, indexes, mark, triggers};
 use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::transfer::Mark;

@@ -44,6 +44,7 @@
 
 mod address;
 mod binds;
+mod connection;
 mod dialer;
 mod errors;
 mod idle;
@@ -76,7 +77,6 @@ mod transfer;
 mod triggers;
 mod upgrade;
 mod watch;
-mod wire;
 mod write;
 
 pub use options::PostgresOptions;
@@ -85,6 +85,7 @@ pub use stats::{RecordedCommit, Stats};
 pub use timeouts::Timeouts;
 
 use binds::Binds;
+use connection::Purpose;
 use leasehold_backend::transfer::require_unmarked;
 use leasehold_backend::{Clock, Lifecycle, NodeRow, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::handle::BackendTag;
@@ -101,7 +102,6 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use texts::Texts;
 use tokio::sync::RwLock;
-use wire::Purpose;
 use write::{OwnershipCache, Packs, Shapes};
 
 /// Bounds the wait for the heartbeats' connection to close.

@@ -1,12 +1,12 @@
 //! Connecting to the server for the first time.
 
+use crate::connection::Purpose;
 use crate::dialer::Dialer;
 use crate::idle::Idle;
 use crate::options::PostgresOptions;
 use crate::pool::Pool;
 use crate::stats::Counters;
 use crate::watch::{ListenerContext, Watch};
-use crate::wire::Purpose;
 use leasehold_backend::{StoreResult, SystemClock};
 use std::sync::Arc;
 use tokio::sync::OnceCell;

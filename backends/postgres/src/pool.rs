@@ -1,11 +1,11 @@
 //! A bounded set of connections to the server.
 
 use crate::binds::Binds;
+use crate::connection::Connection;
 use crate::dialer::{Dialer, LIMIT_HOLDS_FOR};
 use crate::errors::{self, Failed, Session};
 use crate::idle::Idle;
 use crate::row::Row;
-use crate::wire::Wire;
 use leasehold_backend::{ReadGate, StoreError, StoreResult, SystemClock};
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,7 @@ pub(crate) struct Pool {
 
 /// A connection in somebody's hands.
 pub(crate) struct Held {
-    wire: Wire,
+    connection: Connection,
     was_idle: bool,
     _use: Arc<()>,
     _permit: OwnedSemaphorePermit,
@@ -61,22 +61,24 @@ impl Pool {
         }
     }
 
-    fn taken(&self) -> Option<Wire> {
+    fn taken(&self) -> Option<Connection> {
         let mut idle = self.idle.own();
         let generation = self.dialer.generation();
-        idle.retain(|wire| wire.generation == generation);
+        idle.retain(|connection| connection.generation == generation);
         let newest = idle.pop();
         // The sweeps of the inbox come here regularly, so no timer is needed.
-        let is_spare = |wire: &mut Wire| wire.pooler && self.dialer.clock.monotonic() >= wire.idle_since + SPARE_FOR;
-        for wire in idle.extract_if(.., is_spare) {
-            tokio::spawn(wire.close());
+        let is_spare = |connection: &mut Connection| {
+            connection.pooler && self.dialer.clock.monotonic() >= connection.idle_since + SPARE_FOR
+        };
+        for connection in idle.extract_if(.., is_spare) {
+            tokio::spawn(connection.close());
         }
         newest
     }
 
-    pub(crate) fn put_back(&self, mut wire: Wire) {
-        wire.idle_since = self.dialer.clock.monotonic();
-        self.idle.push(wire);
+    pub(crate) fn put_back(&self, mut connection: Connection) {
+        connection.idle_since = self.dialer.clock.monotonic();
+        self.idle.push(connection);
     }
 
     async fn held(&self) -> StoreResult<Held> {
@@ -84,36 +86,36 @@ impl Pool {
     }
 
     async fn held_by(&self, permit: OwnedSemaphorePermit) -> StoreResult<Held> {
-        let (wire, was_idle) = match self.taken() {
-            Some(wire) => (wire, true),
+        let (connection, was_idle) = match self.taken() {
+            Some(connection) => (connection, true),
             // Unboxed, the state of a handshake would be part of every call's future, which is copied.
             None => Box::pin(self.connect_or_borrow()).await.map_err(StoreError::unsent)?,
         };
-        Ok(Held { wire, was_idle, _use: self.idle.begin_use(), _permit: permit })
+        Ok(Held { connection, was_idle, _use: self.idle.begin_use(), _permit: permit })
     }
 
     /// Connects, or waits for an open connection if the server is at its limit. Returns true with a borrowed one.
-    async fn connect_or_borrow(&self) -> StoreResult<(Wire, bool)> {
+    async fn connect_or_borrow(&self) -> StoreResult<(Connection, bool)> {
         let deadline = Instant::now() + self.dialer.timeouts.acquire;
         let must_borrow = || self.idle.can_borrow() && self.dialer.is_at_limit();
         loop {
             if must_borrow()
-                && let Ok(wire) =
+                && let Ok(connection) =
                     tokio::time::timeout(LIMIT_HOLDS_FOR, self.idle.borrow(self.dialer.generation())).await
             {
-                return Ok((wire, true));
+                return Ok((connection, true));
             }
             match self.dialer.reconnect().await {
                 Err(_) if must_borrow() && Instant::now() < deadline => {}
-                connected => return connected.map(|wire| (wire, false)),
+                connected => return connected.map(|connection| (connection, false)),
             }
         }
     }
 
     /// Takes an idle connection or opens one, but borrows none.
-    pub(crate) async fn own_connection(&self) -> StoreResult<Wire> {
+    pub(crate) async fn own_connection(&self) -> StoreResult<Connection> {
         match self.taken() {
-            Some(wire) => Ok(wire),
+            Some(connection) => Ok(connection),
             None => self.dialer.reconnect().await.map_err(StoreError::unsent),
         }
     }
@@ -121,13 +123,13 @@ impl Pool {
     /// Connects if no connection is idle. The attempt goes on when the caller gives up, so a slow login still ends.
     pub(crate) async fn connect_in_task(self: &Arc<Self>) -> StoreResult<()> {
         let generation = self.dialer.generation();
-        if self.idle.own().iter().any(|wire| wire.generation == generation) {
+        if self.idle.own().iter().any(|connection| connection.generation == generation) {
             return Ok(());
         }
         let pool = Arc::clone(self);
         let task = tokio::spawn(async move {
             let held = pool.held().await?;
-            pool.put_back(held.wire);
+            pool.put_back(held.connection);
             Ok(())
         });
         task.await.unwrap_or_else(|error| Err(StoreError::busy(error.to_string())))
@@ -150,13 +152,13 @@ impl Pool {
 
     async fn write_by(&self, permit: OwnedSemaphorePermit, text: Arc<str>, binds: Binds) -> StoreResult<Vec<Row>> {
         let mut held = self.held_by(permit).await?;
-        match held.wire.run_alone(text, binds).await {
+        match held.connection.run_alone(text, binds).await {
             Ok(rows) => {
-                self.put_back(held.wire);
+                self.put_back(held.connection);
                 Ok(rows)
             }
             Err(failed) => {
-                self.keep_if_sound(held.wire, &failed);
+                self.keep_if_sound(held.connection, &failed);
                 Err(errors::of_write(&failed))
             }
         }
@@ -188,14 +190,14 @@ impl Pool {
 
     async fn attempt(&self, permit: OwnedSemaphorePermit, text: Arc<str>, binds: Binds) -> Attempt {
         let mut held = self.held_by(permit).await?;
-        match held.wire.run_alone(text, binds).await {
+        match held.connection.run_alone(text, binds).await {
             Ok(rows) => {
-                self.put_back(held.wire);
+                self.put_back(held.connection);
                 Ok(Some(rows))
             }
             Err(failed) => {
                 let is_sound = failed.session() == Session::Sound;
-                self.keep_if_sound(held.wire, &failed);
+                self.keep_if_sound(held.connection, &failed);
                 if is_sound || !held.was_idle {
                     return Err(errors::of_read(&failed));
                 }
@@ -211,7 +213,7 @@ impl Pool {
     pub(crate) async fn transaction(&self) -> StoreResult<Transaction<'_>> {
         loop {
             let mut held = self.held().await?;
-            match held.wire.begin().await {
+            match held.connection.begin().await {
                 Ok(()) => return Ok(Transaction { pool: self, held }),
                 Err(failed) if failed.session() == Session::Sound || !held.was_idle => {
                     return Err(errors::of_read(&failed));
@@ -222,9 +224,9 @@ impl Pool {
     }
 
     /// Keeps a connection whose session is sound. Behind a pooler its transaction is still open, so it is dropped.
-    fn keep_if_sound(&self, wire: Wire, failed: &Failed) {
+    fn keep_if_sound(&self, connection: Connection, failed: &Failed) {
         match failed.session() {
-            Session::Sound if !wire.pooler => self.put_back(wire),
+            Session::Sound if !connection.pooler => self.put_back(connection),
             Session::Sound | Session::Ended => {}
             Session::Stale => self.dialer.retire_all(),
             Session::Shared => self.dialer.note_pooler(),
@@ -235,8 +237,8 @@ impl Pool {
     pub(crate) async fn close(&self) {
         self.permits.close();
         let idle = std::mem::take(&mut *self.idle.own());
-        for wire in idle {
-            wire.close().await;
+        for connection in idle {
+            connection.close().await;
         }
     }
 }
@@ -251,17 +253,17 @@ impl Transaction<'_> {
     /// Gives each later statement without values this much time, until the transaction ends.
     pub(crate) async fn allow(&mut self, time: std::time::Duration) -> StoreResult<()> {
         self.run_plain(&set_limits(time, time)).await?;
-        self.held.wire.extra_time = time;
+        self.held.connection.extra_time = time;
         Ok(())
     }
 
     pub(crate) async fn run(&mut self, text: Arc<str>, binds: Binds) -> StoreResult<Vec<Row>> {
-        self.held.wire.run(text, binds).await.map_err(|failed| errors::of_write(&failed))
+        self.held.connection.run(text, binds).await.map_err(|failed| errors::of_write(&failed))
     }
 
     /// Runs statements without values.
     pub(crate) async fn run_plain(&mut self, text: &str) -> StoreResult<Vec<Row>> {
-        self.held.wire.run_plain(text).await.map_err(|failed| errors::of_write(&failed))
+        self.held.connection.run_plain(text).await.map_err(|failed| errors::of_write(&failed))
     }
 
     pub(crate) async fn commit(self) -> StoreResult<()> {
@@ -276,8 +278,8 @@ impl Transaction<'_> {
     }
 
     async fn end(mut self, text: &str, extra_time: Duration) -> StoreResult<Vec<Row>> {
-        let rows = self.held.wire.commit(text, extra_time).await.map_err(|failed| errors::of_write(&failed))?;
-        self.pool.put_back(self.held.wire);
+        let rows = self.held.connection.commit(text, extra_time).await.map_err(|failed| errors::of_write(&failed))?;
+        self.pool.put_back(self.held.connection);
         Ok(rows)
     }
 }

@@ -25,9 +25,9 @@
 //! every [`PROBE_EVERY`], so that it does not stay deaf for good. Behind a
 //! pooler in transaction mode there is no session that could listen.
 
+use crate::connection::within;
 use crate::dialer::Dialer;
 use crate::stats::Counters;
-use crate::wire::within;
 use leasehold_backend::{Clock, Hinter, Hints, SystemClock};
 use sqlx::postgres::{PgListener, PgPoolOptions};
 use sqlx::{AssertSqlSafe, Executor};

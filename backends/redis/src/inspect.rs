@@ -4,12 +4,12 @@
 //! them together for people. It only reads, and calls no function, so that
 //! none is loaded either.
 
+use crate::connection::{Call, Channel, How, Primary, Role, error_of};
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::keyspace::{self, Keyspace};
 use crate::options::Durability;
 use crate::server::Server;
 use crate::values::{self, Origin};
-use crate::wire::{Call, Channel, How, Primary, Role, error_of};
 use crate::{RedisBackend, RedisOptions, library, nodes, server};
 use leasehold_backend::transfer::{Mark, Transfer as _};
 use leasehold_backend::upgrade::{FORMAT_BEFORE_SWITCH, Remaining};

@@ -6,10 +6,10 @@
 //! per key.
 
 use crate::RedisBackend;
+use crate::connection::{Channel, Primary, error_of};
 use crate::keys::{Keys, Kind};
 use crate::server::{self, Server};
 use crate::values::{self, Origin};
-use crate::wire::{Channel, Primary, error_of};
 use leasehold_backend::StoreResult;
 use redis::{Cmd, Value};
 use std::collections::{BTreeMap, HashSet};

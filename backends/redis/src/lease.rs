@@ -10,9 +10,9 @@
 //! PostgreSQL. While it cannot connect, it borrows the connection for registering nodes. If the checks find that a
 //! primary has been restarted or replaced, the node rejoins with a new id and reloads its partitions.
 
+use crate::connection::{Call, Channel, How, Wait};
 use crate::keys::SYSTEM_TAG;
 use crate::library::Function;
-use crate::wire::{Call, Channel, How, Wait};
 use crate::{RedisBackend, memory};
 use leasehold_backend::{StoreError, StoreResult};
 use leasehold_core::ids::NodeId;

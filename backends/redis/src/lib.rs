@@ -50,6 +50,7 @@
 
 mod address;
 mod commit;
+mod connection;
 mod errors;
 #[doc(hidden)]
 pub mod inspect;
@@ -69,7 +70,6 @@ mod tls;
 mod transfer;
 mod upgrade;
 mod values;
-mod wire;
 
 pub use keyspace::{KeyCount, Keyspace};
 pub use options::{Durability, RedisOptions};
@@ -77,6 +77,7 @@ pub use server::Server;
 pub use stats::Stats;
 
 use address::Address;
+use connection::{Call, How, Role, Runs, Timeouts, TopologyBuilder, Wait, Wire, WireTimeouts};
 use keys::{Keys, SYSTEM_TAG};
 use leasehold_backend::transfer::require_unmarked;
 use leasehold_backend::{Hints, Inbox, InboxEntry, Lifecycle, NodeRow, StoreError, StoreIdentity, StoreResult};
@@ -88,7 +89,6 @@ use leasehold_macros::async_impl;
 use memory::Memory;
 use stats::Counters;
 use std::sync::{Arc, PoisonError, RwLock};
-use wire::{Call, How, Role, Runs, Timeouts, TopologyBuilder, Wait, Wire, WireTimeouts};
 
 /// A store in Valkey or Redis.
 pub struct RedisBackend {

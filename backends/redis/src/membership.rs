@@ -1,9 +1,9 @@
 //! Implements the calls of a cluster.
 
+use crate::connection::How;
 use crate::library::Function;
 use crate::nodes::{self, Seen, read};
 use crate::values::Origin;
-use crate::wire::How;
 use crate::{RedisBackend, lease};
 use leasehold_backend::{Member, Membership, Owner, Roster, Setting, StoreResult, Taken};
 use leasehold_core::ids::NodeId;

@@ -1,7 +1,7 @@
 //! Tracks whether the servers have enough memory for creates.
 
+use crate::connection::{Channel, Wire};
 use crate::values::field;
-use crate::wire::{Channel, Wire};
 use leasehold_backend::{Capacity, StoreError, StoreResult};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 

@@ -15,10 +15,10 @@
 //! `{s}:leases7`, and replaces the older hashes with sorted sets, so that an older server's commands fail. The `format`
 //! field in each partition's head stays at 3.
 
+use crate::connection::{Call, Channel, How};
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::library::Function;
 use crate::values::{self, Origin};
-use crate::wire::{Call, Channel, How};
 use crate::{RedisBackend, lease};
 use leasehold_backend::{Holdings, Membership, NodeRow, Ownership, StoreError, StoreResult, Taken};
 use leasehold_core::ids::NodeId;

@@ -4,13 +4,13 @@
 //! All checks come before the first write, so an unsuitable server or a store with other settings is left untouched.
 
 use crate::RedisBackend;
+use crate::connection::{Call, Channel, How};
 use crate::inspect::{self, Contents, FIELDS, Own, SCHEMA_VERSION};
 use crate::keys::SYSTEM_TAG;
 use crate::library::Function;
 use crate::server;
 use crate::upgrade::unconverted;
 use crate::values::Origin;
-use crate::wire::{Call, Channel, How};
 use leasehold_backend::transfer::NewStore;
 use leasehold_backend::{
     Entropy, Obstacle, StoreError, StoreIdentity, StoreResult, SystemClock, SystemEntropy, upgrade,

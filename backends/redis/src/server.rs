@@ -1,8 +1,8 @@
 //! Reads the properties of the servers and checks that the engine can run on them.
 
+use crate::connection::{Channel, PipelineError, Primary, error_of};
 use crate::options::Durability;
 use crate::values::field;
-use crate::wire::{Channel, PipelineError, Primary, error_of};
 use crate::{errors, memory, values};
 use leasehold_backend::{Obstacle, StoreError, StoreResult};
 use redis::Value;
@@ -264,15 +264,15 @@ pub(crate) async fn try_wait(primary: &Primary, server: &Server, durability: Dur
 }
 
 /// The command that waits until a commit is as durable as it was asked to be.
-pub(crate) fn wait_for(durability: Durability, server: &Server, timeout_ms: u128) -> Option<crate::wire::Wait> {
+pub(crate) fn wait_for(durability: Durability, server: &Server, timeout_ms: u128) -> Option<crate::connection::Wait> {
     match durability {
-        Durability::Fsynced if server.has_waitaof() => Some(crate::wire::Wait {
+        Durability::Fsynced if server.has_waitaof() => Some(crate::connection::Wait {
             command: redis::cmd("WAITAOF").arg(1).arg(0).arg(timeout_ms as u64).clone(),
             wanted: 1,
         }),
         // With `appendfsync always`, which was checked, the answer itself waits.
         Durability::Acknowledged | Durability::Fsynced => None,
-        Durability::Replicated(replicas) => Some(crate::wire::Wait {
+        Durability::Replicated(replicas) => Some(crate::connection::Wait {
             command: redis::cmd("WAIT").arg(replicas).arg(timeout_ms as u64).clone(),
             wanted: replicas,
         }),

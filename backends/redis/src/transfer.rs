@@ -2,11 +2,11 @@
 //!
 //! The mark is a field of the store's description, where `register.lua` checks it.
 
+use crate::connection::{Call, Channel, How, slot_of};
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::library::Function;
 use crate::prepare::MARK;
 use crate::values::{self, Origin};
-use crate::wire::{Call, Channel, How, slot_of};
 use crate::{RedisBackend, nodes, prepare};
 use leasehold_backend::transfer::{Mark, NewStore, Replica, Transfer};
 use leasehold_backend::upgrade::UpgradeBatch;

@@ -4,10 +4,10 @@
 //! as the records. A failover that loses a turn therefore loses the mark too, and the partition is converted again.
 
 use crate::commit::groups::{Groups, Verb};
+use crate::connection::{Call, Channel, How};
 use crate::keys::{self, Kind, tag_of};
 use crate::library::Function;
 use crate::values::Origin;
-use crate::wire::{Call, Channel, How};
 use crate::{RedisBackend, nodes};
 use leasehold_backend::upgrade::Row;
 use leasehold_backend::upgrade::{FORMAT, Move, TURN_RECORDS, Upgrade, UpgradeBatch};

@@ -1,9 +1,9 @@
 //! Determines from each partition's head which parts the store has, after an unknown outcome or a failover.
 
 use crate::RedisBackend;
+use crate::connection::{Call, How};
 use crate::keys::{Kind, tag_of};
 use crate::values::Origin;
-use crate::wire::{Call, How};
 use leasehold_backend::{Acknowledged, Batch, Expected, StoreResult};
 use leasehold_core::partition::Partition;
 use redis::Value;

@@ -31,11 +31,11 @@ mod landed;
 mod ops;
 
 use crate::RedisBackend;
+use crate::connection::{Answer, Call, Channel, How, slot_of};
 use crate::errors;
 use crate::keys::tag_of;
 use crate::options::Durability;
 use crate::stats::Counters;
-use crate::wire::{Answer, Call, Channel, How, slot_of};
 use groups::Groups;
 use leasehold_backend::{
     Acknowledged, Batch, Capacity, Commits, Part, PartOutcome, Prerequisite, Replication, StoreError, StoreResult,

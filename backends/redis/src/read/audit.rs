@@ -6,10 +6,10 @@
 use super::scans::ID_BYTES;
 use super::{guarded, of_partition, scan_call};
 use crate::RedisBackend;
+use crate::connection::{Call, Channel, How};
 use crate::keys::{self, Kind, Window, tag_of};
 use crate::library::Function;
 use crate::values::{self, Origin};
-use crate::wire::{Call, Channel, How};
 use leasehold_backend::{AUDIT_PAGE, AuditCursor, AuditPage, Audits, Flaw, FlawKind, StoreResult};
 use leasehold_core::event::EventId;
 use leasehold_core::partition::Partition;

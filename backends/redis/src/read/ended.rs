@@ -4,9 +4,9 @@
 
 use super::{guarded_answer, guarded_call};
 use crate::RedisBackend;
+use crate::connection::How;
 use crate::keys::{self, Kind};
 use crate::values::Origin;
-use crate::wire::How;
 use leasehold_backend::{Ended, StoreResult};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;

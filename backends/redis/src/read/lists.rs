@@ -3,10 +3,10 @@
 use super::scans::{ID_BYTES, executions, id_of};
 use super::{guarded, guarded_answer, guarded_call, log, page, scan_call, scanned};
 use crate::RedisBackend;
+use crate::connection::How;
 use crate::keys::{self, Entry, Kind, Window};
 use crate::library::Function;
 use crate::values::{self, Origin};
-use crate::wire::How;
 use leasehold_backend::{
     Ended, ExpiredLease, ExpiredLeaseCursor, Lists, Loads, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex,
 };

@@ -1,10 +1,10 @@
 //! Loading records and blobs by key.
 
 use crate::RedisBackend;
+use crate::connection::{Call, How};
 use crate::keys::{self, Kind, tag_of};
 use crate::library::Function;
 use crate::values::{self, Origin};
-use crate::wire::{Call, How};
 use leasehold_backend::{Loaded, Loads, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, Idempotency, Lane, Record, RecordKey};

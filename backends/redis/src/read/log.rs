@@ -5,10 +5,10 @@
 
 use super::{guarded, of_partition};
 use crate::RedisBackend;
+use crate::connection::{Call, Channel, How};
 use crate::keys::{self, Kind, tag_of};
 use crate::library::Function;
 use crate::values::Origin;
-use crate::wire::{Call, Channel, How};
 use leasehold_backend::{LoggedEvent, StoreResult, log};
 use leasehold_core::event::EventId;
 use leasehold_core::partition::Partition;

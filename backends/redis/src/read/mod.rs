@@ -14,11 +14,11 @@ mod newest;
 mod scans;
 
 use crate::RedisBackend;
+use crate::connection::{Answer, Call, How};
 use crate::errors;
 use crate::keys::{Kind, Window, tag_of};
 use crate::library::Function;
 use crate::values::Origin;
-use crate::wire::{Answer, Call, How};
 use leasehold_backend::upgrade::UpgradeBatch;
 use leasehold_backend::{PAGE_MAX, StoreError, StoreResult};
 use leasehold_core::partition::Partition;

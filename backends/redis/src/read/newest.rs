@@ -5,10 +5,10 @@
 use super::ended::entry;
 use super::{guarded_answer, guarded_call};
 use crate::RedisBackend;
+use crate::connection::{Call, How};
 use crate::keys::{self, Kind};
 use crate::library::Function;
 use crate::values::{self, Origin};
-use crate::wire::{Call, How};
 use leasehold_backend::{StoreResult, newest_place};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;

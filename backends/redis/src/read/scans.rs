@@ -2,10 +2,10 @@
 
 use super::{guarded, page, scan_call, scanned};
 use crate::RedisBackend;
+use crate::connection::How;
 use crate::keys::{self, Entry, Kind, Window};
 use crate::library::Function;
 use crate::values::{self, Origin};
-use crate::wire::How;
 use leasehold_backend::{DueEntry, KeyPage, PAGE_MAX, Queues, ReadyGroup, Scans, StoreResult, kept_bounds};
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;

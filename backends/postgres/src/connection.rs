@@ -43,8 +43,8 @@ pub(crate) struct ConnectionSettings {
 }
 
 /// A connection.
-pub(crate) struct Wire {
-    connection: PgConnection,
+pub(crate) struct Connection {
+    raw: PgConnection,
     settings: Arc<ConnectionSettings>,
     /// True if a pooler stands before the server.
     pub(crate) pooler: bool,
@@ -59,15 +59,10 @@ pub(crate) struct Wire {
     pub(crate) extra_time: Duration,
 }
 
-impl Wire {
-    pub(crate) fn over(
-        connection: PgConnection,
-        settings: Arc<ConnectionSettings>,
-        pooler: bool,
-        generation: u64,
-    ) -> Self {
+impl Connection {
+    pub(crate) fn over(raw: PgConnection, settings: Arc<ConnectionSettings>, pooler: bool, generation: u64) -> Self {
         Self {
-            connection,
+            raw,
             settings,
             pooler,
             generation,
@@ -132,7 +127,7 @@ impl Wire {
         Counters::add(&counters.round_trips, if is_new { 2 } else { 1 });
         let phase = &mut self.phase;
         let query = sqlx::query_with(AssertSqlSafe(text), args).persistent(!self.pooler);
-        let mut stream = self.connection.fetch_many(query);
+        let mut stream = self.raw.fetch_many(query);
         let answer = async {
             let mut rows = Vec::new();
             while let Some(message) = stream.try_next().await? {
@@ -155,7 +150,7 @@ impl Wire {
         Counters::add(&self.settings.counters.statements, statements_of(text));
         Counters::add(&self.settings.counters.round_trips, 1);
         let query = sqlx::raw_sql(AssertSqlSafe(text));
-        let answer = within(self.settings.trip + self.extra_time, self.connection.fetch_all(query)).await;
+        let answer = within(self.settings.trip + self.extra_time, self.raw.fetch_all(query)).await;
         let rows = answer.map_err(|source| self.failed(source))?;
         Ok(rows.into_iter().map(Row).collect())
     }
@@ -166,7 +161,7 @@ impl Wire {
 
     /// Says goodbye to the server.
     pub(crate) async fn close(self) {
-        let closed = within(self.settings.trip, sqlx::Connection::close(self.connection)).await;
+        let closed = within(self.settings.trip, sqlx::Connection::close(self.raw)).await;
         if let Err(error) = closed {
             tracing::debug!(%error, "closing a connection failed");
         }
