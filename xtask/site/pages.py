@@ -14,6 +14,10 @@ CONTENTS = Path("docs/README.md")
 # Pictures and data are served as they are. Other files become pages, because a browser would download them.
 COPIED = {".json", ".png", ".svg"}
 
+# The site is for users. A link to one of these pages becomes plain text.
+FOR_CONTRIBUTORS = re.compile(r"(ARCHITECTURE|CONTRIBUTING|docs/(design|internals)/.*|tests/.*)\.md")
+LINK = re.compile(r"\[([^][]+)\]\(([^():#\s]+)[^()\s]*\)")
+
 UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 
 Navigation = list[dict[str, "str | Navigation"]]
@@ -76,9 +80,12 @@ class Pages:
             return f"{UNSEARCHED}# `{path}`\n\n`````{path.suffix[1:]}\n{text}\n`````\n"
         if path == CONTENTS:
             text = contents(text, self.references)
-        # The contents and the design documents repeat the titles of features, and would hide the guides.
-        head = UNSEARCHED if path == CONTENTS or path.match("docs/design/*") else ""
-        return head + translate(text, partial(self.relink, path))
+        # The contents repeat the titles of features, and would hide the guides.
+        head = UNSEARCHED if path == CONTENTS else ""
+        return head + translate(LINK.sub(partial(self.unlink, path), text), partial(self.relink, path))
+
+    def unlink(self, page: Path, link: re.Match[str]) -> str:
+        return link[1] if FOR_CONTRIBUTORS.fullmatch(os.path.normpath(page.parent / link[2])) else link[0]
 
     def relink(self, page: Path, link: str) -> str:
         target = Path(os.path.normpath(page.parent / link))

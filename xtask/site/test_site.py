@@ -66,6 +66,14 @@ class Site(TestCase):
         assert pages["README.md"] == "[a](src/files.md)"
         assert pages["src/a.py.md"].startswith(UNSEARCHED)
 
+    def test_the_contributors_pages_stay_out_of_the_site(self) -> None:
+        index = "[Why](design/a.md#b), [how](../CONTRIBUTING.md) and [what](../README.md)"
+        files = {"README.md": "", "docs/README.md": index, "docs/design/a.md": "", "CONTRIBUTING.md": ""}
+        written = self.folder({})
+        Pages(self.folder(files), set(map(Path, files)), []).write(written)
+        pages = {str(path.relative_to(written)): path.read_text() for path in written.rglob("*.md")}
+        assert pages == {"README.md": "", "docs/README.md": f"{UNSEARCHED}Why, how and [what](../README.md)"}
+
     def test_broken_links_and_other_hosts_are_found(self) -> None:
         for tag, address, fault in [
             ("a href", "../#there", None),

@@ -23,8 +23,7 @@ fn text(workspace: &Workspace) -> Outcome<String> {
     let mut lines = vec![format!("# Leasehold\n\n> {summary}\n\nStart with the [README](README.md).")];
     for line in index.lines() {
         if let Some(part) = line.strip_prefix("## ") {
-            // Readers of the format may skip the section of this name.
-            lines.push(format!("\n## {}\n", part.replace("Internals", "Optional")));
+            lines.push(format!("\n## {part}\n"));
         } else if let Some((links, subject)) = line.strip_prefix("| [").and_then(|row| row.split_once(" | ")) {
             for link in links.split(", [") {
                 let link = link.replace("](", "](docs/").replace("docs/../", "");

@@ -22,20 +22,25 @@ const SEEDS: u64 = 1_000_000_000;
 type Stage = (&'static str, fn(&Workspace, &[String]) -> Outcome, &'static str);
 
 const STAGES: &[Stage] = &[
+    // Lints, and RustSec advisories for the dependencies.
     ("clippy", ci::clippy, ""),
     ("advisories", ci::advisories, ""),
+    // The crates, the packages, clients generated from the OpenAPI document, and the documentation site.
     ("package", package::run, ""),
     ("dist", dist::run, "--prove"),
     ("pnpm", dist::pnpm::run, ""),
     ("clients", clients::run, ""),
     ("docs", docs::run, "--check"),
+    // The files in `deploy/`, and the alerts and Grafana queries on a real Prometheus.
     ("deployment", deployment::files, ""),
     ("alerts", deployment::alerts, ""),
+    // The SDKs with other runtimes, frameworks, agent libraries, Sentry, database drivers, Django 6 and S3.
     ("interop", sdks::run, "interop"),
     ("sentry", sentry, ""),
     ("drivers", drivers, ""),
     ("django", sdks::run, "django"),
     ("s3", sdks::run, "s3"),
+    // The tests of which CI runs only a sample or a smaller size.
     ("scenarios", sdks::run, "scenarios"),
     ("matrix", sdks::run, "matrix"),
     ("programs", sdks::run, "programs --count 1000 --on-cluster 100 --first SEED"),
@@ -47,6 +52,7 @@ const STAGES: &[Stage] = &[
     ("full-size", at_full_size, "--test access --test dashboard"),
     ("full-file", at_full_size, "--test product cli::files"),
     ("full-tags", at_full_size, "--test rules tags::"),
+    // The simulation in each mode, and random programs on every store.
     ("sim", sim::run, "--seeds 2000 --from SEED"),
     ("sim-users", sim::run, "--users --seeds 2000 --from SEED"),
     ("sim-handlers", sim::run, "--handlers --seeds 2000 --from SEED"),
@@ -56,6 +62,7 @@ const STAGES: &[Stage] = &[
     ("sim-limits", sim::run, "--limited 5000 --seeds 200 --from SEED"),
     ("sim-totals", sim::run, "--totals 1000 --seeds 100 --from SEED"),
     ("differential", differential::run, "--programs 200 --from SEED"),
+    // The fault tests, which break real server processes under load.
     ("kills", proofs::run, "kills --rounds 50 --from SEED"),
     ("faults", proofs::run, "faults --rounds 20 --seed SEED"),
     ("overload", proofs::run, "faults --overload"),
@@ -82,17 +89,21 @@ const STAGES: &[Stage] = &[
     ("proxies", proofs::run, "proxies"),
     ("upgrade", proofs::run, "upgrade"),
     ("migrate", crate::upgrade::test_moves, "--test product stores::moves"),
+    // Fault tests on an overloaded machine.
     ("busy-cluster", proofs::run, "cluster --busy 4"),
     ("busy-upgrade", proofs::run, "upgrade --busy 4"),
     ("busy-faults", proofs::run, "faults --busy 4 --rounds 5 --seed SEED --only store-killed-on-postgres"),
+    // Every operation on all nine targets, with and without TLS.
     ("conformance", conformance::run, ""),
     ("conformance-tls", conformance_over_tls, ""),
+    // The limits that the benchmarks enforce.
     ("bench-sqlite", bench::run, "all --backend sqlite"),
     ("bench-postgres", bench::run, "all --backend postgres"),
     ("bench-redis", bench::run, "all --backend redis"),
     ("bench-flood", bench::run, "flood"),
     ("bench-scale", bench::run, "scale"),
     ("bench-migrate", bench::run, "migrate"),
+    // Every patch in `tests/mutants`.
     ("mutants", mutants::run, ""),
 ];
 
@@ -199,13 +210,5 @@ mod tests {
         for wrong in ["fire", "--seed", "--seed x"] {
             assert!(chosen(wrong).is_err(), "{wrong}");
         }
-    }
-
-    #[test]
-    fn the_manual_lists_exactly_the_stages() {
-        let page = include_str!("../../docs/developing.md");
-        let section = page.split("\n## ").find(|section| section.starts_with("The nightly run")).unwrap();
-        let cells = section.lines().filter_map(|line| line.strip_prefix('|')?.split('|').next());
-        assert_eq!(cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect::<Vec<_>>(), names());
     }
 }

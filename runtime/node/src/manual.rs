@@ -15,9 +15,6 @@ mod agents {}
 #[doc = include_str!("../../../docs/budgets.md")]
 mod budgets {}
 
-#[doc = include_str!("../../../docs/client.md")]
-mod client {}
-
 #[doc = include_str!("../../../docs/codec.md")]
 mod codec {}
 
@@ -36,9 +33,6 @@ mod embedding {}
 #[doc = include_str!("../../../docs/events.md")]
 mod events {}
 
-#[doc = include_str!("../../../docs/groups.md")]
-mod groups {}
-
 #[doc = include_str!("../../../docs/handlers.md")]
 mod handlers {}
 
@@ -51,14 +45,8 @@ mod keys {}
 #[doc = include_str!("../../../docs/lanes.md")]
 mod lanes {}
 
-#[doc = include_str!("../../../docs/recipes/chat.md")]
-mod recipes_chat {}
-
 #[doc = include_str!("../../../docs/recipes/dead-letters.md")]
 mod recipes_dead_letters {}
-
-#[doc = include_str!("../../../docs/recipes/fairness.md")]
-mod recipes_fairness {}
 
 #[doc = include_str!("../../../docs/recipes/fan-out.md")]
 mod recipes_fan_out {}
@@ -68,9 +56,6 @@ mod recipes_reminder {}
 
 #[doc = include_str!("../../../docs/recipes/saga.md")]
 mod recipes_saga {}
-
-#[doc = include_str!("../../../docs/recipes/scaling.md")]
-mod recipes_scaling {}
 
 #[doc = include_str!("../../../docs/recipes/webhook.md")]
 mod recipes_webhook {}
@@ -84,8 +69,8 @@ mod retries {}
 #[doc = include_str!("../../../docs/schedules.md")]
 mod schedules {}
 
-#[doc = include_str!("../../../docs/search.md")]
-mod search {}
+#[doc = include_str!("../../../docs/troubleshooting.md")]
+mod troubleshooting {}
 
 #[doc = include_str!("../../../docs/steps.md")]
 mod steps {}

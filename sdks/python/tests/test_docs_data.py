@@ -20,7 +20,7 @@ ON_ANY_PAGE = "(python|ts|typescript)( no_run)?|rust(,no_run)?|sh|console|toml|j
 ON_ONE_PAGE = {
     "docs/tutorial.md": r"(python|ts) \w+\.\w+|(sh|console) (python|typescript)",
     "docs/cluster.md": "nginx|haproxy",
-    "docs/extending.md": "rust,ignore",  # excerpts of the engine's source
+    "docs/internals/extending.md": "rust,ignore",  # excerpts of the engine's source
     "docs/traces.md": "rust,ignore",  # needs the OpenTelemetry crates, which the workspace does not build
 }
 

@@ -1,4 +1,4 @@
-//! `cargo xtask proxies`: three nodes behind nginx and HAProxy, which run the configurations of `docs/proxies.md`.
+//! `cargo xtask proxies`: three nodes behind nginx and HAProxy, which run the configurations of `docs/cluster.md`.
 //!
 //! Every client and worker knows only one proxy. Waits, feeds and polls first stay open for longer than the proxies'
 //! timeouts. Then the nodes restart in turn. No call may fail.
@@ -21,7 +21,7 @@ use leasehold_services::{Proxy, ServiceResult, free_port};
 use std::time::Duration;
 use tokio::time::timeout;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/proxies.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/cluster.md");
 
 /// The time before the first restart. It exceeds nginx's 60 s and HAProxy's 50 s.
 const QUIET: Duration = Duration::from_secs(65);

@@ -1,7 +1,7 @@
 //! Checks the Markdown files.
 //!
 //! Every relative link names a file or folder, and every anchor a heading. Every page in `docs/` stands in the index,
-//! and one with Rust code stands in the list of doc tests. The design documents have their own index.
+//! and one with Rust code stands in the list of doc tests. The contributors' pages have their own indexes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,6 +9,7 @@ use super::{Finding, numbered};
 
 const INDEX: &str = "docs/README.md";
 const DESIGN_INDEX: &str = "docs/design/README.md";
+const INTERNALS_INDEX: &str = "docs/internals/README.md";
 const DOC_TESTS: &str = "runtime/node/src/manual.rs";
 
 /// The Markdown files by path, and the list of doc tests.
@@ -48,7 +49,7 @@ impl Pages {
 
             let Some((index_path, name)) = index_entry(path) else { continue };
             let lists = |index: &Page| index.links.iter().any(|(_, link)| link == name);
-            if path != INDEX && !self.pages.get(index_path).is_some_and(lists) {
+            if path != index_path && !self.pages.get(index_path).is_some_and(lists) {
                 findings.push((path, Finding::file(format!("{index_path} does not list this page"))));
             }
             if page.has_rust && !self.doc_tests.contains(&format!("/{path}\"")) {
@@ -103,10 +104,8 @@ impl Page {
 
 /// Returns the index that must list a page and the link that it must use, or `None` for a page outside `docs/`.
 fn index_entry(path: &str) -> Option<(&'static str, &str)> {
-    match path.strip_prefix("docs/design/") {
-        Some(name) if path != DESIGN_INDEX => Some((DESIGN_INDEX, name)),
-        _ => path.strip_prefix("docs/").map(|name| (INDEX, name)),
-    }
+    let index_of = |index: &'static str| Some((index, path.strip_prefix(index.strip_suffix("README.md")?)?));
+    [DESIGN_INDEX, INTERNALS_INDEX, INDEX].into_iter().find_map(index_of)
 }
 
 /// Returns the targets of a line's relative links, outside of code.
@@ -168,12 +167,13 @@ mod tests {
     }
 
     #[test]
-    fn design_documents_are_listed_in_their_own_index() {
-        let check = |index, design| messages(&[("docs/design/a.md", ""), (INDEX, index), (DESIGN_INDEX, design)]);
+    fn the_contributors_pages_are_listed_in_their_own_indexes() {
+        for (page, index) in [("docs/design/a.md", DESIGN_INDEX), ("docs/internals/a.md", INTERNALS_INDEX)] {
+            let check = |list| messages(&[(page, ""), (INDEX, ""), (index, list)]);
 
-        assert!(check("[Design](design/README.md)", "[a](a.md)").is_empty());
-        assert_eq!(check("[Design](design/README.md)", ""), ["docs/design/README.md does not list this page"]);
-        assert_eq!(check("", "[a](a.md)"), ["docs/README.md does not list this page"]);
+            assert!(check("[a](a.md)").is_empty());
+            assert_eq!(check(""), [format!("{index} does not list this page")]);
+        }
     }
 
     #[test]

@@ -1,4 +1,18 @@
-//! Lists all sides and their settings. `docs/bench.md` says what each keeps and waits for.
+//! Lists all sides and their settings.
+//!
+//! | System | Best settings | What it keeps after a job finishes |
+//! |---|---|---|
+//! | Leasehold | More slots and `prefetch`, and actor methods marked `pure`, which run in batches | Payload, result, attempts and events |
+//! | graphile-worker, graphile_worker | Prefetch of 500, and batched completions that handlers do not wait for | Nothing |
+//! | apalis | Batches of 500 without task locks. On SQLite, one connection and `ANALYZE` before a drain. On Valkey, no events | Payload, status and result. Handlers do not wait for their results to be stored |
+//! | pg-boss | Batches of 250 | One row |
+//! | Procrastinate | Four processes | Nothing (by default, the job and its events) |
+//! | DBOS | The defaults, or more connections | Input, result and each step's result |
+//! | BullMQ | 100 concurrent handlers | Recent events (by default, also the job) |
+//! | Celery | Two `solo` workers with a prefetch of 500 | Nothing. It acknowledges a job before running it, so a crash loses that job |
+//! | SAQ | Two processes | Nothing (by default, the job for ten minutes) |
+//! | Restate | One partition, and `TCP_NODELAY` for the Rust SDK | Nothing (by default, the journal for a day) |
+//! | Temporal's development server | Local activities, whose results are stored together at the end | The history |
 
 use super::figure::Figure::{
     self, Ask, Bulk, Cold, Drain, HotKey, Keys, P99, Processor, Retries, Steps, Submit, Timeout,
