@@ -45,6 +45,7 @@ pub mod engine;
 pub mod env;
 #[doc(hidden)]
 pub mod node;
+mod reads;
 mod services;
 mod shared;
 mod supervision;

@@ -157,7 +157,7 @@ async fn receive_status(member: &Member, peer: &Peer) -> EngineResult<Infallible
 async fn announce_lanes(member: &Member, peer: &Peer) -> EngineResult<Infallible> {
     let mut sent = 0;
     loop {
-        let lanes = member.env().read_order.lanes_after(sent).await;
+        let lanes = member.env().read_order.lanes.after(sent).await;
         sent += lanes.len();
         peer.ask(&Want { lanes }).await?;
     }

@@ -5,13 +5,10 @@ pub(crate) mod cache;
 pub(crate) mod failure_log;
 mod format;
 pub(crate) mod incidents;
-pub(crate) mod joint;
-mod loads;
 mod lost_commits;
 #[cfg(any(test, feature = "chaos"))]
 pub mod observer;
-mod pace;
-pub(crate) mod read_order;
+pub(crate) mod pace;
 mod stalls;
 pub(crate) mod store_error;
 pub(crate) mod store_health;
@@ -19,6 +16,8 @@ pub(crate) mod throttle;
 pub mod time;
 
 use crate::cluster::{Cluster, ClusterOptions};
+use crate::reads::ReadOrder;
+use crate::reads::load_queue::LoadQueue;
 use crate::shared::commit_history::CommitHistory;
 use crate::shared::logs::Logs;
 use crate::shared::meters::Meters;
@@ -43,7 +42,6 @@ use leasehold_core::token::SecretHex;
 use leasehold_core::{command::Command, decision::Decision, partition::Partition};
 #[cfg(any(test, feature = "chaos"))]
 use observer::{MoveStep, Observation, Observer};
-use read_order::ReadOrder;
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
@@ -217,7 +215,7 @@ pub struct Env {
     /// Orders the reads after a start.
     pub(crate) read_order: ReadOrder,
     /// The loads that wait for a joint call.
-    pub(crate) loads: loads::JointLoads,
+    pub(crate) loads: LoadQueue,
     /// Has a receiver for each partition with a request to another under way.
     pub(crate) outbound: tokio::sync::watch::Sender<()>,
     /// The cause while the store fails.
@@ -296,7 +294,7 @@ impl Env {
             shares: Shares::default(),
             log: Logs::new(&options.partitions, options.event_buffer),
             read_order: ReadOrder::new(&clock),
-            loads: loads::JointLoads::default(),
+            loads: LoadQueue::default(),
             search: SearchState::default(),
             store_health: StoreHealth::new(clock.clone()),
             pace: pace::Pace::default(),
@@ -339,7 +337,7 @@ impl Env {
 
     /// Returns the number of claims that have found work, and of those among them that waited for a read.
     pub fn claims_and_waits(&self) -> [u64; 2] {
-        self.read_order.claims_and_waits.each_ref().map(|count| count.load(std::sync::atomic::Ordering::Relaxed))
+        self.read_order.claims_and_waits()
     }
 
     /// Makes the node a member of the cluster on its store.

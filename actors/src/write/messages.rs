@@ -1,6 +1,6 @@
 //! Defines the messages to a partition actor and the handle that sends them.
 
-use crate::env::read_order::LaneTicket;
+use crate::reads::lanes::LaneTicket;
 use crate::write::admission_queue::QueuePosition;
 use crate::write::commit_queue::CommitOutcome;
 use crate::write::dispatcher::Demand;

@@ -5,9 +5,9 @@
 //! has another owner for it. If the actor dies while it holds a command, the caller gets `outcome_unknown`.
 
 use crate::env::Env;
-use crate::env::read_order::LaneReads;
 use crate::env::store_error::full;
 use crate::env::throttle::new_work;
+use crate::reads::lanes::LaneReads;
 use crate::write::messages::{PartitionHandle, PartitionMsg, Submit};
 use crate::write::permits::{self, NamespacePermits, Permit};
 use crate::write::routes::Routes;
@@ -319,7 +319,7 @@ impl Router {
 
     /// Asks all local partitions to read the ready work of those lanes that had no worker before.
     pub(crate) fn read_lanes(&self, lanes: &[LaneId]) -> LaneReads {
-        let (reads, tickets) = self.inner.env.read_order.want(lanes);
+        let (reads, tickets) = self.inner.env.read_order.lanes.want(lanes);
         if !tickets.is_empty() {
             for handle in self.inner.routes.served() {
                 // The successor of an actor that has ended reads the wanted lanes itself.

@@ -44,6 +44,7 @@ const KEPT: &[(&str, &str)] = &[
 const LAYERS: &[(&str, &str)] = &[
     ("actors/src/shared/", "actors/src/"),
     ("actors/src/env/", "actors/src/services/"),
+    ("actors/src/reads/", "actors/src/services/"),
     ("actors/src/write/", "actors/src/services/"),
 ];
 

@@ -33,7 +33,7 @@ pub(crate) async fn read_current_rounds(
 
         let mut after = None;
         for _ in 0..PRIORITIES_MAX {
-            let page = env.read_order.queues.pass(env.backend.scan_ready(partition, group, after, 1)).await;
+            let page = env.read_order.queues.run(env.backend.scan_ready(partition, group, after, 1)).await;
             let page = page.inspect_err(|error| tracing::debug!(%partition, %error, "could not read a fair queue"));
             let Some(first) = page.ok().and_then(|mut page| page.pop()) else { break };
             if let Some(round) = first.round().filter(|_| !first.is_aged()) {

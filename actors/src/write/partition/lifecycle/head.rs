@@ -7,8 +7,9 @@
 //! load.
 
 use super::phase::TAKEN_BY_ANOTHER;
+use crate::env::Env;
 use crate::env::store_error::may_pass;
-use crate::env::{Env, joint};
+use crate::reads::joint;
 use crate::write::messages::Recovered;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
@@ -149,7 +150,7 @@ impl Head {
             }
             self.complete(env).await
         };
-        env.read_order.heads.pass_or(hurry.cancelled(), alone).await
+        env.read_order.partition_scans.run_with_priority(hurry.cancelled(), alone).await
     }
 
     fn record_epoch(&mut self, taken: Option<Taken>) -> StoreResult<()> {
@@ -180,7 +181,7 @@ impl Head {
             async move { joint::reads_of(&*store).read_heads(&all, &limits).await }.boxed()
         };
 
-        match order.joint_heads.ask(&env.tasks, &(), self.partition, hurry, read).await {
+        match order.joint_initial_loads.ask(&env.tasks, &(), self.partition, hurry, read).await {
             Ok(pages) => {
                 self.active.add(pages.active, limits.active);
                 self.groups.add(pages.groups, limits.groups);

@@ -57,7 +57,7 @@ impl State {
 
         self.scanners.hurry = CancellationToken::new();
         let hurry = self.scanners.hurry.clone();
-        let loading = partition.holds_executions().then(|| env.read_order.begin_loading());
+        let loading = partition.holds_executions().then(|| env.read_order.loading.begin());
         let tasks = self.generation.tasks.clone();
         let dispatcher = self.dispatcher.clone();
         dispatcher.forget_rounds(partition);
@@ -73,7 +73,7 @@ impl State {
             if fair.is_some() && generation == 1 {
                 tokio::select! {
                     biased;
-                    () = env.read_order.all_loaded() => {}
+                    () = env.read_order.loading.all_loaded() => {}
                     () = env.clock.sleep(FAIR_ROUNDS_WAIT) => {}
                 }
             }

@@ -12,7 +12,7 @@ pub(super) mod timers;
 mod watchdog;
 pub(super) mod window;
 
-use crate::env::read_order::LaneTicket;
+use crate::reads::lanes::LaneTicket;
 use leasehold_core::ids::LaneId;
 use std::collections::BTreeMap;
 use sweep::Rebasing;

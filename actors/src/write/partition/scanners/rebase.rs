@@ -135,7 +135,7 @@ impl State {
         let round = self.scanners.rebasing.round;
         let tasks = self.generation.tasks.clone();
         self.generation.tasks.spawn(Role::Scan, async move {
-            let scan = env.read_order.heads.pass(env.backend.scan_due(partition, after, PAGE));
+            let scan = env.read_order.partition_scans.run(env.backend.scan_due(partition, after, PAGE));
             let result = tasks.guard(Role::Scan, Box::pin(scan)).await;
             if let Err(error) = &result {
                 env.store_health.note(error);

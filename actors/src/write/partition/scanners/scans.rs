@@ -1,9 +1,10 @@
 //! Fills the windows from the store. Timers are always read; a queue is read once its lane has a worker.
 
 use super::ready::Refill;
-use crate::env::read_order::LaneTicket;
+use crate::env::Env;
 use crate::env::store_error::{engine_error, may_pass};
-use crate::env::{Env, joint};
+use crate::reads::joint;
+use crate::reads::lanes::LaneTicket;
 use crate::supervision::{Role, Scope};
 use crate::write::partition::parked::Parked;
 use crate::write::partition::state::State;
@@ -54,13 +55,13 @@ async fn first_scan(
             result => return result,
         }
     }
-    env.read_order.queues.pass(env.backend.scan_ready(partition, group, None, asked)).await
+    env.read_order.queues.run(env.backend.scan_ready(partition, group, None, asked)).await
 }
 
 impl State {
     /// Gives the groups of all wanted lanes their windows.
     pub(crate) fn open_wanted(&mut self) {
-        self.generation.ready.open_lanes(|lane| self.env.read_order.is_wanted(lane));
+        self.generation.ready.open_lanes(|lane| self.env.read_order.lanes.is_wanted(lane));
     }
 
     /// Reads a lane for its first worker, and holds the ticket meanwhile.
@@ -131,7 +132,7 @@ impl State {
 
     /// Applies the result of a queue scan, and buffers the records that are not cached.
     pub(crate) fn ready_scanned(&mut self, group: &ReadyGroup, asked: usize, result: StoreResult<Vec<Arc<Execution>>>) {
-        let found = result.iter().filter(|_| self.env.read_order.is_wanted(&group.lane_id)).flatten();
+        let found = result.iter().filter(|_| self.env.read_order.lanes.is_wanted(&group.lane_id)).flatten();
         let found = found.filter(|execution| self.generation.cache.execution(execution.id.uuid()).is_none());
         self.generation.backlog.end_scan(group, found, self.env.clock.monotonic());
 

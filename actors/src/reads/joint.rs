@@ -1,7 +1,8 @@
 //! Merges the same call of many partitions into one call to the store.
 //!
-//! One call runs at a time. It serves the partitions that began to wait during the last one, so no timer fills it.
-//! The call belongs to the node: it outlasts the partition that began it, and its panic is an error for each waiter.
+//! One call runs at a time. It serves the partitions that began to wait during the previous call, so no timer is
+//! needed to fill it. Whichever waiter gets the lock starts the next call, but the call runs in a task of the node. So
+//! it continues if that waiter's partition stops, and if it panics, every waiter gets an error.
 
 use crate::supervision::{Role, Scope};
 use futures::future::BoxFuture;
@@ -29,7 +30,7 @@ struct Waiter<V> {
 /// The partitions that wait for a value `V`. Those with an equal `K` share a call.
 pub(crate) struct Joint<K, V> {
     waiters: Mutex<BTreeMap<K, Vec<Waiter<V>>>>,
-    /// Is held during a call. Holds the number of partitions for the next one.
+    /// Locked during a call. The value is the most partitions that the next call may have.
     turn: Arc<tokio::sync::Mutex<usize>>,
 }
 
@@ -46,7 +47,8 @@ impl<K: Ord + Clone, V: Send + 'static> Joint<K, V> {
 
     /// Returns a partition's value. `call` returns one for each of its partitions, in their order.
     ///
-    /// A partition goes first once its `hurry` is cancelled. A failed call fails all its partitions.
+    /// Cancelling the token `hurry` moves the partition to the front of the queue. A failed call fails all its
+    /// partitions.
     pub(crate) async fn ask(
         &self,
         node: &Scope,
@@ -57,16 +59,20 @@ impl<K: Ord + Clone, V: Send + 'static> Joint<K, V> {
     ) -> StoreResult<V> {
         let (port, mut answer) = oneshot::channel();
         self.waiters().entry(key.clone()).or_default().push(Waiter { partition, hurry: hurry.clone(), port });
+
+        // The call that this waiter starts may be full without it, so repeat until its own value arrives.
         loop {
             let mut size = tokio::select! {
                 biased;
                 answer = &mut answer => return answer.unwrap_or_else(|_| Err(StoreError::busy("batched call aborted"))),
                 size = self.turn.clone().lock_owned() => size,
             };
+
             let waiters = self.next(key, *size);
             if waiters.is_empty() {
                 continue;
             }
+
             let call = call(waiters.iter().map(|waiter| waiter.partition).collect());
             let scope = node.clone();
             let serve = async move {
@@ -74,7 +80,7 @@ impl<K: Ord + Clone, V: Send + 'static> Joint<K, V> {
                 *size = match &result {
                     Ok(_) => (*size * 2).min(PARTITIONS_MAX),
                     Err(error) if error.is_unsent() => *size,
-                    // The answer may be too large for the store's timeout.
+                    // The response may have been too large for the store's timeout, so halve the next call.
                     Err(_) => waiters.len().div_ceil(2),
                 };
                 match result {
@@ -88,7 +94,7 @@ impl<K: Ord + Clone, V: Send + 'static> Joint<K, V> {
         }
     }
 
-    /// Removes the waiters for the next call.
+    /// Removes up to `size` waiters for the next call, prioritised ones first.
     fn next(&self, key: &K, size: usize) -> Vec<Waiter<V>> {
         let mut all = self.waiters();
         let mut waiters = all.remove(key).unwrap_or_default();
