@@ -5,7 +5,7 @@ mod issue;
 use crate::actor_lanes::ActorLanes;
 use crate::caller::{Caller, CallerKind, Credential};
 use crate::denial::{Denial, Tallies, unauthorized};
-use crate::keys::{Keys, PATIENCE, READ_MAX, TRUST, undecided};
+use crate::keys::{Keys, PATIENCE, READ_MAX, TRUST, cannot_verify};
 use crate::leases::KnownLeases;
 use crate::logouts::Logouts;
 use crate::proxy::{Grant, Proxy};
@@ -80,9 +80,9 @@ impl fmt::Debug for Access {
 }
 
 /// An entry of the audit that lacks its outcome.
-pub(crate) struct Begun(Arc<dyn Keystore>, Option<AuditId>, AuditCall);
+pub(crate) struct OpenAuditEntry(Arc<dyn Keystore>, Option<AuditId>, AuditCall);
 
-impl Begun {
+impl OpenAuditEntry {
     pub async fn end(self, error: Option<&EngineError>) {
         let outcome = error.map_or("ok", |error| Denial::of(error).map_or_else(|| error.code(), Denial::code));
         self.0.end_audit(self.1, &self.2, outcome).await;
@@ -147,13 +147,13 @@ impl Access {
         let found = if bearer.is_some_and(|bearer| self.is_root(bearer)) {
             Ok(self.0.root.clone())
         } else if text.starts_with(READ_TOKEN) {
-            Box::pin(self.holder(READ_TOKEN, text)).await
+            Box::pin(self.resolve_signed(READ_TOKEN, text)).await
         } else if self.has_token() {
-            self.key_holder(text).await
+            self.resolve_api_key(text).await
         } else {
             Ok(self.0.everybody.clone())
         };
-        self.arrived(found, peer)
+        self.finish_resolving(found, peer)
     }
 
     /// Acts as [`Self::resolve`] for a scrape of the metrics. An API key that keeps scraping outlasts a store outage.
@@ -170,7 +170,7 @@ impl Access {
             () = self.0.clock.sleep(PATIENCE) => {}
         }
         self.keys()?.note_scrape(key.id);
-        self.arrived(Caller::of_key(&key, generation), peer)
+        self.finish_resolving(Caller::of_key(&key, generation), peer)
     }
 
     /// Returns the last known state of a scraper's key, and the generation of its secret if that is valid.
@@ -183,17 +183,17 @@ impl Access {
 
     /// Returns the holder of a read token. Refuses keys, which do not belong in a URL.
     pub async fn resolve_read_token(&self, token: &str, peer: Option<IpAddr>) -> EngineResult<Caller> {
-        self.arrived(self.holder(READ_TOKEN, token).await, peer)
+        self.finish_resolving(self.resolve_signed(READ_TOKEN, token).await, peer)
     }
 
     /// Returns the holder of a cookie from [`login`](Self::login).
     pub async fn resolve_cookie(&self, value: &str, peer: Option<IpAddr>) -> EngineResult<Caller> {
-        self.arrived(self.holder(COOKIE, value).await, peer)
+        self.finish_resolving(self.resolve_signed(COOKIE, value).await, peer)
     }
 
     /// Returns a short text that all nodes of a store share, and that differs between stores. It is no secret.
     pub async fn store_label(&self) -> EngineResult<String> {
-        Ok(crate::signed::label(&self.any_secret().await?))
+        Ok(crate::signed::label(&self.secret_or_own().await?))
     }
 
     /// Returns the person whom the proxy names; none if the socket's peer is not the proxy, or it names nobody.
@@ -206,7 +206,7 @@ impl Access {
         groups: &[&[u8]],
     ) -> EngineResult<Option<Caller>> {
         let found = self.proxy().and_then(|proxy| proxy.person(&self.0.grants, peer, users, groups).transpose());
-        found.map(|found| self.arrived(found, peer)).transpose()
+        found.map(|found| self.finish_resolving(found, peer)).transpose()
     }
 
     /// Refuses a caller who may call none of the rows of a route. It needs no body and no read.
@@ -220,7 +220,7 @@ impl Access {
             return Err(Denial::ScopeMissing.error("no scope grants access to this route"));
         };
         let scope = row.or_scope.filter(|or| caller.has(*or)).unwrap_or(row.scope);
-        caller.check(row, scope).inspect_err(|error| self.note(error, caller, row.name))
+        caller.check(row, scope).inspect_err(|error| self.note_denial(error, caller, row.name))
     }
 
     /// Runs an action that has no row between its entry in the audit and its outcome. The target may be empty.
@@ -250,23 +250,23 @@ impl Access {
         operation: &str,
         target: String,
         detail: &str,
-    ) -> EngineResult<Option<Begun>> {
+    ) -> EngineResult<Option<OpenAuditEntry>> {
         let Some(store) = self.0.audit.clone().filter(|_| self.audits(caller)) else { return Ok(None) };
         let mut call = AuditCall::new(caller.name(), operation);
         call.key_id = caller.credential().map(|key| key.id);
         call.address = caller.address().map(|address| address.to_string());
         call.target = Some(target).filter(|target| !target.is_empty());
         let id = store.begin_audit_with(&call, Some(detail).filter(|detail| !detail.is_empty())).await?;
-        Ok(Some(Begun(store, id, call)))
+        Ok(Some(OpenAuditEntry(store, id, call)))
     }
 
     /// Counts and logs an error if it is a denial.
-    pub(crate) fn note(&self, error: &EngineError, caller: &Caller, operation: &str) {
-        self.note_at(error, Some(caller.name()), caller.address(), operation);
+    pub(crate) fn note_denial(&self, error: &EngineError, caller: &Caller, operation: &str) {
+        self.note_denial_at(error, Some(caller.name()), caller.address(), operation);
     }
 
     /// The line has no text of the request, since any might be a secret.
-    fn note_at(&self, error: &EngineError, caller: Option<&str>, address: Option<IpAddr>, operation: &str) {
+    fn note_denial_at(&self, error: &EngineError, caller: Option<&str>, address: Option<IpAddr>, operation: &str) {
         if let Some(denial) = Denial::of(error)
             && let Some(repeats) = self.0.denials.add(denial, self.0.clock.monotonic())
         {
@@ -302,14 +302,14 @@ impl Access {
     }
 
     /// Applies the node's settings to a caller.
-    pub(crate) fn bound(&self, caller: Caller) -> Caller {
+    pub(crate) fn apply_read_only(&self, caller: Caller) -> Caller {
         if self.0.is_read_only { caller.read_only() } else { caller }
     }
 
-    fn arrived(&self, found: EngineResult<Caller>, peer: Option<IpAddr>) -> EngineResult<Caller> {
+    fn finish_resolving(&self, found: EngineResult<Caller>, peer: Option<IpAddr>) -> EngineResult<Caller> {
         found
-            .map(|caller| self.bound(caller.at(peer)))
-            .inspect_err(|error| self.note_at(error, None, peer, "authenticate"))
+            .map(|caller| self.apply_read_only(caller.at(peer)))
+            .inspect_err(|error| self.note_denial_at(error, None, peer, "authenticate"))
     }
 
     fn now(&self) -> TimestampMs {
@@ -324,9 +324,9 @@ impl Access {
         self.0.keys.as_ref().filter(|_| self.has_token()).ok_or_else(unauthorized)
     }
 
-    async fn key_holder(&self, text: &str) -> EngineResult<Caller> {
+    async fn resolve_api_key(&self, text: &str) -> EngineResult<Caller> {
         let (keys, (id, digest)) = (self.keys()?, ApiKeySecret::parse(text).ok_or_else(unauthorized)?);
-        let (key, _) = keys.get_fitting(id, &|key| key.verify(&digest, self.now()).is_some()).await?;
+        let (key, _) = keys.get_matching(id, &|key| key.verify(&digest, self.now()).is_some()).await?;
         let (key, now) = (key.ok_or_else(unauthorized)?, self.now());
         let generation = key.verify(&digest, now).ok_or_else(unauthorized)?;
         keys.note_use(&key, now);
@@ -338,14 +338,14 @@ impl Access {
 
     /// Returns a key that still accepts a secret, and the time until which it is trusted.
     async fn key(&self, Credential { id, generation }: Credential) -> EngineResult<(Arc<ApiKey>, Duration)> {
-        let (key, until) = self.keys()?.get_fitting(id, &|key| key.generation >= generation).await?;
+        let (key, until) = self.keys()?.get_matching(id, &|key| key.generation >= generation).await?;
         Ok((key.filter(|key| key.accepts(generation, self.now())).ok_or_else(unauthorized)?, until))
     }
 
     /// Returns the holder of a cookie or a read token. A forged one costs no read of a key.
-    async fn holder(&self, prefix: &str, text: &str) -> EngineResult<Caller> {
+    async fn resolve_signed(&self, prefix: &str, text: &str) -> EngineResult<Caller> {
         let claims = Claims::read(prefix, text).ok_or_else(unauthorized)?;
-        if !claims.are_signed_in(text, &self.any_secret().await?, self.0.token_digest.as_ref()) {
+        if !claims.are_signed_in(text, &self.secret_or_own().await?, self.0.token_digest.as_ref()) {
             return Err(unauthorized());
         }
         let issuer = match claims.issuer {
@@ -356,7 +356,7 @@ impl Access {
             }
             None => self.0.root.clone(),
         };
-        let caller = issuer.narrowed(claims.expires_at, claims.opened);
+        let caller = issuer.with_claims(claims.expires_at, claims.token_target);
         self.recheck(&caller).await.map(|_| caller)
     }
 
@@ -369,15 +369,15 @@ impl Access {
         tokio::select! {
             biased;
             secret = self.0.stored_secret.get_or_try_init(|| keys.store.signing_secret()) => secret.cloned(),
-            () = self.0.clock.sleep(READ_MAX) => Err(undecided("the store did not respond in time")),
+            () = self.0.clock.sleep(READ_MAX) => Err(cannot_verify("the store did not respond in time")),
         }
     }
 
     /// Returns that secret, or the process's own if the keystore does not support one.
-    async fn any_secret(&self) -> EngineResult<SigningSecret> {
+    async fn secret_or_own(&self) -> EngineResult<SigningSecret> {
         self.secret().await.or_else(|error| match error.root() {
             EngineError::Unavailable { .. } => Ok(self.0.own_secret.clone()),
-            _ => Err(undecided(&format!("the signing secret cannot be read: {}", error.code()))),
+            _ => Err(cannot_verify(&format!("the signing secret cannot be read: {}", error.code()))),
         })
     }
 }

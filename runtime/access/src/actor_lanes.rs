@@ -14,13 +14,13 @@ use tokio::sync::Mutex;
 const TRUST: Duration = Duration::from_secs(60);
 
 /// The least time for which a read refuses messages. It is longer if the read was slow, so that refusals cost little.
-const DOUBT: Duration = Duration::from_secs(1);
+const MISS_TRUST_MIN: Duration = Duration::from_secs(1);
 
 /// The lanes of one actor.
 #[derive(Default)]
 struct Lanes {
     /// Those of the tasks that name it as their actor.
-    said: BTreeSet<LaneId>,
+    declared: BTreeSet<LaneId>,
     /// Those of other tasks whose kind is `NAME.METHOD`. Workers before 0.4.0 name no actor.
     guessed: BTreeSet<LaneId>,
 }
@@ -44,13 +44,13 @@ impl Known {
             return;
         }
         let lanes = self.by_actor.entry(name.to_owned()).or_default();
-        let set = if task.actor.is_some() { &mut lanes.said } else { &mut lanes.guessed };
+        let set = if task.actor.is_some() { &mut lanes.declared } else { &mut lanes.guessed };
         set.insert(task.lane_id);
     }
 
     fn lanes(&self, actor: &str) -> BTreeSet<LaneId> {
-        let Some(Lanes { said, guessed }) = self.by_actor.get(actor) else { return BTreeSet::new() };
-        if said.is_empty() { guessed.clone() } else { said.clone() }
+        let Some(Lanes { declared, guessed }) = self.by_actor.get(actor) else { return BTreeSet::new() };
+        if declared.is_empty() { guessed.clone() } else { declared.clone() }
     }
 }
 
@@ -87,7 +87,7 @@ impl ActorLanes {
         }
         let now = clock.monotonic();
         fresh.admits_until = now + TRUST;
-        fresh.refuses_until = now + (now.saturating_sub(began) * 10).clamp(DOUBT, TRUST);
+        fresh.refuses_until = now + (now.saturating_sub(began) * 10).clamp(MISS_TRUST_MIN, TRUST);
         *known = fresh;
         Ok(known.lanes(actor))
     }

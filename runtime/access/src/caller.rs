@@ -36,19 +36,19 @@ pub enum CallerKind {
 
 /// All that decides the answers to a caller.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Terms {
+pub(crate) struct Permissions {
     pub scopes: Vec<Scope>,
     pub namespace: Option<Namespace>,
     pub lanes: Vec<LaneId>,
     pub budget_ids: Vec<BudgetId>,
     pub quota_policy_id: Option<QuotaPolicyId>,
     pub ceilings: Ceilings,
-    pub opened: Option<Opened>,
+    pub token_target: Option<TokenTarget>,
 }
 
 /// The one thing that a read token opens.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Opened {
+pub(crate) enum TokenTarget {
     /// An execution, with the time of its creation, because an id may return.
     Execution(ExecutionId, TimestampMs),
     /// These members of an actor's state, or `*`.
@@ -58,7 +58,7 @@ pub(crate) enum Opened {
 /// A value that is equal for callers with equal access. It is the key of caches that callers share.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Rights {
-    terms: Terms,
+    permissions: Permissions,
     is_read_only: bool,
 }
 
@@ -79,9 +79,9 @@ struct Identity {
     /// The expiry of its cookie, which tells the logins of one key apart.
     login: Option<TimestampMs>,
     is_personal: bool,
-    terms: Terms,
+    permissions: Permissions,
     /// The terms of a person in each granted namespace.
-    granted: Vec<Terms>,
+    granted: Vec<Permissions>,
 }
 
 /// The sender of a request. It holds no secret, and clones are cheap.
@@ -110,7 +110,7 @@ pub(crate) fn confinable(name: &str) -> EngineResult<Namespace> {
 
 impl Caller {
     fn new(kind: CallerKind, name: &str, scopes: Scopes, namespace: Option<Namespace>) -> Self {
-        let terms = Terms { scopes: scopes.iter().collect(), namespace, ..Terms::default() };
+        let permissions = Permissions { scopes: scopes.iter().collect(), namespace, ..Permissions::default() };
         let identity = Identity {
             kind,
             name: name.to_owned(),
@@ -119,7 +119,7 @@ impl Caller {
             expires_at: None,
             login: None,
             is_personal: kind == CallerKind::Person,
-            terms,
+            permissions,
             granted: Vec::new(),
         };
         Self { identity: Arc::new(identity), address: None, is_read_only: false }
@@ -173,24 +173,30 @@ impl Caller {
     }
 
     /// Gives a person the terms of each granted namespace. The first are in force.
-    pub(crate) fn granted(self, all: Vec<Terms>) -> Self {
-        self.with(|own| (own.terms, own.granted) = (all.first().cloned().unwrap_or_default(), all))
+    pub(crate) fn granted(self, all: Vec<Permissions>) -> Self {
+        self.with(|own| (own.permissions, own.granted) = (all.first().cloned().unwrap_or_default(), all))
     }
 
     /// Returns the namespaces that its key or its grants name.
     pub fn namespaces(&self) -> Vec<Namespace> {
-        let all = self.identity.granted.iter().chain([self.terms()]).filter_map(|terms| terms.namespace.clone());
+        let all = self
+            .identity
+            .granted
+            .iter()
+            .chain([self.permissions()])
+            .filter_map(|permissions| permissions.namespace.clone());
         all.collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     /// Returns the caller with the rights that it has in a namespace, if it has any.
     pub fn within(&self, namespace: &Namespace) -> Option<Self> {
-        let find =
-            |wanted| self.identity.granted.iter().chain([self.terms()]).find(|one| one.namespace.as_ref() == wanted);
+        let find = |wanted| {
+            self.identity.granted.iter().chain([self.permissions()]).find(|one| one.namespace.as_ref() == wanted)
+        };
         // A grant for one namespace confines a person of all namespaces only where it gives more.
         let all = find(None);
-        let terms = find(Some(namespace)).filter(|own| all.is_none_or(|all| all.scopes != own.scopes)).or(all)?;
-        Some(self.clone().with(|own| own.terms = terms.clone()))
+        let permissions = find(Some(namespace)).filter(|own| all.is_none_or(|all| all.scopes != own.scopes)).or(all)?;
+        Some(self.clone().with(|own| own.permissions = permissions.clone()))
     }
 
     pub(crate) fn of_key(key: &ApiKey, generation: u32) -> EngineResult<Self> {
@@ -198,22 +204,23 @@ impl Caller {
         Ok(Self::new(CallerKind::Key, &key.name, key.scopes, key.namespace.clone()).with(|own| {
             own.key = Some((Credential { id: key.id, generation }, key.id.to_string()));
             own.expires_at = key.expires_at;
-            own.terms.lanes.clone_from(&key.lanes);
-            own.terms.budget_ids.clone_from(&key.budget_ids);
-            own.terms.quota_policy_id = key.quota_policy_id;
-            (own.is_personal, own.groups, own.terms.ceilings) = (tagged.is_personal, tagged.groups, tagged.ceilings);
+            own.permissions.lanes.clone_from(&key.lanes);
+            own.permissions.budget_ids.clone_from(&key.budget_ids);
+            own.permissions.quota_policy_id = key.quota_policy_id;
+            (own.is_personal, own.groups, own.permissions.ceilings) =
+                (tagged.is_personal, tagged.groups, tagged.ceilings);
         }))
     }
 
     /// Returns the holder of a cookie or of a read token that was issued to this caller.
-    pub(crate) fn narrowed(self, until: TimestampMs, opened: Option<Opened>) -> Self {
+    pub(crate) fn with_claims(self, until: TimestampMs, token_target: Option<TokenTarget>) -> Self {
         self.with(|own| {
             own.expires_at = Some(own.expires_at.map_or(until, |end| end.min(until)));
-            own.login = opened.is_none().then_some(until);
-            if opened.is_some() {
+            own.login = token_target.is_none().then_some(until);
+            if token_target.is_some() {
                 own.kind = CallerKind::ReadToken;
-                own.terms.scopes = vec![Scope::Read, Scope::Payloads];
-                own.terms.opened = opened;
+                own.permissions.scopes = vec![Scope::Read, Scope::Payloads];
+                own.permissions.token_target = token_target;
             }
         })
     }
@@ -250,12 +257,12 @@ impl Caller {
 
     /// Returns the highest priority that it may give its work.
     pub fn max_priority(&self) -> Option<i32> {
-        self.terms().ceilings.priority
+        self.permissions().ceilings.priority
     }
 
     /// Returns the longest retention that it may give its work.
     pub fn max_retention_ms(&self) -> Option<u64> {
-        self.terms().ceilings.retention_ms
+        self.permissions().ceilings.retention_ms
     }
 
     /// Returns the id of its API key.
@@ -280,33 +287,33 @@ impl Caller {
 
     /// Returns its scopes.
     pub fn scopes(&self) -> Vec<Scope> {
-        self.terms().scopes.clone()
+        self.permissions().scopes.clone()
     }
 
     /// Returns true if it has the scope.
     pub fn has(&self, scope: Scope) -> bool {
-        scope == Scope::Any || self.terms().scopes.contains(&scope)
+        scope == Scope::Any || self.permissions().scopes.contains(&scope)
     }
 
     /// Returns the namespace to which it is confined.
     pub fn namespace(&self) -> Option<&Namespace> {
-        self.terms().namespace.as_ref()
+        self.permissions().namespace.as_ref()
     }
 
     /// Returns the shared lanes to which a confined caller may submit.
     pub fn lanes(&self) -> &[LaneId] {
-        &self.terms().lanes
+        &self.permissions().lanes
     }
 
     /// Returns the ids of the budgets and the quota policy that its work gets.
     pub fn limits(&self) -> Vec<String> {
-        let Terms { budget_ids, quota_policy_id, .. } = self.terms();
+        let Permissions { budget_ids, quota_policy_id, .. } = self.permissions();
         budget_ids.iter().map(ToString::to_string).chain(quota_policy_id.map(|id| id.to_string())).collect()
     }
 
     /// Returns a value that is equal for callers with equal access.
     pub fn rights(&self) -> Rights {
-        Rights { terms: self.terms().clone(), is_read_only: self.is_read_only }
+        Rights { permissions: self.permissions().clone(), is_read_only: self.is_read_only }
     }
 
     /// Returns true if it may call the operation with some arguments.
@@ -338,8 +345,8 @@ impl Caller {
         self.identity.login
     }
 
-    pub(crate) fn terms(&self) -> &Terms {
-        &self.identity.terms
+    pub(crate) fn permissions(&self) -> &Permissions {
+        &self.identity.permissions
     }
 
     pub(crate) fn credential(&self) -> Option<Credential> {
@@ -353,18 +360,18 @@ impl Caller {
 
     /// Returns true if some executions are foreign to it.
     pub(crate) fn is_restricted(&self) -> bool {
-        self.confinement().is_some() || self.terms().opened.is_some()
+        self.confinement().is_some() || self.permissions().token_target.is_some()
     }
 
     /// Returns true unless the execution is foreign.
     pub(crate) fn sees(&self, execution: &ExecutionInfo) -> bool {
-        let is_named = |opened: &Opened| {
+        let is_named = |token_target: &TokenTarget| {
             execution
                 .created_at
                 .parse()
-                .is_ok_and(|at| *opened == Opened::Execution(execution.execution_id, TimestampMs(at)))
+                .is_ok_and(|at| *token_target == TokenTarget::Execution(execution.execution_id, TimestampMs(at)))
         };
         self.confinement().is_none_or(|own| *own == execution.namespace)
-            && self.terms().opened.as_ref().is_none_or(is_named)
+            && self.permissions().token_target.as_ref().is_none_or(is_named)
     }
 }

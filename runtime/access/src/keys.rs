@@ -50,7 +50,7 @@ const CROWDED: &str = "the server is receiving too many unknown API keys; try ag
 const STORE_AWAY: &str = "cannot verify the API key because the store is not responding; try again";
 
 /// Returns the error for credentials that cannot be checked now. It is no denial, because workers exit on those.
-pub(crate) fn undecided(cause: &str) -> EngineError {
+pub(crate) fn cannot_verify(cause: &str) -> EngineError {
     EngineError::Transport { backend: "keys", kind: BackendErrorKind::Transport, message: cause.to_owned() }
 }
 
@@ -146,7 +146,7 @@ impl Keys {
             } else if entry.is_some_and(|entry| entry.key.is_some()) || table.admit_unknown(id, now) {
                 (self.begin_load(&mut table, id, now), now + patience)
             } else {
-                return Err(undecided(CROWDED));
+                return Err(cannot_verify(CROWDED));
             }
         };
         tokio::select! {
@@ -156,13 +156,13 @@ impl Keys {
         }
         let now = self.clock.monotonic();
         let found = self.table().entries.get(&id).and_then(|entry| entry.fresh(now).or_else(|| entry.stale(now)));
-        found.ok_or_else(|| undecided(STORE_AWAY))
+        found.ok_or_else(|| cannot_verify(STORE_AWAY))
     }
 
     /// Returns a key like [`Self::get`], but reads it again unless it `fits`, because it may just have been rotated.
     ///
     /// Its callers wait for the key's next turn and share that read, so a wrong secret delays no other key.
-    pub async fn get_fitting(
+    pub async fn get_matching(
         self: &Arc<Self>,
         id: ApiKeyId,
         fits: &(dyn Fn(&ApiKey) -> bool + Sync),
@@ -179,7 +179,7 @@ impl Keys {
                 match &entry.load {
                     _ if entry.read_at >= Some(asked) => return Ok((entry.key.clone(), found.1)),
                     Some(load) if !load.has_ended => load.end.clone(),
-                    Some(load) if load.began >= asked => return Err(undecided(STORE_AWAY)),
+                    Some(load) if load.began >= asked => return Err(cannot_verify(STORE_AWAY)),
                     Some(load) if now < load.began + REREAD => self.clock.sleep_until(load.began + REREAD).shared(),
                     _ => self.begin_load(&mut table, id, now),
                 }
@@ -212,7 +212,7 @@ impl Keys {
         let read = tokio::select! {
             biased;
             read = self.store.load_api_key(id) => read,
-            () = self.clock.sleep_until(began + READ_MAX) => Err(undecided("the store did not respond in time")),
+            () = self.clock.sleep_until(began + READ_MAX) => Err(cannot_verify("the store did not respond in time")),
         };
         let mut table = self.table();
         let Some(entry) = table.entries.get_mut(&id) else { return };

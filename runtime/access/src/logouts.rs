@@ -1,6 +1,6 @@
 //! Keeps the logouts that a node has read. It reads those of a key when a cookie of that key arrives.
 
-use crate::keys::{PATIENCE, READ_MAX, TRUST, undecided};
+use crate::keys::{PATIENCE, READ_MAX, TRUST, cannot_verify};
 use leasehold_contract::{EngineError, EngineResult, Keystore};
 use leasehold_core::access::{ApiKeyId, EndedLogins};
 use leasehold_core::time::TimestampMs;
@@ -44,7 +44,7 @@ impl Logouts {
             Some(store) => tokio::select! {
                 biased;
                 read = store.load_ended_logins(issuer) => read,
-                () = self.clock.sleep(patience) => Err(undecided("the store did not respond in time")),
+                () = self.clock.sleep(patience) => Err(cannot_verify("the store did not respond in time")),
             },
             None => Err(EngineError::Unavailable { op: "load_ended_logins" }),
         };
@@ -53,7 +53,7 @@ impl Logouts {
             (Ok(logins), _) => Arc::new(logins),
             (Err(_), Some((last, _))) => last.clone(),
             (Err(error), None) if is_unstored(&error) => Arc::new(EndedLogins::new(issuer)),
-            (Err(error), None) => return Err(undecided(&format!("the login cannot be checked: {}", error.code()))),
+            (Err(error), None) => return Err(cannot_verify(&format!("the login cannot be checked: {}", error.code()))),
         };
         known.insert(issuer, (logins.clone(), now + TRUST));
         Ok((logins, now + TRUST))

@@ -6,7 +6,7 @@
 //! The dashboard opens in the namespace of the person's first matching grant. They can switch to the namespaces of
 //! their other grants.
 
-use crate::caller::{self, Caller, Terms};
+use crate::caller::{self, Caller, Permissions};
 use crate::denial::Denial;
 use ipnet::IpNet;
 use leasehold_contract::{EngineError, EngineResult};
@@ -77,20 +77,20 @@ impl Grant {
 }
 
 /// Adds up the grants that cover a namespace. All their budgets apply, the first quota and the lowest ceilings.
-fn terms_in(namespace: Option<&Namespace>, grants: &[&Grant]) -> Terms {
+fn permissions_in(namespace: Option<&Namespace>, grants: &[&Grant]) -> Permissions {
     let covering = grants.iter().filter(|grant| grant.namespace.is_none() || grant.namespace.as_ref() == namespace);
     let all: Vec<_> = covering.clone().map(|grant| &grant.terms).collect();
-    let mut terms = Terms {
+    let mut permissions = Permissions {
         scopes: covering.flat_map(|grant| grant.role.scopes().iter()).collect::<Scopes>().iter().collect(),
         namespace: namespace.cloned(),
         lanes: all.iter().flat_map(|one| &one.lanes).collect::<BTreeSet<_>>().into_iter().cloned().collect(),
         budget_ids: all.iter().flat_map(|one| &one.budget_ids).collect::<BTreeSet<_>>().into_iter().copied().collect(),
         quota_policy_id: all.iter().find_map(|one| one.quota_policy_id),
-        ..Terms::default()
+        ..Permissions::default()
     };
-    terms.ceilings.priority = all.iter().filter_map(|one| one.max_priority).min();
-    terms.ceilings.retention_ms = all.iter().filter_map(|one| one.max_retention_ms).min();
-    terms
+    permissions.ceilings.priority = all.iter().filter_map(|one| one.max_priority).min();
+    permissions.ceilings.retention_ms = all.iter().filter_map(|one| one.max_retention_ms).min();
+    permissions
 }
 
 fn range(text: &str) -> EngineResult<IpNet> {
@@ -154,7 +154,7 @@ impl Proxy {
         if !peer.is_some_and(|peer| self.from.iter().any(|range| range.contains(&peer.to_canonical()))) {
             return Ok(None);
         }
-        let (name, groups) = (only(&self.user_header, users)?, only(&self.groups_header, groups)?);
+        let (name, groups) = (single_value(&self.user_header, users)?, single_value(&self.groups_header, groups)?);
         if name.is_empty() {
             return Ok(None);
         }
@@ -164,7 +164,7 @@ impl Proxy {
             return Err(Denial::NoGrant
                 .error("none of your groups has been granted access; ask an administrator to add a grant"));
         }
-        let granted = own.iter().map(|grant| terms_in(grant.namespace.as_ref(), &own)).collect();
+        let granted = own.iter().map(|grant| permissions_in(grant.namespace.as_ref(), &own)).collect();
         let person = Caller::named(name, groups, Scopes::default(), None).map(|person| person.granted(granted));
         person.map(Some).map_err(|error| Denial::Unauthorized.error(error.to_string()))
     }

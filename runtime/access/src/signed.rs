@@ -8,7 +8,7 @@
 //!
 //! The issuer is the id of a key, or `root`. The signature is an HMAC-SHA256 of all before it.
 
-use crate::caller::{Credential, Opened};
+use crate::caller::{Credential, TokenTarget};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit, Mac};
@@ -59,7 +59,7 @@ pub(crate) struct Claims {
     pub issuer: Option<Credential>,
     pub expires_at: TimestampMs,
     /// The subject of a read token.
-    pub opened: Option<Opened>,
+    pub token_target: Option<TokenTarget>,
 }
 
 fn keyed(secret: &SigningSecret) -> Hmac<Sha256> {
@@ -75,12 +75,12 @@ impl Claims {
     /// Signs them. `root` is the digest of the server's token: what that token has issued ends when it changes.
     pub fn sign(&self, secret: &SigningSecret, root: Option<&[u8; 32]>) -> Signed {
         let issuer = self.issuer.map_or_else(|| "root.0".to_owned(), |key| format!("{}.{}", key.id, key.generation));
-        let mut text = match &self.opened {
+        let mut text = match &self.token_target {
             None => format!("{COOKIE}{issuer}.{}.", self.expires_at.0),
-            Some(Opened::Execution(id, at)) => {
+            Some(TokenTarget::Execution(id, at)) => {
                 format!("{READ_TOKEN}{issuer}.{}.{}.{}.", self.expires_at.0, id.plain(), at.0)
             }
-            Some(Opened::Actor(to, fields)) => {
+            Some(TokenTarget::Actor(to, fields)) => {
                 let json = serde_json::json!([to.namespace, to.name, to.key, fields]).to_string();
                 format!("{READ_TOKEN}{issuer}.{}.actor.{}.", self.expires_at.0, URL_SAFE_NO_PAD.encode(json))
             }
@@ -103,16 +103,16 @@ impl Claims {
             (id, generation) => Some(Credential { id: id.parse().ok()?, generation: generation.parse().ok()? }),
         };
         let expires_at = time(parts.next()?)?;
-        let opened = match (prefix, parts.next()?) {
+        let token_target = match (prefix, parts.next()?) {
             (READ_TOKEN, "actor") => {
                 let json = URL_SAFE_NO_PAD.decode(parts.next()?).ok()?;
                 let (namespace, name, key, fields): (_, String, String, _) = serde_json::from_slice(&json).ok()?;
-                Some(Opened::Actor(MailboxAddress::new(namespace, name, key).ok()?, fields))
+                Some(TokenTarget::Actor(MailboxAddress::new(namespace, name, key).ok()?, fields))
             }
-            (READ_TOKEN, id) => Some(Opened::Execution(id.parse().ok()?, time(parts.next()?)?)),
+            (READ_TOKEN, id) => Some(TokenTarget::Execution(id.parse().ok()?, time(parts.next()?)?)),
             _ => None,
         };
-        Some(Self { issuer, expires_at, opened })
+        Some(Self { issuer, expires_at, token_target })
     }
 
     /// Returns true if signing them gives exactly this text.

@@ -48,7 +48,7 @@ impl Watch {
             match watch.during(stream::StreamExt::next(&mut feed)).await {
                 Ok(item) => Some((item?, Some((watch, feed)))),
                 Err(error) => {
-                    watch.access.note(&error, &watch.caller, "feed");
+                    watch.access.note_denial(&error, &watch.caller, "feed");
                     Some((Err(error), None))
                 }
             }

@@ -28,7 +28,7 @@ pub struct Call {
     path: String,
     pub(crate) body: Option<(&'static str, Bytes)>,
     pub(crate) wait: Duration,
-    fault: Option<String>,
+    invalid: Option<String>,
 }
 
 impl Call {
@@ -45,7 +45,7 @@ impl Call {
             return Self::new(row, &[]).json(arguments);
         }
         let Ok(Value::Object(mut fields)) = serde_json::to_value(arguments) else {
-            return Self { fault: Some("arguments: must be a JSON object".to_owned()), ..Self::new(row, &[]) };
+            return Self { invalid: Some("arguments: must be a JSON object".to_owned()), ..Self::new(row, &[]) };
         };
         let texts: Vec<_> =
             row.path_parameters().map(|name| fields.remove(name).as_ref().map(text).unwrap_or_default()).collect();
@@ -60,14 +60,14 @@ impl Call {
 
     /// Calls a route outside the table. It counts as a write that is not repeatable.
     pub fn route(name: &'static str, method: Method, pattern: &str, parameters: &[&(dyn Display + Sync)]) -> Self {
-        let (mut path, mut fault, mut parameters) = (String::new(), None, parameters.iter());
+        let (mut path, mut invalid, mut parameters) = (String::new(), None, parameters.iter());
         let mut parts = pattern.split(['{', '}']);
         while let Some(literal) = parts.next() {
             path.push_str(literal);
             let Some(parameter) = parts.next() else { break };
             match parameters.next().map(ToString::to_string).filter(|text| !text.is_empty()) {
                 Some(text) => path.push_str(&encoded(&text)),
-                None => fault = Some(format!("{parameter}: must not be empty")),
+                None => invalid = Some(format!("{parameter}: must not be empty")),
             }
         }
         Self {
@@ -81,7 +81,7 @@ impl Call {
             path,
             body: None,
             wait: Duration::ZERO,
-            fault,
+            invalid,
         }
     }
 
@@ -93,14 +93,14 @@ impl Call {
     pub(crate) fn body(self, media: &'static str, encoded: serde_json::Result<Bytes>) -> Self {
         match encoded {
             Ok(body) => Self { body: Some((media, body)), ..self },
-            Err(error) => Self { fault: Some(format!("body: {error}")), ..self },
+            Err(error) => Self { invalid: Some(format!("body: {error}")), ..self },
         }
     }
 
     /// Adds the fields of a struct as the query, except those that are `None`.
     pub fn query(mut self, query: &impl Serialize) -> Self {
         let Ok(Value::Object(fields)) = serde_json::to_value(query) else {
-            return Self { fault: Some("query: must be a JSON object".to_owned()), ..self };
+            return Self { invalid: Some("query: must be a JSON object".to_owned()), ..self };
         };
         for (name, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
             let separator = if self.path.contains('?') { "&" } else { "?" };
@@ -139,8 +139,8 @@ impl Call {
 
     /// Returns the request for [`Client::send`](crate::Client::send), or refuses arguments that cannot be sent.
     pub fn request(&self, deadline: Duration) -> EngineResult<Request<'_>> {
-        if let Some(fault) = &self.fault {
-            return Err(EngineError::invalid_input(fault));
+        if let Some(invalid) = &self.invalid {
+            return Err(EngineError::invalid_input(invalid));
         }
         Ok(Request {
             method: self.method.clone(),

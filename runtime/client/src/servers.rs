@@ -61,14 +61,19 @@ pub(crate) struct Servers {
     /// The address that calls try first. It moves on when that address fails.
     preferred: AtomicUsize,
     /// Set by the first call that succeeds. It proves that the addresses lead to a server.
-    is_proven: AtomicBool,
+    has_reached_server: AtomicBool,
     /// Has one more owner for each call under way.
     in_flight: Arc<()>,
 }
 
 impl Servers {
     pub fn new(clients: Vec<Client>) -> Self {
-        Self { clients, preferred: AtomicUsize::new(0), is_proven: AtomicBool::new(false), in_flight: Arc::default() }
+        Self {
+            clients,
+            preferred: AtomicUsize::new(0),
+            has_reached_server: AtomicBool::new(false),
+            in_flight: Arc::default(),
+        }
     }
 
     pub fn in_flight(&self) -> usize {
@@ -83,18 +88,18 @@ impl Servers {
 
     /// Returns the whole answer, or `None` for the "not found" of an optional call.
     pub async fn respond(&self, call: &Call, times: Times, map: &ErrorMap) -> EngineResult<Option<Response>> {
-        let answer = self.ask(call, times, map, false).await?;
+        let answer = self.send_with_failover(call, times, map, false).await?;
         Ok(if let Some(Answer::Whole(response)) = answer { Some(response) } else { None })
     }
 
     /// Returns the answer as soon as its headers have arrived.
     pub async fn open(&self, call: &Call, times: Times, map: &ErrorMap) -> EngineResult<Option<Download>> {
-        let answer = self.ask(call, times, map, true).await?;
+        let answer = self.send_with_failover(call, times, map, true).await?;
         Ok(if let Some(Answer::Open(download)) = answer { Some(download) } else { None })
     }
 
     /// Tries each address once in a round. Further rounds follow while a node names a time to come back.
-    async fn ask(
+    async fn send_with_failover(
         &self,
         call: &Call,
         times: Times,
@@ -107,20 +112,20 @@ impl Servers {
         let mut rounds = Rounds::new(times.patience.min(times.deadline), call.wait, times.overload_limit());
         loop {
             let client = &self.clients[index];
-            let answer = exchange(client, call.request(times.deadline)?, streams).await;
+            let answer = send_once(client, call.request(times.deadline)?, streams).await;
             if answer.as_ref().is_ok_and(Answer::is_success) {
-                self.is_proven.store(true, Ordering::Relaxed);
+                self.has_reached_server.store(true, Ordering::Relaxed);
             }
             let (error, may_have_run) = match answer {
                 Ok(open @ Answer::Open(_)) => return Ok(Some(open)),
                 Ok(Answer::Whole(response)) if self.is_outage(call, &response) => {
                     rounds.connection_broke();
                     let own = Envelope::read(&response.bytes);
-                    let error = without_answer(call, client, response.status);
+                    let error = proxy_outage_error(call, client, response.status);
                     (map(call.name, Cause::Refused(response.status, own.as_ref()), error), true)
                 }
-                Ok(Answer::Whole(response)) => match read(call, response, &**map) {
-                    Err(error) if is_a_move(&error) => {
+                Ok(Answer::Whole(response)) => match read_response(call, response, &**map) {
+                    Err(error) if is_work_moving(&error) => {
                         rounds.come_back_after(error.retry_after_ms());
                         (error, false)
                     }
@@ -128,7 +133,7 @@ impl Servers {
                         rounds.overloaded(error.retry_after_ms());
                         (error, false)
                     }
-                    Err(error) if is_of_the_address(&error) => (error, true),
+                    Err(error) if is_address_fault(&error) => (error, true),
                     // This address did not judge the call, so an earlier try may still have taken effect.
                     Err(error) if error.is_retryable() || matches!(error.code(), "unauthorized" | "unavailable") => {
                         return Err(unknown.unwrap_or(error));
@@ -167,7 +172,7 @@ impl Servers {
             // A gateway's JSON may have an `error` too.
             500.. => envelope().is_none_or(|envelope| envelope.code.is_none()),
             // Some proxies lose the route while no server is up. Others block routes of writes in this way for good.
-            404 => call.reads && self.is_proven.load(Ordering::Relaxed) && envelope().is_none(),
+            404 => call.reads && self.has_reached_server.load(Ordering::Relaxed) && envelope().is_none(),
             _ => false,
         }
     }
@@ -187,7 +192,7 @@ impl Answer {
     }
 }
 
-async fn exchange(client: &Client, request: Request<'_>, streams: bool) -> Result<Answer, Error> {
+async fn send_once(client: &Client, request: Request<'_>, streams: bool) -> Result<Answer, Error> {
     if !streams {
         return client.send(request).await.map(Answer::Whole);
     }
@@ -200,19 +205,19 @@ async fn exchange(client: &Client, request: Request<'_>, streams: bool) -> Resul
 }
 
 /// Returns true if another address may answer better.
-fn is_of_the_address(error: &EngineError) -> bool {
+fn is_address_fault(error: &EngineError) -> bool {
     matches!(error.root(), EngineError::Transport { .. } | EngineError::OutcomeUnknown { .. })
 }
 
 /// Returns true if a node did nothing because its work is moving to another.
-pub(crate) fn is_a_move(error: &EngineError) -> bool {
+pub(crate) fn is_work_moving(error: &EngineError) -> bool {
     matches!(
         error.root(),
         EngineError::PartitionUnavailable { .. } | EngineError::ResourceExhausted { pool: "draining", .. }
     )
 }
 
-fn read(call: &Call, response: Response, map: &Map) -> EngineResult<Option<Answer>> {
+fn read_response(call: &Call, response: Response, map: &Map) -> EngineResult<Option<Answer>> {
     if response.status.is_success() {
         return Ok(Some(Answer::Whole(response)));
     }
@@ -235,7 +240,7 @@ fn read(call: &Call, response: Response, map: &Map) -> EngineResult<Option<Answe
 }
 
 /// Returns the error of a call that only a proxy has answered. Its page is not repeated: it may echo headers.
-fn without_answer(call: &Call, client: &Client, status: StatusCode) -> EngineError {
+fn proxy_outage_error(call: &Call, client: &Client, status: StatusCode) -> EngineError {
     if !call.reads {
         return EngineError::OutcomeUnknown { op: call.name };
     }

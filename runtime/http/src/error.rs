@@ -28,10 +28,10 @@ use leasehold_wire::{Details, Envelope, Facts, ItemError, Named};
 
 /// Why a request was not carried out, or why its outcome is unknown.
 #[derive(Clone, Debug)]
-pub(crate) struct Refusal(Box<Told>);
+pub(crate) struct Refusal(Box<Inner>);
 
 #[derive(Clone, Debug)]
-struct Told {
+struct Inner {
     status: StatusCode,
     envelope: Envelope,
     /// True if trouble with the store can lead to this refusal.
@@ -43,7 +43,7 @@ impl Refusal {
     pub fn worded(status: StatusCode, error: impl Into<String>, code: &str, message: impl Into<String>) -> Self {
         let (code, message) = (Some(code.to_owned()), Some(message.into()));
         let envelope = Envelope { error: error.into(), code, message, ..Envelope::default() };
-        Self(Box::new(Told { status, envelope, from_store: false }))
+        Self(Box::new(Inner { status, envelope, from_store: false }))
     }
 
     /// A refusal of the HTTP face whose `error` is its code and its message.
@@ -172,7 +172,7 @@ impl Refusal {
     }
 
     /// Credentials that cannot be checked now. It is no 401, because workers exit on that.
-    fn undecided(error: &EngineError) -> Self {
+    fn cannot_verify(error: &EngineError) -> Self {
         let mut refusal = Self::worded(StatusCode::SERVICE_UNAVAILABLE, error.to_string(), error.code(), cause(error));
         (refusal.0.envelope.facts, refusal.0.envelope.retry_after_ms) = (Facts::of(error), Some(1000));
         refusal.retryable(kind(error.root()))
@@ -223,10 +223,10 @@ impl From<EngineError> for Refusal {
         }
         let root = error.root();
         if let EngineError::Transport { backend: "keys", .. } = root {
-            return Self::undecided(&error);
+            return Self::cannot_verify(&error);
         }
         let status = status(root);
-        let comes_back = matches!(root, EngineError::Contention { .. })
+        let may_retry = matches!(root, EngineError::Contention { .. })
             || status == StatusCode::TOO_MANY_REQUESTS
             || status.is_server_error();
         let details = match root {
@@ -242,8 +242,8 @@ impl From<EngineError> for Refusal {
             error: name(root, status),
             code: Some(error.code().to_owned()),
             message: Some(cause(&error)),
-            kind: comes_back.then(|| kind(root).to_owned()),
-            retryable: comes_back.then(|| error.is_retryable()),
+            kind: may_retry.then(|| kind(root).to_owned()),
+            retryable: may_retry.then(|| error.is_retryable()),
             retry_after_ms: error.retry_after_ms(),
             details,
             facts: Facts::of(&error),
@@ -257,7 +257,7 @@ impl From<EngineError> for Refusal {
                 | EngineError::OutcomeUnknown { .. }
                 | EngineError::Timeout { .. }
         );
-        Self(Box::new(Told { status, envelope, from_store }))
+        Self(Box::new(Inner { status, envelope, from_store }))
     }
 }
 
@@ -364,7 +364,7 @@ const fn kind(error: &EngineError) -> &'static str {
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
-        let Told { status, ref envelope, from_store } = *self.0;
+        let Inner { status, ref envelope, from_store } = *self.0;
         // A cached 404 would hide a token or a result that exists a moment later.
         let mut response = (status, [(CACHE_CONTROL, "no-store")], Json(envelope.with_fault())).into_response();
         if let Some(ms) = envelope.retry_after_ms {

@@ -1,7 +1,7 @@
 //! Reads the answers to a standing question.
 
+use crate::capacity::Permit;
 use crate::message::{self, ITEM_HEAD_BYTES, Kind};
-use crate::room::Permit;
 use crate::{Failure, MESSAGE_BYTES_MAX};
 use bytes::{Buf, Bytes, BytesMut};
 use h2::RecvStream;

@@ -15,6 +15,7 @@
 //! Time and randomness come from the [`Endpoint`]. On [`Pipes`] and one thread, a seed repeats a run.
 
 mod answers;
+mod capacity;
 mod connection;
 mod endpoint;
 mod failure;
@@ -24,7 +25,6 @@ mod network;
 mod pipes;
 mod proof;
 mod respond;
-mod room;
 mod serve;
 mod settings;
 #[cfg(feature = "tcp")]

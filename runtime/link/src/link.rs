@@ -1,8 +1,8 @@
 //! The caller's side: one node's calls to one other.
 
+use crate::capacity::{Capacity, Permit};
 use crate::connection::{Connection, Ends};
 use crate::message::{self, ITEMS, Kind, MSGPACK, PATH_PREFIX};
-use crate::room::{Permit, Room};
 use crate::{Answers, Endpoint, Failure, MESSAGE_BYTES_MAX, lock};
 use bytes::Bytes;
 use h2::RecvStream;
@@ -38,7 +38,7 @@ pub struct Link {
 
 /// The state of a channel between two resets.
 struct ChannelState {
-    room: Room,
+    capacity: Capacity,
     connection: Connection,
     waiting: AtomicUsize,
 }
@@ -59,7 +59,7 @@ impl Link {
         check_size(&body)?;
         let state = self.state(channel);
         let _waiting = Waiting::count(&state.waiting);
-        let permit = state.room.for_call(body.len(), &self.ends.endpoint, self.wait).await?;
+        let permit = state.capacity.for_call(body.len(), &self.ends.endpoint, self.wait).await?;
         let response = self.send(&state, route, MSGPACK, body, &permit).await?;
         read_outcome(response.await.map_err(Failure::unanswered)?).await
     }
@@ -68,7 +68,7 @@ impl Link {
     pub async fn call_slow(&self, channel: Channel, route: &'static str, body: Bytes) -> Result<Bytes, Failure> {
         check_size(&body)?;
         let state = self.state(channel);
-        let permit = state.room.for_question()?;
+        let permit = state.capacity.for_question()?;
         let response = self.send(&state, route, MSGPACK, body, &permit).await?;
         read_outcome(response.await.map_err(Failure::unanswered)?).await
     }
@@ -80,7 +80,7 @@ impl Link {
     pub async fn open(&self, channel: Channel, route: &'static str, body: Bytes) -> Result<Answers, Failure> {
         check_size(&body)?;
         let state = self.state(channel);
-        let permit = state.room.for_question()?;
+        let permit = state.capacity.for_question()?;
         let response = self.send(&state, route, ITEMS, body, &permit).await?;
         let response = response.await.map_err(Failure::unanswered)?;
         if response.status() == StatusCode::OK {
@@ -96,7 +96,7 @@ impl Link {
     pub fn reset(&self) {
         for channel in &self.channels {
             let state = mem::replace(&mut *lock(channel), ChannelState::new());
-            state.room.close();
+            state.capacity.close();
             state.connection.close();
         }
     }
@@ -149,7 +149,7 @@ impl fmt::Debug for Link {
 
 impl ChannelState {
     fn new() -> Arc<Self> {
-        Arc::new(Self { room: Room::new(), connection: Connection::default(), waiting: AtomicUsize::new(0) })
+        Arc::new(Self { capacity: Capacity::new(), connection: Connection::default(), waiting: AtomicUsize::new(0) })
     }
 }
 

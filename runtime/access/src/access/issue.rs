@@ -1,7 +1,7 @@
 //! Issues cookies and read tokens, and ends logins.
 
 use super::Access;
-use crate::caller::{Caller, CallerKind, Opened, beyond_token};
+use crate::caller::{Caller, CallerKind, TokenTarget, beyond_token};
 use crate::denial::Denial;
 use crate::signed::{COOKIE, Claims, LOGIN_TTL, READ_TOKEN_TTL, READ_TOKEN_TTL_MAX, Signed};
 use leasehold_contract::{EngineError, EngineResult, ReadActor};
@@ -22,8 +22,8 @@ impl Access {
         // A pasted key may bring space or a byte order mark.
         let trimmed = key.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
         let is_root = self.is_root(key.as_bytes()) || self.is_root(trimmed.as_bytes());
-        let found = if is_root { Ok(self.0.root.clone()) } else { self.key_holder(trimmed).await };
-        let caller = self.arrived(found, peer)?;
+        let found = if is_root { Ok(self.0.root.clone()) } else { self.resolve_api_key(trimmed).await };
+        let caller = self.finish_resolving(found, peer)?;
         self.audited(&caller, "login", String::new(), Box::pin(self.cookie(&caller))).await
     }
 
@@ -35,14 +35,14 @@ impl Access {
         while ended.contains(expires_at) {
             expires_at = expires_at.plus(1);
         }
-        let signed =
-            Claims { issuer, expires_at, opened: None }.sign(&self.any_secret().await?, self.0.token_digest.as_ref());
+        let signed = Claims { issuer, expires_at, token_target: None }
+            .sign(&self.secret_or_own().await?, self.0.token_digest.as_ref());
         Ok(Signed { expires_at: caller.expires_at().map_or(expires_at, |own| own.min(expires_at)), ..signed })
     }
 
     /// Ends the login of a cookie, at every node within five seconds. A void cookie changes nothing.
     pub async fn logout(&self, cookie: &str, peer: Option<IpAddr>) -> EngineResult<()> {
-        let caller = match self.holder(COOKIE, cookie).await {
+        let caller = match self.resolve_signed(COOKIE, cookie).await {
             Err(error) if Denial::of(&error).is_some() => return Ok(()),
             found => found?.at(peer),
         };
@@ -57,7 +57,7 @@ impl Access {
         let execution = self.0.engine.read_execution_info(id).await?.filter(|execution| caller.sees(execution));
         let text = execution.ok_or_else(EngineError::execution_not_found)?.created_at;
         let created_at = text.parse().map_err(|_| EngineError::corruption("execution", "created_at", &text))?;
-        self.token(caller, expires_at, Opened::Execution(id, TimestampMs(created_at))).await
+        self.token(caller, expires_at, TokenTarget::Execution(id, TimestampMs(created_at))).await
     }
 
     /// Returns a token that reads and watches top-level `fields` of one actor's state, or all with `*`.
@@ -72,7 +72,7 @@ impl Access {
     ) -> EngineResult<Signed> {
         let expires_at = self.token_expiry(caller, ttl)?;
         let address = actor.clone().in_namespace(actor.namespace.as_ref().or(caller.namespace()).cloned()).address()?;
-        caller.check_namespace(&address.namespace).inspect_err(|error| self.note(error, caller, READ_TOKEN))?;
+        caller.check_namespace(&address.namespace).inspect_err(|error| self.note_denial(error, caller, READ_TOKEN))?;
         let is_mixed = fields.len() > 1 && fields.iter().any(|field| field == "*");
         if fields.is_empty() || is_mixed || serde_json::json!(fields).to_string().len() > FIELDS_BYTES_MAX {
             return Err(EngineError::invalid_input(format!(
@@ -80,7 +80,7 @@ impl Access {
                  or pass only * for all fields"
             )));
         }
-        self.token(caller, expires_at, Opened::Actor(address, fields)).await
+        self.token(caller, expires_at, TokenTarget::Actor(address, fields)).await
     }
 
     /// Checks that the caller may issue a read token with this life, and returns its end.
@@ -90,7 +90,7 @@ impl Access {
             CallerKind::ReadToken => Err(beyond_token()),
             _ => Err(Denial::ScopeMissing.error("you cannot create a read token with a login; use an API key")),
         };
-        allowed.inspect_err(|error| self.note(error, caller, READ_TOKEN))?;
+        allowed.inspect_err(|error| self.note_denial(error, caller, READ_TOKEN))?;
         let ttl = ttl.unwrap_or(READ_TOKEN_TTL);
         if !(Duration::from_secs(1)..=READ_TOKEN_TTL_MAX).contains(&ttl) {
             let (given, most) = (ttl.as_millis(), READ_TOKEN_TTL_MAX.as_millis());
@@ -100,8 +100,8 @@ impl Access {
         Ok(caller.expires_at().map_or(end, |own| own.min(end)))
     }
 
-    async fn token(&self, caller: &Caller, expires_at: TimestampMs, opened: Opened) -> EngineResult<Signed> {
-        let claims = Claims { issuer: caller.credential(), expires_at, opened: Some(opened) };
+    async fn token(&self, caller: &Caller, expires_at: TimestampMs, token_target: TokenTarget) -> EngineResult<Signed> {
+        let claims = Claims { issuer: caller.credential(), expires_at, token_target: Some(token_target) };
         Ok(claims.sign(&self.secret().await?, self.0.token_digest.as_ref()))
     }
 }

@@ -1,6 +1,6 @@
 //! Checks a caller against the row of an operation.
 
-use super::{Caller, CallerKind, Opened};
+use super::{Caller, CallerKind, TokenTarget};
 use crate::denial::Denial;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::ids::Namespace;
@@ -40,9 +40,9 @@ impl Caller {
 
     /// Makes the checks of a row that need no subject. `scope` is the one that the arguments ask for.
     pub(crate) fn check(&self, row: &Operation, scope: Scope) -> EngineResult<()> {
-        if let Some(opened) = &self.terms().opened
+        if let Some(token_target) = &self.permissions().token_target
             && (!OF_READ_TOKEN.contains(&row.name)
-                || matches!(opened, Opened::Execution(..)) != (row.subject == Subject::Execution))
+                || matches!(token_target, TokenTarget::Execution(..)) != (row.subject == Subject::Execution))
         {
             return Err(beyond_token());
         }

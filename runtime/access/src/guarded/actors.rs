@@ -1,8 +1,8 @@
 //! Confines durable actors: their messages are creates, and their states belong to the prefix of their names.
 
 use super::Checked;
-use super::work::Work;
-use crate::caller::{Opened, beyond_token};
+use super::work::NewWork;
+use crate::caller::{TokenTarget, beyond_token};
 use crate::denial::Denial;
 use futures::StreamExt;
 use leasehold_contract::{
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 impl Checked {
     pub(super) fn confine_mailbox(&self, name: &str, key: &str, namespace: &mut Option<Namespace>) -> EngineResult<()> {
-        if let Some(Opened::Actor(own, _)) = &self.caller.terms().opened {
+        if let Some(TokenTarget::Actor(own, _)) = &self.caller.permissions().token_target {
             let namespace = namespace.get_or_insert_with(|| own.namespace.clone());
             if *namespace != own.namespace || name != own.name || key != own.key {
                 return Err(beyond_token());
@@ -41,7 +41,7 @@ impl Checked {
     /// Refuses a message in a lane whose workers do not serve its actor, because it would block the mailbox.
     ///
     /// The caller's own actor may be in any of its private lanes.
-    pub(super) async fn check_receiver(&self, work: Work<'_>) -> EngineResult<()> {
+    pub(super) async fn check_receiver(&self, work: NewWork<'_>) -> EngineResult<()> {
         let (Some(own), Some(actor)) = (self.caller.confinement(), work.actor) else { return Ok(()) };
         let lane = work.lane()?;
         let usual = MailboxAddress::lane_of(actor)?;
@@ -73,8 +73,10 @@ impl Checked {
             return Ok(());
         }
         let (lane, priority) = (item.lane_id.as_ref(), item.priority.unwrap_or(0));
-        let verdict = self.admit(Work { lane, priority, actor: Some(actor), inherited: &[] }, &mut item.policy).await;
-        verdict.inspect_err(|error| self.access.note(error, &self.caller, "send_to_actor"))
+        let verdict = self
+            .confine_new_work(NewWork { lane, priority, actor: Some(actor), inherited: &[] }, &mut item.policy)
+            .await;
+        verdict.inspect_err(|error| self.access.note_denial(error, &self.caller, "send_to_actor"))
     }
 
     /// A denial is the outcome of its item. Without `payloads` an ask shows no end, which would read as no result.
@@ -110,11 +112,11 @@ impl Checked {
             self.check_actor(&front.execution_kind)?;
             for message in &mut args.messages {
                 for request in &mut message.tells {
-                    self.confine_child(&front, Work::default(), request).await?;
+                    self.confine_child(&front, NewWork::default(), request).await?;
                 }
                 for reminder in &mut message.reminders {
                     if let Some(request) = &mut reminder.message {
-                        self.confine_child(&front, Work::default(), request).await?;
+                        self.confine_child(&front, NewWork::default(), request).await?;
                     }
                 }
             }
@@ -124,7 +126,8 @@ impl Checked {
 
     /// Keeps the members of a state that a read token lists.
     fn shown_state(&self, mut snapshot: ActorSnapshot) -> EngineResult<ActorSnapshot> {
-        if let (Some(Opened::Actor(_, fields)), Some(state)) = (&self.caller.terms().opened, &snapshot.state)
+        if let (Some(TokenTarget::Actor(_, fields)), Some(state)) =
+            (&self.caller.permissions().token_target, &snapshot.state)
             && *fields != ["*"]
         {
             // The parser's message could quote a hidden value.

@@ -8,7 +8,7 @@
 
 use super::subject::Name;
 use super::{Checked, Guarded};
-use crate::access::Begun;
+use crate::access::OpenAuditEntry;
 use leasehold_contract::{AuditView, CommandSource, EngineResult, ListAudit, Reads};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::{Rfc3339, TimestampMs};
@@ -34,7 +34,11 @@ fn words(change: &Value, target: &[String]) -> Vec<String> {
 
 impl Checked {
     /// Stores the entry of a call, with a target and a detail from its names.
-    pub(super) async fn begin_audit(&self, operation: &str, names: &mut [Name<'_>]) -> EngineResult<Option<Begun>> {
+    pub(super) async fn begin_audit(
+        &self,
+        operation: &str,
+        names: &mut [Name<'_>],
+    ) -> EngineResult<Option<OpenAuditEntry>> {
         let (mut target, mut change, own) = (Vec::new(), None, self.caller.namespace());
         for name in names {
             match name {

@@ -1,7 +1,7 @@
 //! Confines the creates of executions, flows, children and undos.
 
 use super::Checked;
-use super::work::{Work, actor_of};
+use super::work::{NewWork, actor_of};
 use crate::denial::Denial;
 use leasehold_contract::{
     BULK_MAX, ChildRequest, CreateExecution, CreateFlowOutcome, CreateOutcome, EngineError, EngineResult,
@@ -23,16 +23,21 @@ impl Checked {
     async fn confine_create(&self, args: &mut CreateExecution) -> EngineResult<()> {
         self.caller.check_namespace(&args.namespace)?;
         let actor = actor_of(args.policy_json.as_deref())?;
-        let work = Work { lane: Some(&args.lane_id), priority: args.priority, actor: actor.as_deref(), inherited: &[] };
+        let work =
+            NewWork { lane: Some(&args.lane_id), priority: args.priority, actor: actor.as_deref(), inherited: &[] };
         self.check_receiver(work).await?;
-        if let Some(policy) = self.admitted(work, args.policy_json.as_deref())? {
+        if let Some(policy) = self.check_new_work(work, args.policy_json.as_deref())? {
             args.policy_json = Some(policy.into());
         }
         Ok(())
     }
 
     /// A create changes nothing that has its id. So only a duplicate costs a read.
-    async fn unless_taken(&self, chosen: ExecutionId, outcome: CreateOutcome) -> EngineResult<CreateOutcome> {
+    async fn reject_foreign_duplicate(
+        &self,
+        chosen: ExecutionId,
+        outcome: CreateOutcome,
+    ) -> EngineResult<CreateOutcome> {
         if outcome == (CreateOutcome::Duplicate { execution_id: chosen })
             && self.sees(chosen, false).await? == Some(false)
         {
@@ -47,7 +52,7 @@ impl Checked {
         }
         self.confine_create(&mut args).await?;
         let chosen = args.execution_id;
-        self.unless_taken(chosen, self.engine().create_execution(args).await?).await
+        self.reject_foreign_duplicate(chosen, self.engine().create_execution(args).await?).await
     }
 
     pub(super) async fn create_under_new_id(&self, mut args: CreateExecution) -> EngineResult<CreateOutcome> {
@@ -90,10 +95,11 @@ impl Checked {
         for verdict in verdicts {
             let unanswered = EngineError::OutcomeUnknown { op: "create_executions" };
             let outcome = match verdict.and_then(|chosen| Ok((chosen, created.next().unwrap_or(Err(unanswered))?))) {
-                Ok((chosen, outcome)) => self.unless_taken(chosen, outcome).await,
+                Ok((chosen, outcome)) => self.reject_foreign_duplicate(chosen, outcome).await,
                 Err(error) => Err(error),
             };
-            outcomes.push(outcome.inspect_err(|error| self.access.note(error, &self.caller, "create_executions")));
+            outcomes
+                .push(outcome.inspect_err(|error| self.access.note_denial(error, &self.caller, "create_executions")));
         }
         Ok(outcomes)
     }
@@ -107,7 +113,7 @@ impl Checked {
         if self.caller.limits().is_empty() {
             return self.engine().compare_execution(existing, request).await;
         }
-        let policy_json = self.limited(request.policy_json.as_deref(), &[])?.map(Into::into);
+        let policy_json = self.with_own_limits(request.policy_json.as_deref(), &[])?.map(Into::into);
         self.engine().compare_execution(existing, &CreateExecution { policy_json, ..request.clone() }).await
     }
 
@@ -171,7 +177,7 @@ impl Checked {
         for entry in &mut args.entries {
             for (child, inherited) in [(&mut entry.child, &terms.budget_ids[..]), (&mut entry.undo, &[][..])] {
                 let Some(child) = child else { continue };
-                let default = Work { lane, priority: parent.priority, actor: None, inherited };
+                let default = NewWork { lane, priority: parent.priority, actor: None, inherited };
                 self.confine_child(&parent, default, child).await?;
             }
         }
@@ -182,7 +188,7 @@ impl Checked {
     pub(super) async fn confine_child(
         &self,
         parent: &ExecutionInfo,
-        default: Work<'_>,
+        default: NewWork<'_>,
         child: &mut ChildRequest,
     ) -> EngineResult<()> {
         if !self.caller.sees(parent) {
@@ -190,10 +196,10 @@ impl Checked {
             return Err(Denial::NamespaceRefused.error(detail));
         }
         let actor = actor_of(child.policy.as_ref().map(|json| &json.bytes()[..]))?;
-        let default = if actor.is_some() { Work { actor: actor.as_deref(), ..Work::default() } } else { default };
+        let default = if actor.is_some() { NewWork { actor: actor.as_deref(), ..NewWork::default() } } else { default };
         // The worker has not chosen an inherited priority, so that is lowered and not refused.
         child.priority = child.priority.or(self.caller.max_priority().filter(|most| default.priority > *most));
         let (lane, priority) = (child.lane_id.as_ref().or(default.lane), child.priority.unwrap_or(default.priority));
-        self.admit(Work { lane, priority, ..default }, &mut child.policy).await
+        self.confine_new_work(NewWork { lane, priority, ..default }, &mut child.policy).await
     }
 }

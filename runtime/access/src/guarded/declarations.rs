@@ -1,7 +1,7 @@
 //! Lets a declaration of a task hold only what its key could submit, because operators submit tasks as declared.
 
 use super::Checked;
-use super::work::{Work, actor_of};
+use super::work::{NewWork, actor_of};
 use crate::denial::Denial;
 use leasehold_contract::{DeclareTasks, EngineError, EngineResult, TaskDeclaration, TasksDeclared};
 
@@ -13,7 +13,7 @@ impl Checked {
         }
         let mut warnings = Vec::new();
         let mut warn = |subject: String, error: EngineError| {
-            self.access.note(&error, &self.caller, "declare_tasks");
+            self.access.note_denial(&error, &self.caller, "declare_tasks");
             let cause = Denial::detail(&error).map_or_else(|| error.to_string(), str::to_owned);
             warnings.push(format!("{subject}: {cause}"));
         };
@@ -45,8 +45,8 @@ impl Checked {
     async fn check_declared_policy(&self, task: &TaskDeclaration) -> EngineResult<()> {
         let Some(policy) = task.policy.as_ref().map(|json| &json.bytes()[..]) else { return Ok(()) };
         let actor = actor_of(Some(policy))?;
-        let work = Work { lane: Some(&task.lane_id), actor: actor.as_deref(), ..Work::default() };
+        let work = NewWork { lane: Some(&task.lane_id), actor: actor.as_deref(), ..NewWork::default() };
         self.check_receiver(work).await?;
-        self.admitted(work, Some(policy)).map(drop)
+        self.check_new_work(work, Some(policy)).map(drop)
     }
 }

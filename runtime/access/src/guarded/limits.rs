@@ -15,13 +15,13 @@ use sha2::{Digest, Sha256};
 macro_rules! spending {
     ($($name:ident($args:ident) $warning:ident($wrapped:ident) |$given:ident| $key:expr;)*) => {$(
         pub(super) async fn $name(&self, mut $given: c::$args) -> EngineResult<c::UsageOutcome> {
-            self.own_key($key);
+            self.namespace_key($key);
             self.engine().$name($given).await
         }
 
         pub(super) async fn $warning(&self, args: c::$wrapped) -> EngineResult<c::UsageAnswer> {
             let mut $given = c::$args::from(args);
-            self.own_key($key);
+            self.namespace_key($key);
             self.engine().$warning($given.into()).await
         }
     )*};
@@ -31,7 +31,7 @@ impl Checked {
     /// Replaces the key of a report or a reservation by one that no other namespace can send.
     ///
     /// A budget has one space of keys. Otherwise a tenant could settle what another worker has reserved there.
-    fn own_key(&self, key: Option<&mut String>) {
+    fn namespace_key(&self, key: Option<&mut String>) {
         // An empty key is none, and the engine refuses the other malformed ones.
         let is_key = |key: &&mut String| (1..=KIND_BYTES_MAX).contains(&key.len()) && !key.contains('\0');
         if let (Some(own), Some(key)) = (self.caller.confinement(), key.filter(is_key)) {
@@ -55,7 +55,7 @@ impl Checked {
             return self.engine().list_budgets(args).await;
         }
         let (mut page, limit) = (BudgetPage::default(), super::lists::page_length(args.limit, 100)?);
-        for &budget_id in self.caller.terms().budget_ids.iter().filter(|id| Some(**id) > args.cursor) {
+        for &budget_id in self.caller.permissions().budget_ids.iter().filter(|id| Some(**id) > args.cursor) {
             if page.items.len() == limit {
                 page.next = page.items.last().map(|last| last.budget_id);
                 break;
@@ -74,7 +74,7 @@ impl Checked {
         }
         super::lists::page_length(args.limit, 100)?;
         let mut page = QuotaPolicyPage::default();
-        if let Some(quota_policy_id) = self.caller.terms().quota_policy_id.filter(|id| Some(*id) > args.cursor) {
+        if let Some(quota_policy_id) = self.caller.permissions().quota_policy_id.filter(|id| Some(*id) > args.cursor) {
             let read = self.engine().read_quota_policy_limits(ReadQuotaPolicyLimits { quota_policy_id }).await?;
             page.items.extend(read.policy);
         }

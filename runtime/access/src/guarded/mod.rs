@@ -6,7 +6,7 @@
 //! 2. For a confined caller it also checks each [`Name`] in the arguments (`subject`).
 //! 3. The call goes to [`Checked`]. An operation that needs more than names has a method there. All others reach the
 //!    engine through `Deref`.
-//! 4. [`Visit::leave`] counts a denial and ends the entry.
+//! 4. [`ActiveCall::leave`] counts a denial and ends the entry.
 //!
 //! `derived` and `written` list the names of each operation. One that is missing there does not compile.
 //!
@@ -39,9 +39,9 @@ macro_rules! guard {
             $(async fn $name(&self $(, $arg: $type)*) -> leasehold_contract::EngineResult<$outcome> {
                 $(#[allow(unused_mut, reason = "only some names are changed")] let mut $arg = $arg;)*
                 let row = const { $crate::guarded::row([$(stringify!($row),)? stringify!($name)][0]) };
-                let visit = self.enter(row, $names).await?;
+                let call = self.enter(row, $names).await?;
                 let mut answer = self.0.$name($($arg),*).await;
-                visit.leave(answer.as_mut().err()).await;
+                call.leave(answer.as_mut().err()).await;
                 answer
             })*
             $($others)*
@@ -68,14 +68,14 @@ mod work;
 mod workers;
 mod written;
 
-use crate::access::{Access, Begun};
+use crate::access::{Access, OpenAuditEntry};
 use crate::caller::Caller;
 use futures::future::BoxFuture;
 use leasehold_contract::{Engine, EngineError, EngineResult};
 use leasehold_operations::{Operation, Scope};
 use std::fmt;
 use std::ops::Deref;
-use subject::{Name, Traces};
+use subject::{ErrorFixes, Name};
 
 /// Returns the row by which a call is checked. One that leaves its audit open does not compile.
 const fn row(name: &str) -> &'static Operation {
@@ -127,7 +127,7 @@ impl Access {
     pub fn guard(&self, caller: Caller) -> Guarded {
         Guarded(Checked {
             access: self.clone(),
-            caller: self.bound(caller),
+            caller: self.apply_read_only(caller),
             is_behind_route: false,
             is_for_pages: false,
         })
@@ -135,11 +135,11 @@ impl Access {
 }
 
 /// A call that has entered.
-struct Visit<'g> {
+struct ActiveCall<'g> {
     checked: &'g Checked,
     row: &'static Operation,
-    audit: Option<Begun>,
-    traces: Traces,
+    audit: Option<OpenAuditEntry>,
+    fixes: ErrorFixes,
 }
 
 impl Guarded {
@@ -162,13 +162,13 @@ impl Guarded {
         &'g self,
         row: &'static Operation,
         names: Vec<Name<'n>>,
-    ) -> BoxFuture<'n, EngineResult<Visit<'g>>> {
+    ) -> BoxFuture<'n, EngineResult<ActiveCall<'g>>> {
         Box::pin(async move {
-            let mut visit = Visit { checked: &self.0, row, audit: None, traces: Traces::default() };
-            match visit.check(names).await {
-                Ok(()) => Ok(visit),
+            let mut call = ActiveCall { checked: &self.0, row, audit: None, fixes: ErrorFixes::default() };
+            match call.check(names).await {
+                Ok(()) => Ok(call),
                 Err(mut error) => {
-                    visit.leave(Some(&mut error)).await;
+                    call.leave(Some(&mut error)).await;
                     Err(error)
                 }
             }
@@ -176,7 +176,7 @@ impl Guarded {
     }
 }
 
-impl<'g> Visit<'g> {
+impl<'g> ActiveCall<'g> {
     async fn check(&mut self, mut names: Vec<Name<'_>>) -> EngineResult<()> {
         let (Checked { access, caller, is_behind_route, .. }, row) = (self.checked, self.row);
         let scope = match names.first() {
@@ -190,7 +190,7 @@ impl<'g> Visit<'g> {
         }
         if caller.is_restricted() {
             for name in names {
-                self.checked.confine(name, &mut self.traces).await?;
+                self.checked.confine(name, &mut self.fixes).await?;
             }
         }
         Ok(())
@@ -202,8 +202,8 @@ impl<'g> Visit<'g> {
     {
         Box::pin(async move {
             if let Some(error) = &mut error {
-                self.checked.disguise(error, &self.traces).await;
-                self.checked.access.note(error, &self.checked.caller, self.row.name);
+                self.checked.fix_error(error, &self.fixes).await;
+                self.checked.access.note_denial(error, &self.checked.caller, self.row.name);
             }
             if let Some(audit) = self.audit {
                 audit.end(error.as_deref()).await;

@@ -2,7 +2,7 @@
 
 use super::Checked;
 use super::subject::Name::{Change, Label, Namespace};
-use super::work::{Work, malformed};
+use super::work::{NewWork, malformed};
 use leasehold_contract::{
     BackfillSchedule, DeclareSchedules, EngineResult, GetSchedule, PutSchedule, ResumeSchedule, ScheduleAnswer,
     ScheduleBackfilled, ScheduleOutcome, ScheduleTriggered, ScheduledExecution, ScheduledFlow, SchedulesDeclared,
@@ -15,11 +15,11 @@ use serde_json::value::RawValue;
 fn targets<'a>(
     execution: Option<&'a mut ScheduledExecution>,
     flow: Option<&'a mut ScheduledFlow>,
-) -> impl Iterator<Item = (Work<'a>, &'a mut Option<Box<RawValue>>)> {
+) -> impl Iterator<Item = (NewWork<'a>, &'a mut Option<Box<RawValue>>)> {
     let members = flow.into_iter().flat_map(|flow| &mut flow.members);
     let members = members.map(|one| (one.lane_id.as_ref(), one.priority, &mut one.policy));
     let all = members.chain(execution.map(|one| (one.lane_id.as_ref(), one.priority, &mut one.policy)));
-    all.map(|(lane, priority, policy)| (Work { lane, priority, ..Work::default() }, policy))
+    all.map(|(lane, priority, policy)| (NewWork { lane, priority, ..NewWork::default() }, policy))
 }
 
 impl Checked {
@@ -29,7 +29,7 @@ impl Checked {
         }
         schedule.namespace.iter().try_for_each(|given| self.caller.check_namespace(given))?;
         for (work, policy) in targets(schedule.execution.as_mut(), schedule.flow.as_mut()) {
-            if let Some(json) = self.admitted(work, policy.as_ref().map(|json| json.get().as_bytes()))? {
+            if let Some(json) = self.check_new_work(work, policy.as_ref().map(|json| json.get().as_bytes()))? {
                 *policy = Some(RawValue::from_string(json).map_err(|error| malformed(error.to_string()))?);
             }
         }
@@ -75,7 +75,7 @@ impl Checked {
         read.namespace = Some(own.clone());
         let mut stored = self.engine().get_schedule(read).await?;
         for (work, policy) in targets(stored.execution.as_mut(), stored.flow.as_mut()) {
-            self.check_target(work, policy.as_ref().map(|json| json.get().as_bytes()))?;
+            self.check_schedule_target(work, policy.as_ref().map(|json| json.get().as_bytes()))?;
         }
         Ok(stored.schedule.is_some())
     }

@@ -4,7 +4,7 @@
 //! So both are replaced by a *stand-in*, a random id that nothing has, and the engine answers for that.
 
 use super::Checked;
-use crate::caller::{Opened, beyond_token};
+use crate::caller::{TokenTarget, beyond_token};
 use crate::denial::Denial;
 use leasehold_contract::{EngineError, EngineResult, FenceTriple, Handle};
 use leasehold_core::error::Entity;
@@ -70,7 +70,7 @@ impl Name<'_> {
 
 /// The facts that the checks of a call leave for its error.
 #[derive(Default)]
-pub(super) struct Traces {
+pub(super) struct ErrorFixes {
     /// Each stand-in with the id that it replaces.
     stand_ins: Vec<(Uuid, Uuid)>,
     /// An execution that has passed without a read.
@@ -79,11 +79,11 @@ pub(super) struct Traces {
 
 impl Checked {
     /// Refuses or replaces a name that is not the caller's.
-    pub(super) async fn confine(&self, name: Name<'_>, traces: &mut Traces) -> EngineResult<()> {
-        let terms = self.caller.terms();
+    pub(super) async fn confine(&self, name: Name<'_>, fixes: &mut ErrorFixes) -> EngineResult<()> {
+        let permissions = self.caller.permissions();
         let mut stand_in = |id| {
             let other = self.access.0.entropy.uuid();
-            traces.stand_ins.push((other, id));
+            fixes.stand_ins.push((other, id));
             other
         };
         let is_task = matches!(name, Name::Task(_));
@@ -92,7 +92,7 @@ impl Checked {
             Name::Scope(_) | Name::Label(_) | Name::Job(_) | Name::Change(_) => {}
             Name::Input(id) | Name::Output(id) => {
                 match self.engine().read_execution_info(*id).await?.filter(|found| self.caller.sees(found)) {
-                    Some(found) if is_input => self.check_stored(&found).await?,
+                    Some(found) if is_input => self.check_could_create(&found).await?,
                     Some(found) if found.flow_id.is_some() => self.check_lane(&found.lane_id)?,
                     Some(_) => {}
                     None => *id = ExecutionId::from_parts(id.partition(), stand_in(id.uuid())),
@@ -103,7 +103,11 @@ impl Checked {
             Name::Priority(priority) => self.check_priority(priority)?,
             Name::Retention(ms) => self.check_retention(ms)?,
             Name::Execution(id) | Name::Task(id) => {
-                if terms.opened.as_ref().is_some_and(|one| !matches!(one, Opened::Execution(own, _) if *own == *id)) {
+                if permissions
+                    .token_target
+                    .as_ref()
+                    .is_some_and(|one| !matches!(one, TokenTarget::Execution(own, _) if *own == *id))
+                {
                     return Err(beyond_token());
                 }
                 if self.sees(*id, is_task).await? != Some(true) {
@@ -120,29 +124,29 @@ impl Checked {
                     return Err(EngineError::not_found(Entity::Flow));
                 }
             }
-            Name::Lease(id, lease_id) => self.check_lease(id, lease_id, traces).await?,
+            Name::Lease(id, lease_id) => self.check_lease(id, lease_id, fixes).await?,
             Name::Handle(handle, is_proven) => {
-                let held = self.open(handle)?;
-                self.check_lease(held.execution_id, is_proven.then_some(held.lease_id), traces).await?;
+                let held = self.decode_handle(handle)?;
+                self.check_lease(held.execution_id, is_proven.then_some(held.lease_id), fixes).await?;
             }
             Name::Lane(lane) => self.check_private(&lane)?,
             Name::Namespace(given) => self.force_namespace(given)?,
-            Name::Budget(id) => self.check_limit("budget", &id, terms.budget_ids.contains(&id))?,
-            Name::Quota(id) => self.check_limit("quota policy", &id, terms.quota_policy_id == Some(id))?,
+            Name::Budget(id) => self.check_limit("budget", &id, permissions.budget_ids.contains(&id))?,
+            Name::Quota(id) => self.check_limit("quota policy", &id, permissions.quota_policy_id == Some(id))?,
             Name::Everything(what) => self.caller.require_all_namespaces(what)?,
         }
         Ok(())
     }
 
     /// Makes an error read as if there had been no stand-in, and no remembered lease.
-    pub(super) async fn disguise(&self, error: &mut EngineError, traces: &Traces) {
+    pub(super) async fn fix_error(&self, error: &mut EngineError, fixes: &ErrorFixes) {
         if let EngineError::Validation { detail, .. } = error {
-            for (stand_in, id) in &traces.stand_ins {
+            for (stand_in, id) in &fixes.stand_ins {
                 *detail = detail.replace(&stand_in.to_string(), &id.to_string());
             }
         }
         // The lease may be long gone, and the refusal may describe a foreign execution with the same id.
-        if let Some(id) = traces.remembered
+        if let Some(id) = fixes.remembered
             && let Err(other) = self.lane_of_lease(id).await
         {
             *error = other;
@@ -150,7 +154,7 @@ impl Checked {
     }
 
     /// Reads a handle as the engine will.
-    pub(super) fn open(&self, handle: &Handle) -> EngineResult<HandlePayload> {
+    pub(super) fn decode_handle(&self, handle: &Handle) -> EngineResult<HandlePayload> {
         handle.decode(BackendTag::parse(self.backend_label()).unwrap_or(handle.backend))
     }
 
@@ -171,10 +175,15 @@ impl Checked {
         self.caller.confinement().is_none_or(|own| Some(own) == namespace)
     }
 
-    async fn check_lease(&self, id: ExecutionId, lease_id: Option<LeaseId>, traces: &mut Traces) -> EngineResult<()> {
+    async fn check_lease(
+        &self,
+        id: ExecutionId,
+        lease_id: Option<LeaseId>,
+        fixes: &mut ErrorFixes,
+    ) -> EngineResult<()> {
         let leases = &self.access.0.leases;
         if lease_id.and_then(|lease_id| leases.lane(id, lease_id)).is_some_and(|lane| self.caller.owns_lane(&lane)) {
-            traces.remembered = Some(id);
+            fixes.remembered = Some(id);
             return Ok(());
         }
         let lane = self.lane_of_lease(id).await?;

@@ -47,7 +47,7 @@ impl Checked {
 
     pub(super) async fn suspend(&self, handle: &Handle, mut args: SuspendArgs) -> EngineResult<SuspendOutcome> {
         if self.caller.confinement().is_some() {
-            self.confine_waitpoints(self.open(handle)?.execution_id, &mut args).await?;
+            self.confine_waitpoints(self.decode_handle(handle)?.execution_id, &mut args).await?;
         }
         self.engine().suspend(handle, args).await
     }

@@ -32,7 +32,7 @@ pub(super) fn actor_of(policy: Option<&[u8]>) -> EngineResult<Option<String>> {
 
 /// The place of new work.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Work<'a> {
+pub(super) struct NewWork<'a> {
     /// The lane. By default it is the actor's, or else `default`.
     pub lane: Option<&'a LaneId>,
     pub priority: i32,
@@ -42,7 +42,7 @@ pub(super) struct Work<'a> {
     pub inherited: &'a [BudgetId],
 }
 
-impl Work<'_> {
+impl NewWork<'_> {
     pub fn lane(&self) -> EngineResult<LaneId> {
         match (self.lane, self.actor) {
             (Some(lane), _) => Ok(lane.clone()),
@@ -53,8 +53,8 @@ impl Work<'_> {
 }
 
 /// Returns the place and the policy of a hook, which inherits neither.
-fn work_of(hook: &Hook) -> (Work<'_>, String) {
-    let work = Work { lane: hook.lane_id.as_ref(), priority: hook.priority.unwrap_or(0), ..Work::default() };
+fn work_of(hook: &Hook) -> (NewWork<'_>, String) {
+    let work = NewWork { lane: hook.lane_id.as_ref(), priority: hook.priority.unwrap_or(0), ..NewWork::default() };
     (work, Value::Object(hook.policy.clone().unwrap_or_default()).to_string())
 }
 
@@ -90,7 +90,7 @@ impl Checked {
         self.check_ceiling("retention_ms", ms, self.caller.max_retention_ms())
     }
 
-    fn check_place(&self, work: Work<'_>) -> EngineResult<()> {
+    fn check_lane_and_priority(&self, work: NewWork<'_>) -> EngineResult<()> {
         self.check_lane(&work.lane()?)?;
         self.check_priority(work.priority)
     }
@@ -98,15 +98,15 @@ impl Checked {
     /// Checks new work. Returns its policy with the caller's limits, or none if that stays as it is.
     ///
     /// A message to an actor must also pass [`Self::check_receiver`].
-    pub(super) fn admitted(&self, work: Work<'_>, policy: Option<&[u8]>) -> EngineResult<Option<String>> {
-        self.check_place(work)?;
-        self.limited(policy, work.inherited)
+    pub(super) fn check_new_work(&self, work: NewWork<'_>, policy: Option<&[u8]>) -> EngineResult<Option<String>> {
+        self.check_lane_and_priority(work)?;
+        self.with_own_limits(policy, work.inherited)
     }
 
     /// Checks new work, and gives its policy the caller's limits.
-    pub(super) async fn admit(&self, work: Work<'_>, policy: &mut Option<JsonText>) -> EngineResult<()> {
+    pub(super) async fn confine_new_work(&self, work: NewWork<'_>, policy: &mut Option<JsonText>) -> EngineResult<()> {
         self.check_receiver(work).await?;
-        if let Some(json) = self.admitted(work, policy.as_ref().map(|json| &json.bytes()[..]))? {
+        if let Some(json) = self.check_new_work(work, policy.as_ref().map(|json| &json.bytes()[..]))? {
             *policy = Some(JsonText::new(json).ok_or_else(|| {
                 malformed("the caller's budgets and quota could not be added to the policy".to_owned())
             })?);
@@ -115,20 +115,20 @@ impl Checked {
     }
 
     /// Checks the stored target of a schedule. It may have further limits.
-    pub(super) fn check_target(&self, work: Work<'_>, policy: Option<&[u8]>) -> EngineResult<()> {
-        self.check_place(work)?;
+    pub(super) fn check_schedule_target(&self, work: NewWork<'_>, policy: Option<&[u8]>) -> EngineResult<()> {
+        self.check_lane_and_priority(work)?;
         let json = policy.unwrap_or(b"{}");
         let extras = Extras::from_policy(json)?;
         if let Some(hook) = extras.hook()? {
             let (work, policy) = work_of(&hook);
-            self.check_target(work, Some(policy.as_bytes()))?;
+            self.check_schedule_target(work, Some(policy.as_bytes()))?;
         }
         self.check_retention(extras.retention_ms.unwrap_or(0))?;
         self.check_has_limits(&ExecutionPolicy::from_json(json)?.budget_ids, extras.quota_policy_id)
     }
 
     /// Checks an execution whose payload a call may decide.
-    pub(super) async fn check_stored(&self, execution: &ExecutionInfo) -> EngineResult<()> {
+    pub(super) async fn check_could_create(&self, execution: &ExecutionInfo) -> EngineResult<()> {
         self.check_lane(&execution.lane_id)?;
         if self.caller.limits().is_empty() {
             return Ok(());
@@ -138,7 +138,7 @@ impl Checked {
     }
 
     fn check_has_limits(&self, budgets: &[BudgetId], quota: Option<QuotaPolicyId>) -> EngineResult<()> {
-        let (own, name) = (self.caller.terms(), self.caller.name());
+        let (own, name) = (self.caller.permissions(), self.caller.name());
         if own.budget_ids.iter().all(|id| budgets.contains(id))
             && own.quota_policy_id.is_none_or(|id| Some(id) == quota)
         {
@@ -151,19 +151,23 @@ impl Checked {
     }
 
     /// Checks a hook as new work, and returns it with the caller's limits.
-    fn admitted_hook(&self, given: &Value) -> EngineResult<Value> {
+    fn confine_hook(&self, given: &Value) -> EngineResult<Value> {
         // The engine's own reader refuses the hook of a hook, which bounds the recursion.
         let mut hook = Extras::from_policy(json!({HOOK: given}).to_string().as_bytes())?.hook()?.unwrap_or_default();
         let (work, policy) = work_of(&hook);
-        if let Some(json) = self.admitted(work, Some(policy.as_bytes()))? {
+        if let Some(json) = self.check_new_work(work, Some(policy.as_bytes()))? {
             hook.policy = serde_json::from_str(&json).map_err(|error| malformed(error.to_string()))?;
         }
         Ok(json!(hook))
     }
 
     /// Checks the limits of a policy. Returns it with the caller's own, or none if it stays as it is.
-    pub(super) fn limited(&self, policy: Option<&[u8]>, inherited: &[BudgetId]) -> EngineResult<Option<String>> {
-        let terms = self.caller.terms();
+    pub(super) fn with_own_limits(
+        &self,
+        policy: Option<&[u8]>,
+        inherited: &[BudgetId],
+    ) -> EngineResult<Option<String>> {
+        let permissions = self.caller.permissions();
         let json = policy.unwrap_or(b"{}");
         let mut members: Map<String, Value> = serde_json::from_slice(json)
             .map_err(|error| ExecutionPolicy::from_json(json).err().unwrap_or_else(|| malformed(error.to_string())))?;
@@ -171,11 +175,11 @@ impl Checked {
         let named = given(BUDGETS).map(serde_json::from_value::<Vec<BudgetId>>).transpose();
         let named = named.map_err(|error| malformed(format!("{BUDGETS}: {error}")))?;
         for id in named.iter().flatten() {
-            self.check_limit("budget", id, terms.budget_ids.contains(id))?;
+            self.check_limit("budget", id, permissions.budget_ids.contains(id))?;
         }
         let quota = given(QUOTA).map(serde_json::from_value::<QuotaPolicyId>).transpose();
         if let Some(id) = quota.map_err(|error| malformed(format!("{QUOTA}: {error}")))? {
-            self.check_limit("quota policy", &id, terms.quota_policy_id == Some(id))?;
+            self.check_limit("quota policy", &id, permissions.quota_policy_id == Some(id))?;
         }
         for (member, gain) in [("quota_key", "the whole quota"), ("fair_key", "its own share of the lane")] {
             if given(member).is_some() {
@@ -189,18 +193,20 @@ impl Checked {
         // The engine refuses a time that is no whole number.
         self.check_retention(given("retention_ms").and_then(|ms| ms.as_u64()).unwrap_or(0))?;
         if let Some(hook) = given(HOOK) {
-            members.insert(HOOK.to_owned(), self.admitted_hook(&hook)?);
+            members.insert(HOOK.to_owned(), self.confine_hook(&hook)?);
         }
         // The partition then judges the execution that holds the idempotency key.
         let changes_holder = Duplicates::from_policy(json)?.changes_holder();
-        members.extend(changes_holder.then(|| ("confined".to_owned(), json!(terms.lanes))));
-        if !terms.budget_ids.is_empty() {
-            let others = inherited.iter().filter(|id| named.is_none() && !terms.budget_ids.contains(id));
-            members
-                .insert(BUDGETS.to_owned(), terms.budget_ids.iter().chain(others).map(ToString::to_string).collect());
+        members.extend(changes_holder.then(|| ("confined".to_owned(), json!(permissions.lanes))));
+        if !permissions.budget_ids.is_empty() {
+            let others = inherited.iter().filter(|id| named.is_none() && !permissions.budget_ids.contains(id));
+            members.insert(
+                BUDGETS.to_owned(),
+                permissions.budget_ids.iter().chain(others).map(ToString::to_string).collect(),
+            );
         }
-        members.extend(terms.quota_policy_id.map(|id| (QUOTA.to_owned(), id.to_string().into())));
-        let has_limits = !terms.budget_ids.is_empty() || terms.quota_policy_id.is_some();
+        members.extend(permissions.quota_policy_id.map(|id| (QUOTA.to_owned(), id.to_string().into())));
+        let has_limits = !permissions.budget_ids.is_empty() || permissions.quota_policy_id.is_some();
         Ok((has_limits || changes_holder).then(|| Value::Object(members).to_string()))
     }
 }

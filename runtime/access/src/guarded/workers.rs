@@ -18,7 +18,7 @@ const READS_AT_ONCE: usize = 16;
 
 impl Checked {
     /// Returns an id that no other namespace can send. A repeat gets the tasks of its id, whatever their lanes.
-    fn own_request(&self, given: Option<RequestId>) -> Option<RequestId> {
+    fn namespaced_request_id(&self, given: Option<RequestId>) -> Option<RequestId> {
         let (Some(own), Some(given)) = (self.caller.confinement(), given) else { return given };
         let confined = |id: RequestId| {
             let digest = Sha256::new().chain_update(id.as_uuid()).chain_update(own.as_str()).finalize();
@@ -29,17 +29,17 @@ impl Checked {
         Some(if given.may_be_repeat() { poll.repeat() } else { poll.first() })
     }
 
-    fn remember(&self, Task { claimed, .. }: &Task) {
+    fn remember_lease(&self, Task { claimed, .. }: &Task) {
         if self.caller.confinement().is_some() {
             self.access.0.leases.add(claimed.execution_id, claimed.lease_id, claimed.lane_id.clone());
         }
     }
 
     pub(super) async fn poll_tasks(&self, mut args: PollTasks) -> EngineResult<Vec<Task>> {
-        args.request_id = self.own_request(args.request_id);
+        args.request_id = self.namespaced_request_id(args.request_id);
         let tasks = self.watched(self.engine().poll_tasks(args)).await?;
         for task in &tasks {
-            self.remember(task);
+            self.remember_lease(task);
         }
         Ok(tasks)
     }
@@ -49,10 +49,10 @@ impl Checked {
     }
 
     pub(super) async fn poll_with_prefetch(&self, mut args: PollTasks, prefetch: u32) -> EngineResult<Vec<Assignment>> {
-        args.request_id = self.own_request(args.request_id);
+        args.request_id = self.namespaced_request_id(args.request_id);
         let tasks = self.watched(self.engine().poll_with_prefetch(args, prefetch)).await?;
         for task in &tasks {
-            self.remember(task);
+            self.remember_lease(task);
         }
         Ok(tasks)
     }
@@ -63,7 +63,7 @@ impl Checked {
         capabilities: &CapabilitySet,
         policy: &ClaimPolicy,
     ) -> EngineResult<Option<Handle>> {
-        let policy = ClaimPolicy { request_id: self.own_request(policy.request_id), ..policy.clone() };
+        let policy = ClaimPolicy { request_id: self.namespaced_request_id(policy.request_id), ..policy.clone() };
         self.watched(self.engine().claim(lane, capabilities, &policy)).await
     }
 

@@ -133,15 +133,15 @@ guard! { c::Leases {
         for args in &mut all {
             entering.push(self.enter(row, completing(args)));
         }
-        let visits = futures::future::join_all(entering).await;
-        let admitted = all.into_iter().zip(&visits).filter_map(|(args, visit)| visit.is_ok().then_some(args)).collect();
+        let calls = futures::future::join_all(entering).await;
+        let admitted = all.into_iter().zip(&calls).filter_map(|(args, call)| call.is_ok().then_some(args)).collect();
         let mut decided = self.0.complete_executions(admitted).await.into_iter();
-        let mut answers = Vec::with_capacity(visits.len());
-        for visit in visits {
-            answers.push(match visit {
-                Ok(visit) => {
+        let mut answers = Vec::with_capacity(calls.len());
+        for call in calls {
+            answers.push(match call {
+                Ok(call) => {
                     let mut answer = decided.next().unwrap_or(Err(c::EngineError::OutcomeUnknown { op: row.name }));
-                    visit.leave(answer.as_mut().err()).await;
+                    call.leave(answer.as_mut().err()).await;
                     answer
                 }
                 Err(denial) => Err(denial),

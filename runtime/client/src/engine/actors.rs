@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// About the bytes of the JSON of an outcome, a tell or a reminder, without its texts.
-const FRAME_BYTES: usize = 128;
+const JSON_OVERHEAD_BYTES: usize = 128;
 
 impl HttpEngine {
     /// Returns a token with which a browser reads and watches some top-level `fields` of a state, or all with `*`.
@@ -37,10 +37,10 @@ impl HttpEngine {
     }
 
     pub(super) async fn post_to_actor(&self, args: SendToActor) -> EngineResult<SentToActor> {
-        if has_keys(&args) { self.send_merged(&args).await } else { self.post_alone(&args).await }
+        if has_keys(&args) { self.send_merged(&args).await } else { self.post_unmerged(&args).await }
     }
 
-    pub(super) async fn post_alone(&self, args: &SendToActor) -> EngineResult<SentToActor> {
+    pub(super) async fn post_unmerged(&self, args: &SendToActor) -> EngineResult<SentToActor> {
         let (engine, failures) = &self.recording_failures();
         let mut sent = engine.post_once(args).await?;
         let resend = |items| {
@@ -83,5 +83,8 @@ fn has_keys(args: &SendToActor) -> bool {
 fn size(message: &FinishedMessage) -> usize {
     let result = message.result.as_ref().map_or(0, |result| result.bytes().len());
     let reason = message.rejected.as_ref().map_or(0, |rejection| rejection.reason.len() + rejection.category.len());
-    FRAME_BYTES + result + reason + message.requests().map(|request| FRAME_BYTES + request.size()).sum::<usize>()
+    JSON_OVERHEAD_BYTES
+        + result
+        + reason
+        + message.requests().map(|request| JSON_OVERHEAD_BYTES + request.size()).sum::<usize>()
 }

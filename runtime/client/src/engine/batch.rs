@@ -117,7 +117,7 @@ struct Queue {
 struct Pending {
     call: Item,
     bytes: usize,
-    port: oneshot::Sender<Sent>,
+    reply: oneshot::Sender<Sent>,
 }
 
 /// The way that a call took.
@@ -137,7 +137,7 @@ impl Batcher {
     async fn flush(self: Arc<Self>, engine: HttpEngine) {
         let mut permit = gather(&self.requests, BATCH_MAX, &|| self.queue().calls.len()).await;
         let mut calls = std::mem::take(&mut self.queue().calls);
-        calls.retain(|pending| !pending.port.is_closed());
+        calls.retain(|pending| !pending.reply.is_closed());
         while !calls.is_empty() {
             let batch = calls.drain(..count_fitting(&calls)).collect();
             tokio::spawn(self.clone().send(engine.clone(), batch, permit.take()));
@@ -145,26 +145,26 @@ impl Batcher {
     }
 
     async fn send(self: Arc<Self>, engine: HttpEngine, batch: Vec<Pending>, permit: Option<OwnedSemaphorePermit>) {
-        let (items, mut ports): (Vec<_>, Vec<_>) = batch.into_iter().map(|one| (one.call, one.port)).unzip();
+        let (items, mut replies): (Vec<_>, Vec<_>) = batch.into_iter().map(|one| (one.call, one.reply)).unzip();
         // A caller may have gone; its answer is then dropped.
-        if ports.len() == 1 {
-            return drop(ports.remove(0).send(Sent::Alone(permit)));
+        if replies.len() == 1 {
+            return drop(replies.remove(0).send(Sent::Alone(permit)));
         }
         let answers = match engine.send_together(items).await {
-            Ok(answers) if answers.len() == ports.len() => answers.into_iter().map(Ok).collect(),
-            Ok(_) => vec![Err(unreadable("expected one result for each call in the batch")); ports.len()],
-            Err(error) if error.is_retryable() => vec![Err(error); ports.len()],
+            Ok(answers) if answers.len() == replies.len() => answers.into_iter().map(Ok).collect(),
+            Ok(_) => vec![Err(unreadable("expected one result for each call in the batch")); replies.len()],
+            Err(error) if error.is_retryable() => vec![Err(error); replies.len()],
             Err(error) => {
                 tracing::debug!(%error, "the server rejected a batch; temporarily sending calls individually");
                 self.queue().paused_until = Some(Instant::now() + REFUSED_PAUSE);
-                for port in ports {
-                    drop(port.send(Sent::Alone(None)));
+                for reply in replies {
+                    drop(reply.send(Sent::Alone(None)));
                 }
                 return;
             }
         };
-        for (port, answer) in ports.into_iter().zip(answers) {
-            drop(port.send(Sent::Together(answer)));
+        for (reply, answer) in replies.into_iter().zip(answers) {
+            drop(reply.send(Sent::Together(answer)));
         }
     }
 }
@@ -203,7 +203,7 @@ impl HttpEngine {
     }
 
     /// Returns the request for these calls, without its body.
-    pub(super) fn carrying(&self, op: &'static str, path: &str, items: &[Item]) -> Call {
+    pub(super) fn batch_call(&self, op: &'static str, path: &str, items: &[Item]) -> Call {
         let renews = items.iter().any(|item| matches!(item, Item::Call(BatchCall::Renew(_))));
         let call = Call::route(op, Method::POST, path, &[]).within(self.renewal_deadline.filter(|_| renews));
         // All other calls of a batch carry a fence.
@@ -216,7 +216,7 @@ impl HttpEngine {
         if let Some(answers) = self.exchange("batch", &items).await? {
             return Ok(answers);
         }
-        let call = self.carrying("batch", BATCH_PATH, &items).json(&Batch { items });
+        let call = self.batch_call("batch", BATCH_PATH, &items).json(&Batch { items });
         Ok(self.call::<Batch<Outcome>>(call).await?.items.into_iter().map(Answered::Json).collect())
     }
 
@@ -234,7 +234,7 @@ impl HttpEngine {
     /// Offers a call to the next batch. `bytes` is the size of its result, reason or steps; `None` keeps it out.
     async fn offer(&self, op: &'static str, bytes: Option<usize>, call: impl FnOnce() -> Item) -> Sent {
         let (Some(batcher), Some(bytes @ ..=BYTES_MAX)) = (&self.batcher, bytes) else { return Sent::Alone(None) };
-        let ((port, sent), call) = (oneshot::channel(), call());
+        let ((reply, sent), call) = (oneshot::channel(), call());
         {
             let mut queue = batcher.queue();
             if queue.paused_until.is_some_and(|until| Instant::now() < until) {
@@ -243,7 +243,7 @@ impl HttpEngine {
             if queue.calls.is_empty() {
                 tokio::spawn(batcher.clone().flush(self.clone()));
             }
-            queue.calls.push(Pending { call, bytes, port });
+            queue.calls.push(Pending { call, bytes, reply });
         }
         sent.await.unwrap_or(Sent::Together(Err(EngineError::OutcomeUnknown { op })))
     }

@@ -33,7 +33,7 @@ fn parse<'a, T: Deserialize<'a>>(json: &'a [u8]) -> EngineResult<T> {
 
 impl HttpEngine {
     /// Returns its map of errors, with [`NO_ROUTE`] for a request that has not reached its route.
-    pub(super) fn noticing_no_route(&self) -> ErrorMap {
+    pub(super) fn no_route_error_map(&self) -> ErrorMap {
         let ErrorMap(own) = self.error_map.clone();
         ErrorMap(Arc::new(move |op, cause, error| if lacks_route(cause) { NO_ROUTE } else { own(op, cause, error) }))
     }
@@ -41,7 +41,7 @@ impl HttpEngine {
     /// Returns an answer for each call, or `None` if they must take the older routes.
     pub(super) async fn exchange(&self, op: &'static str, items: &[Item]) -> EngineResult<Option<Vec<Answered>>> {
         let Some(batcher) = self.batcher.as_ref().filter(|batcher| batcher.exchange.is_open()) else { return Ok(None) };
-        let tag = BackendTag::parse(self.known().identity.family);
+        let tag = BackendTag::parse(self.cached_capabilities().identity.family);
         let (mut head, mut results, mut are_compact) = (Head::default(), Vec::new(), vec![false; items.len()]);
         for (item, is_compact) in items.iter().zip(&mut are_compact) {
             if let Item::Complete { complete } = item
@@ -57,8 +57,8 @@ impl HttpEngine {
         if head.completions.is_empty() && items.iter().all(|item| item.poll().is_none()) {
             return Ok(None);
         }
-        let call = self.carrying(op, exchange::PATH, items).body(exchange::MEDIA, exchange::join(&head, &results));
-        let body = self.servers.send(&call, self.times, &self.noticing_no_route()).await;
+        let call = self.batch_call(op, exchange::PATH, items).body(exchange::MEDIA, exchange::join(&head, &results));
+        let body = self.servers.send(&call, self.times, &self.no_route_error_map()).await;
         batcher.exchange.note(body.as_ref().err());
         match body {
             Err(error) if error == NO_ROUTE => Ok(None),
@@ -89,7 +89,7 @@ impl HttpEngine {
         }
         let (tasks, tag) = exchange::unpack(parse(item.answer.get().as_bytes())?, payloads)?;
         if let Some(tag) = tag {
-            self.known().identity.family = tag.as_str();
+            self.cached_capabilities().identity.family = tag.as_str();
         }
         Ok(Answered::Polled(tasks))
     }

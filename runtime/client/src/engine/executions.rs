@@ -1,6 +1,6 @@
 //! Implements [`Executions`] over HTTP.
 
-use super::{HttpEngine, held};
+use super::{HttpEngine, handle_fields};
 use leasehold_contract::{
     CancelExecution, Cancelled, ChangePriority, Changed, CreateExecution, CreateOutcome, EngineError, EngineResult,
     Executions, ExpireExecution, ExpireOutcome, Handle, ProgressUpdated, PromoteDelayed, PromoteOutcome, ReplayAnswer,
@@ -42,7 +42,7 @@ impl Executions for HttpEngine {
     }
 
     async fn cancel(&self, handle: &Handle, reason: String) -> EngineResult<Cancelled> {
-        let (id, handle) = held(handle)?;
+        let (id, handle) = handle_fields(handle)?;
         let request = CancelExecutionRequest { handle, reason, ..CancelExecutionRequest::default() };
         self.call::<CancelExecutionAnswer>(call!(cancel, id).json(&request)).await.map(Into::into)
     }
@@ -67,7 +67,7 @@ impl Executions for HttpEngine {
         percent: Option<u8>,
         message: Option<String>,
     ) -> EngineResult<ProgressUpdated> {
-        let (id, handle) = held(handle)?;
+        let (id, handle) = handle_fields(handle)?;
         let send = |cause: Option<&str>, message| {
             let request = ProgressRequest {
                 handle: handle.clone(),

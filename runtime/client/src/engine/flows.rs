@@ -1,6 +1,6 @@
 //! Implements [`Flows`] over HTTP.
 
-use super::{HttpEngine, number, text};
+use super::{HttpEngine, partition_number, text};
 use leasehold_contract::{
     AddOutcome, ApplyDependencyToChild, ApplyOutcome, CancelFlow, CancelFlowHeader, CancelFlowOutcome,
     CancelHeaderOutcome, CancelWait, CascadeOutcome, CreateFlowOutcome, DrainOutcome, EdgeDirection, EdgeSnapshot,
@@ -138,7 +138,8 @@ impl Flows for HttpEngine {
     }
 
     async fn list_flows(&self, partition: Partition, cursor: Option<FlowId>, limit: usize) -> EngineResult<FlowPage> {
-        let query = ListFlowsQuery { partition: Some(number(partition)?), cursor: text(cursor), limit: Some(limit) };
+        let query =
+            ListFlowsQuery { partition: Some(partition_number(partition)?), cursor: text(cursor), limit: Some(limit) };
         self.call(call!(list_flows).query(&query)).await
     }
 

@@ -1,7 +1,7 @@
 //! Implements [`Leases`] over HTTP.
 
 use super::batch::{Answered, Item, Sent};
-use super::{HttpEngine, held, number, text};
+use super::{HttpEngine, handle_fields, partition_number, text};
 use bytes::Bytes;
 use leasehold_contract::{
     BlockExecution, BlockOutcome, ClaimExecution, ClaimForWorker, ClaimGrant, ClaimPolicy, ClaimResumedExecution,
@@ -60,7 +60,7 @@ impl Leases for HttpEngine {
         partition: Partition,
         limit: usize,
     ) -> EngineResult<Vec<ExecutionId>> {
-        let call = call!(scan_eligible_executions, number(partition)?, lane_id)
+        let call = call!(scan_eligible_executions, partition_number(partition)?, lane_id)
             .query(&ScanEligibleExecutionsQuery { limit: Some(limit) });
         Ok(self.call::<ScanEligibleExecutionsAnswer>(call).await?.executions)
     }
@@ -100,7 +100,7 @@ impl Leases for HttpEngine {
     }
 
     async fn renew(&self, handle: &Handle) -> EngineResult<Renewed> {
-        let (id, handle) = held(handle)?;
+        let (id, handle) = handle_fields(handle)?;
         let request = RenewRequest { handle, ..RenewRequest::default() };
         self.call::<RenewAnswer>(call!(renew, id).within(self.renewal_deadline).json(&request)).await.map(Into::into)
     }
@@ -116,7 +116,7 @@ impl Leases for HttpEngine {
     }
 
     async fn complete(&self, handle: &Handle, result: Option<Bytes>) -> EngineResult<Completed> {
-        let (id, handle) = held(handle)?;
+        let (id, handle) = handle_fields(handle)?;
         let request = CompleteRequest { handle, result_payload: result.map(Into::into), ..CompleteRequest::default() };
         self.call::<CompleteAnswer>(call!(complete, id).json(&request)).await.map(Into::into)
     }
@@ -137,7 +137,7 @@ impl Leases for HttpEngine {
     }
 
     async fn fail(&self, handle: &Handle, reason: FailureReason, class: FailureClass) -> EngineResult<FailOutcome> {
-        let (id, handle) = held(handle)?;
+        let (id, handle) = handle_fields(handle)?;
         let category = reason.detail.as_deref().and_then(|detail| str::from_utf8(detail).ok());
         let request = FailRequest {
             handle,
@@ -160,13 +160,13 @@ impl Leases for HttpEngine {
     }
 
     async fn delay(&self, handle: &Handle, delay_until: TimestampMs) -> EngineResult<Delayed> {
-        let (id, handle) = held(handle)?;
+        let (id, handle) = handle_fields(handle)?;
         let request = DelayRequest { handle, delay_until: Instant(delay_until), execution_id: None, fence: None };
         self.call::<DelayAnswer>(call!(delay, id).json(&request)).await.map(Into::into)
     }
 
     async fn wait_children(&self, handle: &Handle) -> EngineResult<Delayed> {
-        let (id, handle) = held(handle)?;
+        let (id, handle) = handle_fields(handle)?;
         let request = LeaseRequest { handle, ..LeaseRequest::default() };
         self.call::<DelayAnswer>(call!(wait_children, id).json(&request)).await.map(Into::into)
     }

@@ -15,7 +15,7 @@ impl Maintenance for HttpEngine {
 
     async fn ping(&self) -> EngineResult<()> {
         let answer: PingAnswer = self.call(call!(ping)).await?;
-        self.known().identity.family = intern(&answer.backend);
+        self.cached_capabilities().identity.family = intern(&answer.backend);
         Ok(())
     }
 
@@ -34,10 +34,10 @@ impl Maintenance for HttpEngine {
     }
 
     fn capabilities(&self) -> Capabilities {
-        self.known().clone()
+        self.cached_capabilities().clone()
     }
 
     fn backend_label(&self) -> &'static str {
-        self.known().identity.family
+        self.cached_capabilities().identity.family
     }
 }

@@ -161,7 +161,7 @@ impl HttpEngine {
     /// Before that, no operation is listed. The label is `unknown` until a ping or a task names the store.
     pub async fn connect(&self) -> EngineResult<()> {
         let answer: CapabilitiesAnswer = self.call(call!(capabilities)).await?;
-        *self.known() = answer.into();
+        *self.cached_capabilities() = answer.into();
         Ok(())
     }
 
@@ -193,18 +193,18 @@ impl HttpEngine {
         self.servers.in_flight()
     }
 
-    fn known(&self) -> MutexGuard<'_, Capabilities> {
+    fn cached_capabilities(&self) -> MutexGuard<'_, Capabilities> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Returns the execution of a handle, and the handle as a request carries it.
-fn held(handle: &Handle) -> EngineResult<(ExecutionId, Option<Base64>)> {
+fn handle_fields(handle: &Handle) -> EngineResult<(ExecutionId, Option<Base64>)> {
     Ok((handle.decode(handle.backend)?.execution_id, Some(handle.opaque.clone().into())))
 }
 
 /// Returns the number by which routes name a partition of executions.
-fn number(partition: Partition) -> EngineResult<u16> {
+fn partition_number(partition: Partition) -> EngineResult<u16> {
     if matches!(partition.family, PartitionFamily::Flow | PartitionFamily::Execution) {
         return Ok(partition.index);
     }

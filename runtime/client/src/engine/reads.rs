@@ -1,6 +1,6 @@
 //! Implements [`Reads`] over HTTP.
 
-use super::{HttpEngine, number, text};
+use super::{HttpEngine, partition_number, text};
 use bytes::Bytes;
 use leasehold_contract::{
     AttemptPage, EngineResult, ExecutionContext, ExecutionInfo, ExecutionPage, ExecutionSnapshot, LanePage, Reads,
@@ -53,7 +53,7 @@ impl Reads for HttpEngine {
     ) -> EngineResult<BTreeMap<String, Option<String>>> {
         // Commas separate the names of the query. No field has one in its name.
         let sent: Vec<_> = names.iter().map(|name| name.replace(',', ";")).collect();
-        let query = ReadExecCoreFieldsQuery { names: sent.join(","), partition: Some(number(partition)?) };
+        let query = ReadExecCoreFieldsQuery { names: sent.join(","), partition: Some(partition_number(partition)?) };
         let call = call!(read_exec_core_fields, execution_id).query(&query);
         let ReadExecCoreFieldsAnswer(fields) = self.call(call).await?;
         Ok(names.iter().map(|name| (name.clone(), fields.get(name).cloned().flatten())).collect())
@@ -75,7 +75,8 @@ impl Reads for HttpEngine {
         cursor: Option<ExecutionId>,
         limit: usize,
     ) -> EngineResult<ExecutionPage> {
-        let query = PartitionPageQuery { partition: number(partition)?, cursor: text(cursor), limit: Some(limit) };
+        let query =
+            PartitionPageQuery { partition: partition_number(partition)?, cursor: text(cursor), limit: Some(limit) };
         self.call::<ListExecutionsAnswer>(call!(list_executions).query(&query)).await.map(Into::into)
     }
 

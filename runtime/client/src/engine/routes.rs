@@ -81,7 +81,7 @@ routes! {
 impl<'a> Routes<'a> {
     /// Creates an execution. Without an id or a key the call is never repeated, because that could create two.
     pub fn create_execution(self, request: &wire::CreateExecutionRequest) -> Pending<'a, wire::CreateExecutionAnswer> {
-        Box::pin(self.0.call(call!(create_execution).json(request).repeatable(is_identified(request))))
+        Box::pin(self.0.call(call!(create_execution).json(request).repeatable(is_safe_to_resend(request))))
     }
 
     /// Creates an execution as [`Self::create_execution`] does. A merging engine may send it together with others.
@@ -102,7 +102,7 @@ impl<'a> Routes<'a> {
         self,
         request: &wire::CreateExecutionsRequest,
     ) -> Pending<'a, wire::CreateExecutionsAnswer> {
-        let call = call!(create_executions).repeatable(request.executions.iter().all(is_identified));
+        let call = call!(create_executions).repeatable(request.executions.iter().all(is_safe_to_resend));
         Box::pin(self.0.call(call.json(request)))
     }
 
@@ -126,7 +126,7 @@ impl<'a> Routes<'a> {
 }
 
 /// Returns true if a repeat finds the first execution. Under singleton, replace and debounce, that needs an id or a token.
-pub(super) fn is_identified(request: &wire::CreateExecutionRequest) -> bool {
+pub(super) fn is_safe_to_resend(request: &wire::CreateExecutionRequest) -> bool {
     let policy = request.policy.as_deref().map_or("", |policy| policy.get());
     // A singleton frees its key at its end, which may come before the repeat.
     let is_singleton = || serde_json::from_str::<Value>(policy).is_ok_and(|policy| policy["dedup_window_ms"] == 1);

@@ -6,11 +6,11 @@ use leasehold_contract::{ChildRequest, EngineResult, MessageSent, NewEntry, Send
 use std::sync::Arc;
 
 /// About the bytes of the JSON of an entry or a wait, without its texts.
-const FRAME_BYTES: usize = 128;
+const JSON_OVERHEAD_BYTES: usize = 128;
 
 impl HttpEngine {
     pub(super) async fn post_steps(&self, args: WriteSteps) -> EngineResult<StepsWritten> {
-        let waits = args.park.iter().flat_map(|park| &park.waits_for).map(|wait| FRAME_BYTES + wait.name.len());
+        let waits = args.park.iter().flat_map(|park| &park.waits_for).map(|wait| JSON_OVERHEAD_BYTES + wait.name.len());
         let bytes = args.entries.iter().map(size).chain(waits).sum();
         let args = Arc::new(args);
         let alone = async { self.call(call!(write_steps, args.execution_id).json(&*args)).await };
@@ -27,5 +27,7 @@ impl HttpEngine {
 fn size(entry: &NewEntry) -> usize {
     let texts = [&entry.name, &entry.reason, &entry.category].into_iter().flatten().chain(entry.names.iter().flatten());
     let children = [&entry.child, &entry.undo].into_iter().flatten().map(Box::as_ref).map(ChildRequest::size);
-    FRAME_BYTES + texts.map(String::len).chain(children).sum::<usize>() + entry.bytes().map_or(0, bytes::Bytes::len)
+    JSON_OVERHEAD_BYTES
+        + texts.map(String::len).chain(children).sum::<usize>()
+        + entry.bytes().map_or(0, bytes::Bytes::len)
 }

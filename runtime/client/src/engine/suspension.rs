@@ -1,6 +1,6 @@
 //! Implements [`Suspension`] over HTTP.
 
-use super::{HttpEngine, held, is_key, number};
+use super::{HttpEngine, handle_fields, is_key, partition_number};
 use leasehold_contract::{
     CloseWaitpoint, CloseWaitpointOutcome, DeliverApproval, DeliverApprovalSignal, DeliverSignal, EngineResult,
     ExpireSuspensionOutcome, FenceTriple, Handle, ListPendingWaitpoints, PartitionRotation, PendingWaitpoint,
@@ -30,7 +30,7 @@ impl Suspension for HttpEngine {
         waitpoint_key: String,
         expires_in_ms: u64,
     ) -> EngineResult<PendingWaitpoint> {
-        let (id, handle) = held(handle)?;
+        let (id, handle) = handle_fields(handle)?;
         let request =
             CreateWaitpointRequest { handle, waitpoint_key, expires_in_ms, ..CreateWaitpointRequest::default() };
         self.call::<CreateWaitpointAnswer>(call!(create_waitpoint, id).json(&request)).await.map(Into::into)
@@ -38,7 +38,7 @@ impl Suspension for HttpEngine {
 
     async fn suspend(&self, handle: &Handle, args: SuspendArgs) -> EngineResult<SuspendOutcome> {
         let handle_kind = Some(handle.kind).filter(|kind| *kind == HandleKind::Suspended);
-        let (id, handle) = held(handle)?;
+        let (id, handle) = handle_fields(handle)?;
         let request = SuspendRequest { handle, handle_kind, ..args.into() };
         let call = call!(suspend, id).repeatable(is_key(request.idempotency_key.as_deref()));
         self.call::<SuspendAnswer>(call.json(&request)).await?.try_into()
@@ -56,7 +56,7 @@ impl Suspension for HttpEngine {
     }
 
     async fn observe_signals(&self, handle: &Handle) -> EngineResult<Vec<ResumeSignal>> {
-        let (id, handle) = held(handle)?;
+        let (id, handle) = handle_fields(handle)?;
         let request = LeaseRequest { handle, ..LeaseRequest::default() };
         let call = call!(observe_signals, id).json(&request);
         self.call::<ObserveSignalsAnswer>(call).await?.signals.into_iter().map(TryInto::try_into).collect()
@@ -95,7 +95,7 @@ impl Suspension for HttpEngine {
         partition: Partition,
         waitpoint_id: WaitpointId,
     ) -> EngineResult<Option<WaitpointTokenRead>> {
-        let call = call!(read_waitpoint_token, number(partition)?, waitpoint_id).optional();
+        let call = call!(read_waitpoint_token, partition_number(partition)?, waitpoint_id).optional();
         Ok(self.call::<Option<ReadWaitpointTokenAnswer>>(call).await?.map(Into::into))
     }
 
@@ -112,7 +112,7 @@ impl Suspension for HttpEngine {
         limit: usize,
     ) -> EngineResult<SuspendedPage> {
         let query = PartitionPageQuery {
-            partition: number(partition)?,
+            partition: partition_number(partition)?,
             cursor: cursor.map(suspended_cursor),
             limit: Some(limit),
         };
@@ -144,7 +144,7 @@ impl Suspension for HttpEngine {
     }
 
     async fn list_waitpoint_hmac_kids(&self, partition: Partition) -> EngineResult<Kids> {
-        let query = ListWaitpointHmacKidsQuery { partition: number(partition)? };
+        let query = ListWaitpointHmacKidsQuery { partition: partition_number(partition)? };
         self.call(call!(list_waitpoint_hmac_kids).query(&query)).await
     }
 }

@@ -20,7 +20,7 @@ use std::time::Duration;
 /// Makes the caller wait and read in two calls.
 const NO_WAITING_RESULT: EngineError = EngineError::Unavailable { op: "wait_result" };
 
-fn item_of(args: &PollTasks, prefetch: u32) -> Item {
+fn poll_item(args: &PollTasks, prefetch: u32) -> Item {
     Item::Poll { poll_tasks: PrefetchingPoll::new(args.worker_id.to_string(), args.clone().into(), prefetch) }
 }
 
@@ -41,7 +41,7 @@ impl Work for HttpEngine {
     }
 
     async fn poll_with_prefetch(&self, args: PollTasks, prefetch: u32) -> EngineResult<Vec<Assignment>> {
-        if let Some(tasks) = self.poll_ahead(&args, prefetch).await? {
+        if let Some(tasks) = self.try_poll_with_prefetch(&args, prefetch).await? {
             return Ok(tasks);
         }
         match args.without(prefetch) {
@@ -107,7 +107,7 @@ impl HttpEngine {
     }
 
     /// Returns `None` if the poll must go without its prefetch. Only a batch or an exchange can name one.
-    async fn poll_ahead(&self, args: &PollTasks, prefetch: u32) -> EngineResult<Option<Vec<Assignment>>> {
+    async fn try_poll_with_prefetch(&self, args: &PollTasks, prefetch: u32) -> EngineResult<Option<Vec<Assignment>>> {
         let is_wanted = prefetch > 0 && args.max_wait.is_zero();
         let Some(batcher) = self.batcher.as_ref().filter(|batcher| is_wanted && batcher.prefetch.is_open()) else {
             return Ok(None);
@@ -116,11 +116,11 @@ impl HttpEngine {
             Sent::Together(answered) => answered,
             // On its own route, a repeat would have too few credits to recover its tasks.
             Sent::Alone(_permit) => {
-                let answers = self.send_together(vec![item_of(args, prefetch)]).await;
+                let answers = self.send_together(vec![poll_item(args, prefetch)]).await;
                 answers.and_then(|mut answers| answers.pop().ok_or_else(|| unreadable("expected a poll result")))
             }
         };
-        match answered.and_then(|answered| self.polled(answered)) {
+        match answered.and_then(|answered| self.tasks_from_batch(answered)) {
             Err(error) if !error.is_retryable() => {
                 tracing::debug!(%error, "the server rejected a prefetch; temporarily polling without prefetch");
                 batcher.prefetch.pause();
@@ -131,32 +131,32 @@ impl HttpEngine {
     }
 
     async fn offer_poll(&self, args: &PollTasks, prefetch: u32) -> Sent {
-        self.offer_compact("poll_tasks", args.max_wait.is_zero().then_some(0), || item_of(args, prefetch)).await
+        self.offer_compact("poll_tasks", args.max_wait.is_zero().then_some(0), || poll_item(args, prefetch)).await
     }
 
-    fn polled(&self, answered: Answered) -> EngineResult<Vec<Assignment>> {
+    fn tasks_from_batch(&self, answered: Answered) -> EngineResult<Vec<Assignment>> {
         match answered {
             Answered::Polled(tasks) => Ok(tasks),
-            other => self.tasks(other.read("poll_tasks")?),
+            other => self.tasks_from_json(other.read("poll_tasks")?),
         }
     }
 
     async fn poll_once(&self, args: PollTasks) -> EngineResult<Vec<Assignment>> {
         let _permit = match self.offer_poll(&args, 0).await {
-            Sent::Together(answered) => return self.polled(answered?),
+            Sent::Together(answered) => return self.tasks_from_batch(answered?),
             Sent::Alone(permit) => permit,
         };
         // Older servers, and proxies that were set up for them, know only this alias.
         let call = Call::route("poll_tasks", Method::POST, "/v1/workers/{worker_id}/claim", &[&args.worker_id]);
         let call = call.waiting(args.max_wait);
         let request = PollTasksRequest::from(args);
-        self.tasks(self.call(call.json(&request).repeatable(is_repeatable(&request))).await?)
+        self.tasks_from_json(self.call(call.json(&request).repeatable(is_repeatable(&request))).await?)
     }
 
     /// Returns the tasks of an answer, and notes the store that their handles name.
-    fn tasks(&self, answer: AssignmentsAnswer) -> EngineResult<Vec<Assignment>> {
+    fn tasks_from_json(&self, answer: AssignmentsAnswer) -> EngineResult<Vec<Assignment>> {
         if let Some(first) = answer.tasks.first() {
-            self.known().identity.family = first.task.lease.to_handle()?.backend.as_str();
+            self.cached_capabilities().identity.family = first.task.lease.to_handle()?.backend.as_str();
         }
         answer.tasks.into_iter().map(TryInto::try_into).collect()
     }

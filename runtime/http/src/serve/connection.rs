@@ -1,7 +1,7 @@
 //! Answers the requests of one connection.
 
 use super::socket::Socket;
-use super::unread::Exchange;
+use super::unread::RequestProgress;
 use super::{Closing, Shared};
 use crate::error::Refusal;
 use axum::Extension;
@@ -35,25 +35,25 @@ trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 pub(super) async fn answer(stream: TcpStream, shared: &Shared, is_spare: bool) {
-    let exchange = Arc::new(Exchange::default());
+    let progress = Arc::new(RequestProgress::default());
     tokio::select! {
         biased;
-        () = converse(stream, shared, &exchange, is_spare) => {}
-        () = displaced(shared, &exchange), if is_spare => {}
+        () = serve_requests(stream, shared, &progress, is_spare) => {}
+        () = displaced(shared, &progress), if is_spare => {}
     }
 }
 
 /// Ends when a slow client holds a spare connection that others need.
-async fn displaced(shared: &Shared, exchange: &Exchange) {
+async fn displaced(shared: &Shared, progress: &RequestProgress) {
     loop {
         sleep_until(Instant::now() + SPARE_PATIENCE).await;
-        if shared.spares.available_permits() == 0 && !exchange.is_being_answered() {
+        if shared.spares.available_permits() == 0 && !progress.is_being_answered() {
             return;
         }
     }
 }
 
-async fn converse(stream: TcpStream, shared: &Shared, exchange: &Arc<Exchange>, is_spare: bool) {
+async fn serve_requests(stream: TcpStream, shared: &Shared, progress: &Arc<RequestProgress>, is_spare: bool) {
     // An item of a feed must not wait for the acknowledgement of the one before.
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "failed to set TCP_NODELAY on a connection");
@@ -85,7 +85,7 @@ async fn converse(stream: TcpStream, shared: &Shared, exchange: &Arc<Exchange>, 
                 &mut *secured
             }
         };
-        let service = service_fn(|request| respond(request, peer, shared, exchange, is_spare, retires_at));
+        let service = service_fn(|request| respond(request, peer, shared, progress, is_spare, retires_at));
         let mut builder = http1::Builder::new();
         builder.timer(TokioTimer::new()).header_read_timeout(shared.idle_timeout);
         let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
@@ -102,7 +102,7 @@ async fn converse(stream: TcpStream, shared: &Shared, exchange: &Arc<Exchange>, 
         }
         ended.is_err_and(|error| error.is_parse())
     };
-    if is_unread || exchange.is_cut_short() {
+    if is_unread || progress.is_cut_short() {
         socket.linger().await;
     }
 }
@@ -121,12 +121,12 @@ async fn respond(
     request: Request<Incoming>,
     peer: SocketAddr,
     shared: &Shared,
-    exchange: &Arc<Exchange>,
+    progress: &Arc<RequestProgress>,
     is_spare: bool,
     retires_at: Option<Instant>,
 ) -> Result<Response, Infallible> {
     let awaits_consent = request.headers().contains_key(EXPECT);
-    let mut request = request.map(|body| exchange.begin(body));
+    let mut request = request.map(|body| progress.begin(body));
     // A request that comes while the server lingers may wait until it stops. An answer at once would make workers spin.
     let interruption = if *shared.leaving.borrow() { &shared.closing.0 } else { &shared.leaving };
     request.extensions_mut().insert(Closing(interruption.clone(), shared.closing.1.clone().filter(|_| !is_spare)));
@@ -143,7 +143,7 @@ async fn respond(
         shared.router.clone().oneshot(request).await?
     };
     // Reading would invite a client that sent `Expect: 100-continue` to send the refused body.
-    let is_reusable = exchange.end(!awaits_consent && !is_spare).await;
+    let is_reusable = progress.end(!awaits_consent && !is_spare).await;
     if is_spare || !is_reusable || *shared.leaving.borrow() || retires_at.is_some_and(|at| at <= Instant::now()) {
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }

@@ -17,17 +17,17 @@ const SKIP_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Progress of the current request of a connection.
 #[derive(Default)]
-pub(super) struct Exchange {
+pub(super) struct RequestProgress {
     unread: Mutex<Option<Incoming>>,
     being_answered: AtomicBool,
     cut_short: AtomicBool,
 }
 
-impl Exchange {
+impl RequestProgress {
     /// Wraps the body of a new request.
-    pub fn begin(self: &Arc<Self>, body: Incoming) -> Lent {
+    pub fn begin(self: &Arc<Self>, body: Incoming) -> BorrowedBody {
         self.being_answered.store(body.is_end_stream(), Relaxed);
-        Lent { rest: Some(body).filter(|body| !body.is_end_stream()), exchange: self.clone() }
+        BorrowedBody { rest: Some(body).filter(|body| !body.is_end_stream()), progress: self.clone() }
     }
 
     /// Ends a request. Returns false if a rest of its body keeps the next one from being read.
@@ -65,13 +65,13 @@ async fn skip(rest: Incoming) -> bool {
     true
 }
 
-/// A body that returns its rest to the [`Exchange`] when it is dropped.
-pub(super) struct Lent {
+/// A body that returns its rest to the [`RequestProgress`] when it is dropped.
+pub(super) struct BorrowedBody {
     rest: Option<Incoming>,
-    exchange: Arc<Exchange>,
+    progress: Arc<RequestProgress>,
 }
 
-impl Body for Lent {
+impl Body for BorrowedBody {
     type Data = Bytes;
     type Error = hyper::Error;
 
@@ -79,10 +79,10 @@ impl Body for Lent {
         let Some(rest) = &mut self.rest else { return Poll::Ready(None) };
         let frame = ready!(Pin::new(&mut *rest).poll_frame(context));
         if matches!(frame, Some(Err(_))) {
-            self.exchange.cut_short.store(true, Relaxed);
+            self.progress.cut_short.store(true, Relaxed);
         } else if frame.is_none() || rest.is_end_stream() {
             self.rest = None;
-            self.exchange.being_answered.store(true, Relaxed);
+            self.progress.being_answered.store(true, Relaxed);
         }
         Poll::Ready(frame)
     }
@@ -96,8 +96,8 @@ impl Body for Lent {
     }
 }
 
-impl Drop for Lent {
+impl Drop for BorrowedBody {
     fn drop(&mut self) {
-        *self.exchange.unread.lock().unwrap_or_else(PoisonError::into_inner) = self.rest.take();
+        *self.progress.unread.lock().unwrap_or_else(PoisonError::into_inner) = self.rest.take();
     }
 }

@@ -1,11 +1,11 @@
 //! Sends a client's creates in shared requests, and resends together those that a busy node has refused.
 
-use super::{FRAME_BYTES, Mergeable, Merged, is_refused_unread};
+use super::{JSON_OVERHEAD_BYTES, Mergeable, Merged, is_request_rejected};
 use crate::engine::HttpEngine;
 use crate::engine::availability::NO_ROUTE;
-use crate::engine::routes::is_identified;
+use crate::engine::routes::is_safe_to_resend;
 use crate::overload::{TokioTimer, is_busy};
-use crate::servers::is_a_move;
+use crate::servers::is_work_moving;
 use futures::future::BoxFuture;
 use leasehold_contract::retry::{Backoff, is_overload, resend_refused};
 use leasehold_contract::{EngineError, EngineResult};
@@ -62,7 +62,7 @@ impl Mergeable for Creates {
             let payload = create.input_payload.as_ref().map_or(0, Base64::size);
             let policy = create.policy.as_ref().map_or(0, |policy| policy.get().len());
             let tags: usize = create.tags.iter().map(|(key, value)| key.len() + value.len()).sum();
-            FRAME_BYTES + payload + policy + tags
+            JSON_OVERHEAD_BYTES + payload + policy + tags
         };
         (self.executions.len(), self.executions.iter().map(bytes).sum())
     }
@@ -83,10 +83,10 @@ impl Mergeable for Creates {
             }
 
             let counts: Vec<_> = calls.iter().map(|call| call.executions.len()).collect();
-            let engine = HttpEngine { error_map: engine.noticing_no_route(), ..engine.clone() };
+            let engine = HttpEngine { error_map: engine.no_route_error_map(), ..engine.clone() };
             let mut results = match engine.create_bulk(&calls).await {
                 Ok(results) => results.into_iter(),
-                Err(error) if is_refused_unread(&error) => {
+                Err(error) if is_request_rejected(&error) => {
                     engine.merger.iter().filter(|_| error == NO_ROUTE).for_each(|merger| merger.bulks.pause());
                     return vec![None; counts.len()];
                 }
@@ -100,7 +100,7 @@ impl Mergeable for Creates {
 /// The route of a single create tries other addresses. After a 429, single requests would only add load.
 fn may_succeed_alone(create: &CreateExecutionRequest, error: &EngineError) -> bool {
     let lacks_capacity = is_busy(error) || error.code() == "resource_exhausted";
-    is_a_move(error) || (error.is_retryable() && !lacks_capacity && is_identified(create))
+    is_work_moving(error) || (error.is_retryable() && !lacks_capacity && is_safe_to_resend(create))
 }
 
 /// Returns the ordered key or else the idempotency key. Creates that share one must keep their order.
@@ -118,7 +118,7 @@ impl HttpEngine {
     ) -> EngineResult<Results> {
         let (caller, _waiting) = watch::channel(());
         let call =
-            Creates { is_repeatable: executions.iter().all(is_identified), executions: executions.into(), caller };
+            Creates { is_repeatable: executions.iter().all(is_safe_to_resend), executions: executions.into(), caller };
         let alone = Box::pin(self.create_unmerged(&call));
         match self.merger.as_ref().filter(|merger| merger.bulks.is_open()) {
             Some(merger) => merger.creates.call(self, call.clone(), alone).await,
@@ -164,7 +164,7 @@ impl HttpEngine {
                 continue;
             }
 
-            let had_no_effect = is_a_move(first);
+            let had_no_effect = is_work_moving(first);
             let second = tokio::select! {
                 biased;
                 () = item.call.caller.closed() => continue,
@@ -188,7 +188,7 @@ impl HttpEngine {
         loop {
             let (engine, failures) = self.recording_failures();
             let error = match engine.retrying_overload(Duration::ZERO).create_once(&items).await {
-                Err(error) if is_overload(&error) || is_a_move(&error) || is_unsent(&error) => error,
+                Err(error) if is_overload(&error) || is_work_moving(&error) || is_unsent(&error) => error,
                 Err(error) if is_repeatable && error.is_retryable() => error,
                 response => return response,
             };

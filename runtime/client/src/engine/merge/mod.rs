@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 /// About the bytes of the JSON of a create or a message, without its payload and policy.
-pub(super) const FRAME_BYTES: usize = 256;
+pub(super) const JSON_OVERHEAD_BYTES: usize = 256;
 
 const CREATE_REQUESTS_MAX: usize = 8;
 const SEND_REQUESTS_MAX: usize = 32;
@@ -81,13 +81,13 @@ impl<T: Mergeable> std::fmt::Debug for Queue<T> {
 }
 
 /// Owns the calls in a queue. If its runtime ends first, their callers send them alone.
-struct Flush<T: Mergeable>(Option<Arc<Queue<T>>>);
+struct FlushGuard<T: Mergeable>(Option<Arc<Queue<T>>>);
 
-impl<T: Mergeable> Drop for Flush<T> {
+impl<T: Mergeable> Drop for FlushGuard<T> {
     fn drop(&mut self) {
         let calls = self.0.take().map(|queue| std::mem::take(&mut *queue.calls()));
         // A caller may have gone; its answer is then dropped.
-        calls.into_iter().flatten().for_each(|(_, port)| drop(port.send(Sent::Alone(None))));
+        calls.into_iter().flatten().for_each(|(_, reply)| drop(reply.send(Sent::Alone(None))));
     }
 }
 
@@ -115,14 +115,14 @@ impl<T: Mergeable> Queue<T> {
         call: T,
         alone: BoxFuture<'_, EngineResult<T::Answer>>,
     ) -> EngineResult<T::Answer> {
-        let (port, sent) = oneshot::channel();
+        let (reply, sent) = oneshot::channel();
         if self.window.is_some() && call.size().0 >= SEND_ITEMS_MAX {
             // It fills a request, so it has nothing to wait for but the window.
             let queue = self.clone();
             let engine = engine.clone();
-            tokio::spawn(async move { queue.send(&engine, vec![(call, port)], None).await });
-        } else if self.push((call, port)) {
-            tokio::spawn(self.clone().flush(Flush(Some(self.clone())), engine.clone()));
+            tokio::spawn(async move { queue.send(&engine, vec![(call, reply)], None).await });
+        } else if self.push((call, reply)) {
+            tokio::spawn(self.clone().flush(FlushGuard(Some(self.clone())), engine.clone()));
         }
         match sent.await {
             Ok(Sent::Together(answer)) => answer,
@@ -131,20 +131,20 @@ impl<T: Mergeable> Queue<T> {
         }
     }
 
-    async fn flush(self: Arc<Self>, mut owner: Flush<T>, engine: HttpEngine) {
+    async fn flush(self: Arc<Self>, mut owner: FlushGuard<T>, engine: HttpEngine) {
         let permit = gather(&self.requests, SEND_ITEMS_MAX, &|| self.calls().len()).await.map(Arc::new);
         // Calls go on gathering while the window is full.
-        let room = match &self.window {
+        let opened = match &self.window {
             Some(window) => window.open(0).await.map(drop),
             None => Ok(()),
         };
 
         owner.0 = None;
         let mut calls = std::mem::take(&mut *self.calls());
-        calls.retain(|(_, port)| !port.is_closed());
-        if let Err(error) = room {
-            for (_, port) in calls {
-                drop(port.send(Sent::Together(Err(error.clone()))));
+        calls.retain(|(_, reply)| !reply.is_closed());
+        if let Err(error) = opened {
+            for (_, reply) in calls {
+                drop(reply.send(Sent::Together(Err(error.clone()))));
             }
             return;
         }
@@ -152,32 +152,32 @@ impl<T: Mergeable> Queue<T> {
     }
 
     async fn send(&self, engine: &HttpEngine, request: Vec<Pending<T>>, permit: Option<Arc<OwnedSemaphorePermit>>) {
-        let (calls, mut ports): (Vec<_>, Vec<_>) = request.into_iter().unzip();
+        let (calls, mut replies): (Vec<_>, Vec<_>) = request.into_iter().unzip();
         let answers = match &self.window {
             // A single call is sent here too. A caller that stops polling its future would keep its slot for ever.
             Some(window) => tokio::select! {
                 biased;
-                () = all_closed(&mut ports) => return,
-                answers = send_within(window, engine, calls) => answers,
+                () = all_closed(&mut replies) => return,
+                answers = send_in_window(window, engine, calls) => answers,
             },
             None if calls.len() == 1 => vec![None],
             None => T::send(engine, calls).await,
         };
 
-        for (port, answer) in ports.into_iter().zip(answers) {
-            drop(port.send(answer.map_or_else(|| Sent::Alone(permit.clone()), Sent::Together)));
+        for (reply, answer) in replies.into_iter().zip(answers) {
+            drop(reply.send(answer.map_or_else(|| Sent::Alone(permit.clone()), Sent::Together)));
         }
     }
 }
 
 /// Waits until all callers have dropped their futures.
-async fn all_closed<T>(ports: &mut [oneshot::Sender<T>]) {
-    for port in ports {
-        port.closed().await;
+async fn all_closed<T>(replies: &mut [oneshot::Sender<T>]) {
+    for reply in replies {
+        reply.closed().await;
     }
 }
 
-async fn send_within<T: Mergeable>(window: &Window, engine: &HttpEngine, calls: Vec<T>) -> Vec<Merged<T>> {
+async fn send_in_window<T: Mergeable>(window: &Window, engine: &HttpEngine, calls: Vec<T>) -> Vec<Merged<T>> {
     let items = calls.iter().map(|call| call.size().0).sum();
     let slot = match window.open(items).await {
         Ok(slot) => slot,
@@ -216,7 +216,7 @@ fn split<T: Mergeable>(calls: Vec<Pending<T>>) -> Vec<Vec<Pending<T>>> {
 }
 
 /// Returns true if the server or a proxy has refused a whole request for its form, which one call may have caused.
-pub(super) fn is_refused_unread(error: &EngineError) -> bool {
+pub(super) fn is_request_rejected(error: &EngineError) -> bool {
     matches!(error.root().code(), "invalid_input" | "payload_too_large" | "unavailable")
 }
 
@@ -227,7 +227,10 @@ impl Mergeable for SendToActor {
 
     fn size(&self) -> (usize, usize) {
         let values = self.items.iter().flat_map(|item| item.payload.iter().chain(&item.policy));
-        (self.items.len(), self.items.len() * FRAME_BYTES + values.map(|json| json.bytes().len()).sum::<usize>())
+        (
+            self.items.len(),
+            self.items.len() * JSON_OVERHEAD_BYTES + values.map(|json| json.bytes().len()).sum::<usize>(),
+        )
     }
 
     /// A tell must not wait for the results of others.
@@ -251,12 +254,12 @@ impl Mergeable for SendToActor {
         });
         Box::pin(async move {
             let Some(common) = common else { return Vec::new() };
-            match engine.post_alone(&common).await {
+            match engine.post_unmerged(&common).await {
                 Ok(sent) => {
                     let mut items = sent.items.into_iter();
                     counts.into_iter().map(|count| Some(Ok(items.by_ref().take(count).collect()))).collect()
                 }
-                Err(error) if counts.len() > 1 && is_refused_unread(&error) => {
+                Err(error) if counts.len() > 1 && is_request_rejected(&error) => {
                     tracing::debug!(
                         %error,
                         "the server rejected a batch for several actors; temporarily sending separately"
@@ -286,7 +289,7 @@ impl HttpEngine {
     }
 
     pub(super) async fn send_merged(&self, args: &SendToActor) -> EngineResult<SentToActor> {
-        let alone = Box::pin(self.post_alone(args));
+        let alone = Box::pin(self.post_unmerged(args));
         match self.merger.as_ref().filter(|merger| merger.item_keys.is_open()) {
             Some(merger) if args.wait_ms > Some(SHORT_WAIT_MS_MAX) => {
                 merger.long_sends.call(self, args.clone(), alone).await

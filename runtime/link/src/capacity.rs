@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError};
 
 /// The free room of a channel. Waiting calls get it in the order of their arrival.
-pub(crate) struct Room {
+pub(crate) struct Capacity {
     calls: Arc<Semaphore>,
     bytes: Arc<Semaphore>,
     questions: Arc<Semaphore>,
@@ -19,7 +19,7 @@ pub(crate) struct Permit {
     _permits: Arc<(OwnedSemaphorePermit, Option<OwnedSemaphorePermit>)>,
 }
 
-impl Room {
+impl Capacity {
     pub fn new() -> Self {
         let [calls, bytes, questions] = [CALLS_MAX, CALL_BYTES_MAX, QUESTIONS_MAX].map(Semaphore::new).map(Arc::new);
         Self { calls, bytes, questions }
