@@ -23,9 +23,9 @@ type Other = (NodeId, String, EngineResult<Arc<Peer>>);
 pub(super) enum Moving {
     /// This node is handing the partition over.
     Out,
-    /// This node has accepted an offer from `giver` and reserves capacity for the partition. The reservation ends at
-    /// the monotonic time `until`, when the giver leaves the roster, or when the partition gets a new epoch.
-    Awaited { giver: NodeId, until: Duration },
+    /// This node has accepted an offer from `previous_owner` and reserves capacity for the partition. The reservation
+    /// ends at the monotonic time `until`, when that node leaves the roster, or when the partition gets a new epoch.
+    Awaited { previous_owner: NodeId, until: Duration },
     /// This node is acquiring and loading the partition.
     In,
 }
@@ -95,7 +95,8 @@ impl Directory {
 
     /// Cancels the reservation for an offer from a former owner. A handover under its old epoch can no longer succeed.
     fn stop_awaiting(&mut self, former: Owner) {
-        if matches!(self.moving.get(&former.partition), Some(Moving::Awaited { giver, .. }) if *giver == former.node) {
+        let stage = self.moving.get(&former.partition);
+        if matches!(stage, Some(Moving::Awaited { previous_owner, .. }) if *previous_owner == former.node) {
             self.moving.remove(&former.partition);
         }
     }

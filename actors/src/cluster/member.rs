@@ -68,8 +68,8 @@ impl Member {
         }
 
         let node = self.incarnation.node;
-        let (port, served) = oneshot::channel();
-        let serve = NodeMsg::Serve { node, taken: taken.to_vec(), port };
+        let (reply_to, served) = oneshot::channel();
+        let serve = NodeMsg::Serve { node, taken: taken.to_vec(), port: reply_to };
         let is_sent = self.engine.node.actor.as_ref().is_some_and(|actor| actor.cast(serve).is_ok());
 
         if is_sent && served.await.is_ok() && !self.incarnation.ended.is_cancelled() {

@@ -1,15 +1,15 @@
 //! Moves partitions between two live nodes.
 //!
 //! ```text
-//! giver                                   receiver
+//! previous owner                          receiver
 //!   ── offer ───────────────────────────▶  agrees, or refuses
 //!   stops deciding, waits until all is durable
 //!   ── go (partition, epoch) ───────────▶  takes it if that epoch still stands, and loads it
 //! ```
 //!
 //! No records are transferred: `go` only permits the receiver to acquire the partition in the store. If no response
-//! arrives, the giver re-acquires the partition under a new epoch, which the store grants only while the giver is still
-//! the owner. So exactly one of the two nodes gets the partition.
+//! arrives, the previous owner re-acquires the partition under a new epoch, which the store grants only while that node
+//! still owns it. So exactly one of the two nodes gets the partition.
 
 use super::directory::Moving;
 use super::lock;
@@ -105,7 +105,7 @@ impl MoveRunner {
     /// Starts a move in the background, and wakes the rebalancer when it finishes.
     pub fn start(self: &Arc<Self>, member: &Arc<Member>, peer: Arc<Peer>, planned_move: PlannedMove) {
         self.is_busy.store(true, Ordering::Release);
-        let giver = self.clone();
+        let mover = self.clone();
         let owned = member.clone();
         member.incarnation.tasks.spawn(Role::Peer, async move {
             let member = &*owned;
@@ -116,7 +116,7 @@ impl MoveRunner {
             let given = give(member, &peer, planned_move, &mut moved, &is_postponed).await;
 
             let now = member.now();
-            let mut backoffs = lock(&giver.backoffs);
+            let mut backoffs = lock(&mover.backoffs);
             backoffs.retain(|_, (until, _)| now < *until + BACKOFF_MAX);
             let last_backoff = backoffs.remove(&peer.node).map(|(_, length)| length);
 
@@ -138,7 +138,7 @@ impl MoveRunner {
 
             member.cluster.meters().moved(reason, "moved", moved);
             member.cluster.meters().moved(reason, if given.is_ok() { "refused" } else { "failed" }, stayed);
-            giver.is_busy.store(false, Ordering::Release);
+            mover.is_busy.store(false, Ordering::Release);
             member.cluster.wake();
         });
     }
@@ -227,18 +227,18 @@ const fn timed_out(op: &'static str, waited: Duration) -> EngineError {
 /// Stops a partition's actor once all its changes are durable. Returns `None` if the actor ended otherwise.
 async fn release(member: &Member, partition: Partition) -> Option<(PartitionEpoch, MoveGuard<'_>)> {
     let guard = MoveGuard::new(member, vec![partition], Moving::Out);
-    let (port, epoch) = oneshot::channel();
-    member.engine.router.routes().get(partition)?.send(PartitionMsg::Give(port)).ok()?;
+    let (reply_to, epoch) = oneshot::channel();
+    member.engine.router.routes().get(partition)?.send(PartitionMsg::Give(reply_to)).ok()?;
     Some((PartitionEpoch { partition, epoch: epoch.await.ok()? }, guard))
 }
 
 /// Handles an `Offer` on the receiver. Returns the accepted partitions and reserves capacity for them.
-pub(super) fn consider(member: &Member, giver: NodeId, offer: Offer) -> Vec<Partition> {
+pub(super) fn consider(member: &Member, previous_owner: NodeId, offer: Offer) -> Vec<Partition> {
     let node = member.incarnation.node;
     let now = member.now();
     let config = &member.env().options.partitions;
     let arriving_max = ARRIVING_MOVES * move_size(member.env());
-    let awaited = Moving::Awaited { giver, until: now + STEP.current(member.env()) };
+    let awaited = Moving::Awaited { previous_owner, until: now + STEP.current(member.env()) };
 
     let mut directory = member.cluster.directory();
     let table = directory.table(config);
@@ -268,16 +268,16 @@ pub(super) fn consider(member: &Member, giver: NodeId, offer: Offer) -> Vec<Part
 }
 
 /// Handles a `Go` on the receiver. Returns the acquired partitions. A slow load continues after the response.
-pub(super) async fn receive(member: Arc<Member>, giver: NodeId, go: Go) -> EngineResult<Vec<PartitionEpoch>> {
-    let (port, answer) = oneshot::channel();
+pub(super) async fn receive(member: Arc<Member>, previous_owner: NodeId, go: Go) -> EngineResult<Vec<PartitionEpoch>> {
+    let (reply_to, answer) = oneshot::channel();
     let owned = member.clone();
 
     // Use a separate task: a cancelled request must not leave partitions acquired but without actors.
     member.incarnation.tasks.spawn(Role::Peer, async move {
         let _guard = MoveGuard::new(&owned, go.given.iter().map(|held| held.partition).collect(), Moving::In);
-        let taken = match take(&owned, giver, go).await {
+        let taken = match take(&owned, previous_owner, go).await {
             Ok(taken) => taken,
-            Err(error) => return drop(port.send(Err(error))),
+            Err(error) => return drop(reply_to.send(Err(error))),
         };
 
         let loaded = join_all(taken.iter().map(|held| owned.engine.router.loaded(held.partition))).shared();
@@ -285,10 +285,10 @@ pub(super) async fn receive(member: Arc<Member>, giver: NodeId, go: Go) -> Engin
         #[cfg(any(test, feature = "chaos"))]
         owned.env().sight_move(
             MoveStep::Loaded,
-            [giver, owned.incarnation.node],
+            [previous_owner, owned.incarnation.node],
             taken.iter().map(|held| held.partition),
         );
-        drop(port.send(Ok(taken)));
+        drop(reply_to.send(Ok(taken)));
         loaded.await;
     });
     answer
@@ -296,13 +296,13 @@ pub(super) async fn receive(member: Arc<Member>, giver: NodeId, go: Go) -> Engin
         .map_err(|_| EngineError::bug(BugKind::Panic, "the node that was receiving the partitions has stopped"))?
 }
 
-/// Acquires the partitions that `giver` still owns under the given epochs, and starts their actors.
-async fn take(member: &Member, giver: NodeId, go: Go) -> EngineResult<Vec<PartitionEpoch>> {
+/// Acquires the partitions that `previous_owner` still owns under the given epochs, and starts their actors.
+async fn take(member: &Member, previous_owner: NodeId, go: Go) -> EngineResult<Vec<PartitionEpoch>> {
     let env = member.env();
     let incarnation = &member.incarnation;
-    let given: Vec<_> = go.given.iter().map(|held| held.by(giver)).collect();
+    let given: Vec<_> = go.given.iter().map(|held| held.by(previous_owner)).collect();
     #[cfg(any(test, feature = "chaos"))]
-    env.sight_move(MoveStep::Consented, [giver, incarnation.node], given.iter().map(|one| one.partition));
+    env.sight_move(MoveStep::Consented, [previous_owner, incarnation.node], given.iter().map(|one| one.partition));
     let floor = u64::try_from(env.time.now().0).unwrap_or(0);
     let failed = |error| {
         env.store_health.note(&error);
@@ -314,7 +314,7 @@ async fn take(member: &Member, giver: NodeId, go: Go) -> EngineResult<Vec<Partit
     let take = member.store().take_given(incarnation.node, incarnation.nonce, &given, floor);
     let taken = incarnation.tasks.guard(Role::Peer, take).await.map_err(failed)?;
     #[cfg(any(test, feature = "chaos"))]
-    env.sight_move(MoveStep::Taken, [giver, incarnation.node], taken.iter().map(|one| one.partition));
+    env.sight_move(MoveStep::Taken, [previous_owner, incarnation.node], taken.iter().map(|one| one.partition));
 
     member.note_taken(&taken).await.map_err(failed)?;
     member.serve(&taken, "given").await;

@@ -265,8 +265,10 @@ impl Rebalancer {
         }
 
         let gone: Vec<_> = directory.peers.extract_if(.., |node, _| !members.contains_key(node)).collect();
-        let has_gone = |giver: &NodeId| gone.iter().any(|(node, _)| node == giver);
-        directory.moving.retain(|_, stage| !matches!(stage, Moving::Awaited { giver, .. } if has_gone(giver)));
+        let has_gone = |previous_owner: &NodeId| gone.iter().any(|(node, _)| node == previous_owner);
+        directory
+            .moving
+            .retain(|_, stage| !matches!(stage, Moving::Awaited { previous_owner, .. } if has_gone(previous_owner)));
 
         for (node, info) in &members {
             let is_new = *node != member.incarnation.node && !directory.peers.contains_key(node);

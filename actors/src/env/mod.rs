@@ -373,10 +373,10 @@ impl Env {
     pub(crate) fn sight_move(
         &self,
         step: MoveStep,
-        [giver, receiver]: [NodeId; 2],
+        [previous_owner, receiver]: [NodeId; 2],
         partitions: impl Iterator<Item = Partition>,
     ) {
-        self.sight(|| Observation::Moving { step, giver, receiver, partitions: partitions.collect() });
+        self.sight(|| Observation::Moving { step, giver: previous_owner, receiver, partitions: partitions.collect() });
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 /// Receives each [`Observation`] of a node before the node continues.
 pub type Observer = Arc<dyn Fn(Observation) + Send + Sync>;
 
-/// A step of a move. The giver reports the first three, the receiver the others.
+/// A step of a move. The previous owner reports the first three, the receiver the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MoveStep {
     /// The offer is about to be sent.
@@ -20,7 +20,7 @@ pub enum MoveStep {
     Consented,
     /// The store names the receiver.
     Taken,
-    /// The partitions are announced and loaded, and the giver has no answer yet.
+    /// The partitions are announced and loaded, and the previous owner has no response yet.
     Loaded,
 }
 

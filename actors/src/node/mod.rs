@@ -88,7 +88,7 @@ pub enum NodeMsg {
         node: NodeId,
         /// The partitions to serve.
         taken: Vec<Taken>,
-        /// Is answered once they have their routes.
+        /// The reply channel, which is notified once the partitions have their routes.
         port: oneshot::Sender<()>,
     },
     /// A task of this incarnation has panicked, such as a committer.
@@ -208,17 +208,17 @@ impl Drop for NodeState {
 impl NodeState {
     async fn handle(&mut self, myself: &ActorRef<NodeMsg>, message: NodeMsg) {
         match message {
-            NodeMsg::Begin(port) => {
-                self.starter = port.or(self.starter.take());
+            NodeMsg::Begin(reply_to) => {
+                self.starter = reply_to.or(self.starter.take());
                 self.begin(myself);
             }
             NodeMsg::Begun { result, sent } => self.begun(myself, result, sent).await,
             NodeMsg::Beat { node, sent, result } => self.beat(myself, node, sent, result),
             NodeMsg::Retaken { node, result } => self.retaken(myself, node, result).await,
-            NodeMsg::Serve { node, taken, port } => {
+            NodeMsg::Serve { node, taken, port: reply_to } => {
                 if self.incarnation.as_ref().is_some_and(|incarnation| incarnation.node == node) {
                     self.serve(myself, taken).await;
-                    port.send(()).unwrap_or(());
+                    reply_to.send(()).unwrap_or(());
                 }
             }
             NodeMsg::TaskFailed(node) => {
@@ -232,8 +232,8 @@ impl NodeState {
                 }
             }
             NodeMsg::Supervise(duties) => self.supervise(myself, duties),
-            NodeMsg::Status(port) => drop(port.send(self.status())),
-            NodeMsg::Shutdown(port) => {
+            NodeMsg::Status(reply_to) => drop(reply_to.send(self.status())),
+            NodeMsg::Shutdown(reply_to) => {
                 let node = self.incarnation.as_ref().map(|incarnation| incarnation.node);
                 self.children = Children::default();
                 self.end_incarnation();
@@ -250,7 +250,7 @@ impl NodeState {
                         );
                     }
                     // Whoever asked may have gone.
-                    port.send(()).unwrap_or(());
+                    reply_to.send(()).unwrap_or(());
                     myself.stop(None);
                 });
             }
@@ -460,8 +460,8 @@ pub async fn start(args: NodeArgs) -> StoreResult<ActorRef<NodeMsg>> {
     let (actor, _) = NodeActor::spawn(None, NodeActor, args)
         .await
         .map_err(|error| StoreError::busy(format!("the node's actor could not start: {error}")))?;
-    let (port, started) = oneshot::channel();
-    if actor.cast(NodeMsg::Begin(Some(port))).is_err() {
+    let (reply_to, started) = oneshot::channel();
+    if actor.cast(NodeMsg::Begin(Some(reply_to))).is_err() {
         return Err(StoreError::busy("the node has stopped"));
     }
     match started.await {

@@ -23,8 +23,8 @@ pub(crate) fn reads_of(store: &dyn Backend) -> &dyn JointReads {
 
 struct Waiter<V> {
     partition: Partition,
-    hurry: CancellationToken,
-    port: oneshot::Sender<StoreResult<V>>,
+    prioritise: CancellationToken,
+    reply_to: oneshot::Sender<StoreResult<V>>,
 }
 
 /// The partitions that wait for a value `V`. Those with an equal `K` share a call.
@@ -47,18 +47,22 @@ impl<K: Ord + Clone, V: Send + 'static> Joint<K, V> {
 
     /// Returns a partition's value. `call` returns one for each of its partitions, in their order.
     ///
-    /// Cancelling the token `hurry` moves the partition to the front of the queue. A failed call fails all its
+    /// Cancelling the token `prioritise` moves the partition to the front of the queue. A failed call fails all its
     /// partitions.
     pub(crate) async fn ask(
         &self,
         node: &Scope,
         key: &K,
         partition: Partition,
-        hurry: &CancellationToken,
+        prioritise: &CancellationToken,
         call: impl Fn(Vec<Partition>) -> BoxFuture<'static, StoreResult<Vec<V>>>,
     ) -> StoreResult<V> {
-        let (port, mut answer) = oneshot::channel();
-        self.waiters().entry(key.clone()).or_default().push(Waiter { partition, hurry: hurry.clone(), port });
+        let (reply_to, mut answer) = oneshot::channel();
+        self.waiters().entry(key.clone()).or_default().push(Waiter {
+            partition,
+            prioritise: prioritise.clone(),
+            reply_to,
+        });
 
         // The call that this waiter starts may be full without it, so repeat until its own value arrives.
         loop {
@@ -85,9 +89,9 @@ impl<K: Ord + Clone, V: Send + 'static> Joint<K, V> {
                 };
                 match result {
                     Ok(values) => {
-                        waiters.into_iter().zip(values).for_each(|(one, value)| drop(one.port.send(Ok(value))));
+                        waiters.into_iter().zip(values).for_each(|(one, value)| drop(one.reply_to.send(Ok(value))));
                     }
-                    Err(error) => waiters.into_iter().for_each(|one| drop(one.port.send(Err(error.clone())))),
+                    Err(error) => waiters.into_iter().for_each(|one| drop(one.reply_to.send(Err(error.clone())))),
                 }
             };
             node.spawn(Role::Read, serve);
@@ -98,10 +102,11 @@ impl<K: Ord + Clone, V: Send + 'static> Joint<K, V> {
     fn next(&self, key: &K, size: usize) -> Vec<Waiter<V>> {
         let mut all = self.waiters();
         let mut waiters = all.remove(key).unwrap_or_default();
-        waiters.retain(|waiter| !waiter.port.is_closed());
+        waiters.retain(|waiter| !waiter.reply_to.is_closed());
         if waiters.len() > size {
-            let (hurried, others): (Vec<_>, Vec<_>) = waiters.into_iter().partition(|one| one.hurry.is_cancelled());
-            waiters = hurried.into_iter().chain(others).collect();
+            let (prioritised, others): (Vec<_>, Vec<_>) =
+                waiters.into_iter().partition(|one| one.prioritise.is_cancelled());
+            waiters = prioritised.into_iter().chain(others).collect();
             all.insert(key.clone(), waiters.split_off(size));
         }
         waiters

@@ -24,10 +24,10 @@ impl Env {
     pub(crate) fn load(self: &Arc<Self>, wanted: Wanted, done: Done) {
         let partition = wanted.partition;
         self.load_ahead(wanted, done);
-        self.hurry_loads(partition);
+        self.prioritise_loads(partition);
     }
 
-    /// Queues a read-ahead, which may wait indefinitely for other loads or for [`Self::hurry_loads`].
+    /// Queues a read-ahead, which may wait indefinitely for other loads or for [`Self::prioritise_loads`].
     pub(crate) fn load_ahead(self: &Arc<Self>, wanted: Wanted, done: Done) {
         if self.backend.joint_reads().is_none() && !self.loads.allowance.is_reduced() {
             let env = self.clone();
@@ -39,7 +39,7 @@ impl Env {
     }
 
     /// Sends all gathered loads, if one of them belongs to `partition`.
-    pub(crate) fn hurry_loads(self: &Arc<Self>, partition: Partition) {
+    pub(crate) fn prioritise_loads(self: &Arc<Self>, partition: Partition) {
         self.send_loads_if(|all| all.iter().any(|(wanted, _)| wanted.partition == partition));
     }
 

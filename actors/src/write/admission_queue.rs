@@ -28,7 +28,7 @@ pub(crate) type AdmissionResults = Vec<(ExecutionId, EngineResult<AdmissionResul
 /// The executions of one claim that need one quota policy, under any of its keys.
 pub(crate) struct Request {
     pub executions: Vec<Arc<Execution>>,
-    pub port: oneshot::Sender<Release>,
+    pub reply_to: oneshot::Sender<Release>,
 }
 
 /// The message that ends a request's wait.
@@ -71,8 +71,8 @@ impl AdmissionQueue {
         let free = self.lock().remove(keys);
         for mut requests in free {
             // Choose one request to send the batch. If its partition has stopped, try the next.
-            while let Some(Request { port, .. }) = requests.pop()
-                && let Err(Release::Send(others)) = port.send(Release::Send(std::mem::take(&mut requests)))
+            while let Some(Request { reply_to, .. }) = requests.pop()
+                && let Err(Release::Send(others)) = reply_to.send(Release::Send(std::mem::take(&mut requests)))
             {
                 requests = others;
             }

@@ -198,8 +198,8 @@ pub(crate) struct ClaimInbox {
 impl ClaimInbox {
     /// Creates an inbox and the sink for the partition. The sink returns the tasks if the inbox has been dropped.
     pub(crate) fn new(router: Router) -> (Self, ClaimSink) {
-        let (port, reply) = oneshot::channel();
-        let sink: ClaimSink = Box::new(move |result| match port.send(result) {
+        let (reply_to, reply) = oneshot::channel();
+        let sink: ClaimSink = Box::new(move |result| match reply_to.send(result) {
             Ok(()) | Err(Err(_)) => Vec::new(),
             Err(Ok(undelivered)) => undelivered,
         });

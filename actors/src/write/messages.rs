@@ -29,7 +29,7 @@ pub struct Submit {
     pub minted: bool,
     /// Not decided after this monotonic time.
     pub deadline: Duration,
-    /// Receives the answer.
+    /// The reply channel. Dropping it fails the caller's request.
     pub port: oneshot::Sender<EngineResult<Reply>>,
     /// Counts toward the limit on pending commands until it is dropped.
     pub permit: Option<Permit>,
@@ -180,7 +180,7 @@ pub enum PartitionMsg {
         page: Vec<Arc<Execution>>,
         /// The place up to which the page reaches.
         edge: crate::shared::meters::CensusCursor,
-        /// Is answered when the page is counted.
+        /// The reply channel, which is notified when the page is counted.
         port: oneshot::Sender<()>,
     },
     /// Runs the watchdog, which counts stuck executions by reason.
@@ -215,13 +215,13 @@ pub enum PartitionMsg {
     SetAside(Arc<FullKey>),
     /// The stored work of a group will be claimed soon. Includes the approximate bytes per execution.
     Upcoming(Arc<ReadyGroup>, usize),
-    /// Sends all heads to the dispatcher again.
+    /// Sends all queue summaries to the dispatcher again.
     Advertise,
     /// Reloads the partition, because the stored index was repaired.
     Reload,
     /// Requests the ownership term. The reply channel is dropped if there is none.
     OwnershipTerm(oneshot::Sender<crate::apps::ownership_term::OwnershipTerm>),
-    /// Hand the partition over. The port receives its epoch once all changes are durable.
+    /// Hand the partition over. The reply channel receives its epoch once all changes are durable.
     Give(oneshot::Sender<u64>),
     /// Panic inside the actor, so that a test sees it recover.
     #[cfg(any(test, feature = "chaos"))]

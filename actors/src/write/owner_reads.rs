@@ -20,8 +20,8 @@ impl Router {
         message: impl FnOnce(oneshot::Sender<T>) -> PartitionMsg,
     ) -> EngineResult<T> {
         let handle = self.handle(partition)?;
-        let (port, reply) = oneshot::channel();
-        handle.send(message(port))?;
+        let (reply_to, reply) = oneshot::channel();
+        handle.send(message(reply_to))?;
         reply.await.map_err(|_| handle.unavailable())
     }
 
@@ -38,7 +38,7 @@ impl Router {
     }
 
     pub(crate) async fn lease_expires_here(&self, id: ExecutionId) -> EngineResult<Option<TimestampMs>> {
-        self.ask(id.home(), |port| PartitionMsg::LeaseExpiresAt(id.uuid(), port)).await
+        self.ask(id.home(), |reply_to| PartitionMsg::LeaseExpiresAt(id.uuid(), reply_to)).await
     }
 
     /// Executions of a partition of this node that a request has claimed and still holds.
@@ -47,7 +47,7 @@ impl Router {
     ///
     /// `partition_unavailable`.
     pub async fn claimed_before(&self, partition: Partition, request: RequestId) -> EngineResult<Vec<ExecutionId>> {
-        let ids = self.ask(partition, |port| PartitionMsg::ClaimedBefore(request, port)).await?;
+        let ids = self.ask(partition, |reply_to| PartitionMsg::ClaimedBefore(request, reply_to)).await?;
         Ok(ids.into_iter().map(|id| ExecutionId::from_parts(partition.index, id)).collect())
     }
 
@@ -77,6 +77,6 @@ impl Router {
     }
 
     pub(crate) async fn watch_here(&self, id: ExecutionId) -> EngineResult<Arc<Execution>> {
-        self.ask(id.home(), |port| PartitionMsg::Watch(id.uuid(), port)).await?
+        self.ask(id.home(), |reply_to| PartitionMsg::Watch(id.uuid(), reply_to)).await?
     }
 }

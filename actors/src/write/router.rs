@@ -140,12 +140,18 @@ impl Router {
     pub async fn submit_command(&self, command: Command, minted: bool) -> EngineResult<Reply> {
         let _under_way = self.enter();
         let op = command.name();
-        let (port, reply) = oneshot::channel();
+        let (reply_to, reply) = oneshot::channel();
 
         {
             let cleared = self.clear(&command, std::iter::once(&command)).await?;
-            let submit =
-                Submit { command, minted, deadline: self.deadline(), port, permit: None, cause: self.cause.clone() };
+            let submit = Submit {
+                command,
+                minted,
+                deadline: self.deadline(),
+                port: reply_to,
+                permit: None,
+                cause: self.cause.clone(),
+            };
             match cleared {
                 Some((handle, permit)) => self.hand(&handle, vec![Submit { permit, ..submit }]),
                 None => Box::pin(self.carry(vec![submit])).await,
@@ -259,10 +265,17 @@ impl Router {
         let mut submits = Vec::with_capacity(commands.len());
         let mut waiting = Vec::with_capacity(commands.len());
         for ((command, minted), under_way) in commands.into_iter().zip(under_way) {
-            let (port, reply) = oneshot::channel();
+            let (reply_to, reply) = oneshot::channel();
             let op = command.name();
             // The first command carries the permits of all of them.
-            submits.push(Submit { command, minted, deadline, port, permit: permit.take(), cause: self.cause.clone() });
+            submits.push(Submit {
+                command,
+                minted,
+                deadline,
+                port: reply_to,
+                permit: permit.take(),
+                cause: self.cause.clone(),
+            });
             waiting.push(Waiting { op, reply, under_way });
         }
 

@@ -18,7 +18,7 @@ pub(super) enum Delivery {
     Returned(Message),
 }
 
-pub(super) type Port = oneshot::Sender<EngineResult<Delivery>>;
+pub(super) type ReplyChannel = oneshot::Sender<EngineResult<Delivery>>;
 
 /// A message in a mailbox.
 pub(super) struct Envelope {
@@ -30,7 +30,7 @@ pub(super) struct Envelope {
 impl Envelope {
     /// Returns an ask to its caller, who looks for the next owner. A tell has no caller, so it stays.
     pub fn return_ask(self) -> Option<Self> {
-        if self.receipt.port.is_none() {
+        if self.receipt.reply_to.is_none() {
             return Some(self);
         }
         self.receipt.respond(Ok(Delivery::Returned(self.message)));
@@ -38,24 +38,24 @@ impl Envelope {
     }
 }
 
-/// The reply port of a message, and its place among the messages of its kind.
+/// The reply channel of a message, and its place among the messages of its kind.
 pub(super) struct Receipt {
     /// A tell has none.
-    pub port: Option<Port>,
+    pub reply_to: Option<ReplyChannel>,
     pub place: Place,
 }
 
 impl Receipt {
     /// Returns true for an ask whose caller no longer waits.
     pub fn is_abandoned(&self) -> bool {
-        self.port.as_ref().is_some_and(oneshot::Sender::is_closed)
+        self.reply_to.as_ref().is_some_and(oneshot::Sender::is_closed)
     }
 
     #[inline]
     pub fn respond(self, outcome: EngineResult<Delivery>) {
         // The caller may need the place for its next message.
         self.place.settle();
-        drop(self.port.map(|port| port.send(outcome)));
+        drop(self.reply_to.map(|reply_to| reply_to.send(outcome)));
     }
 }
 

@@ -179,7 +179,7 @@ impl Mailbox {
                 queue.waker.get_or_insert_with(|| context.waker().clone());
                 return Poll::Pending;
             };
-            let head = if first.receipt.port.is_some() { Head::Ask } else { Head::Tell };
+            let head = if first.receipt.reply_to.is_some() { Head::Ask } else { Head::Tell };
             if !std::mem::replace(&mut queue.is_head_free, true) {
                 self.room.add_permits(1);
             }

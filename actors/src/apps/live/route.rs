@@ -1,7 +1,7 @@
 //! Sends messages to one key. While the key's mailbox is on this node and has room, a message goes straight into it.
 
 use super::delivery::{ASK, Mode, TIMEOUT_MAX, Target, timed_out};
-use super::envelope::{Delivery, Envelope, Place, Port, Receipt};
+use super::envelope::{Delivery, Envelope, Place, Receipt, ReplyChannel};
 use super::kind::shared;
 use super::mailbox::Mailbox;
 use super::payload::{Message, Payload};
@@ -55,8 +55,8 @@ impl Route {
         let (clock, ticks) = (&*self.engine.env.clock, &self.engine.node.kinds.ticks);
         let timeout = timeout.min(TIMEOUT_MAX);
         let began = clock.monotonic();
-        let (port, reply) = oneshot::channel();
-        let delivery = match self.post(message, Mode::Ask, Some(port)) {
+        let (reply_to, reply) = oneshot::channel();
+        let delivery = match self.post(message, Mode::Ask, Some(reply_to)) {
             Err(message) => Delivery::Returned(message),
             Ok(()) => tokio::select! {
                 biased;
@@ -94,7 +94,7 @@ impl Route {
 
     /// Takes the short way. Returns the message in every case that needs a wait or an error.
     #[inline]
-    fn post(&self, mut message: Message, mode: Mode, port: Option<Port>) -> Result<(), Message> {
+    fn post(&self, mut message: Message, mode: Mode, reply_to: Option<ReplyChannel>) -> Result<(), Message> {
         let Some(mailbox) = self.direct_mailbox() else { return Err(message) };
         let kind = &mailbox.kind;
         let is_open = !kind.activity.phases.closed.is_set() && !self.engine.env.terms.node_ended.is_set();
@@ -105,7 +105,7 @@ impl Route {
         let Ok(room) = mailbox.room.try_acquire() else { return Err(message) };
         let Ok(place) = Place::take(mailbox.clone()) else { return Err(message) };
         let span = self.target.message_span(mode);
-        mailbox.push(room, Envelope { message, span, receipt: Receipt { port, place } })
+        mailbox.push(room, Envelope { message, span, receipt: Receipt { reply_to, place } })
     }
 
     #[inline]

@@ -237,7 +237,7 @@ pub(super) fn guarded<T>(span: Span, work: impl Future<Output = T>) -> impl Futu
 fn respond(mailbox: &Mailbox, method: &str, result: Result<Payload, HookError>, receipt: Option<Receipt>) {
     let outcome = result.map(|reply| Delivery::Done(Some(reply))).map_err(|error| {
         let message = describe(&error);
-        if receipt.as_ref().is_none_or(|receipt| receipt.port.is_none() || receipt.is_abandoned()) {
+        if receipt.as_ref().is_none_or(|receipt| receipt.reply_to.is_none() || receipt.is_abandoned()) {
             let (kind, key) = (&*mailbox.target.kind, &*mailbox.target.key);
             tracing::error!(kind, key, method, error = message, "a live actor's method failed, and nobody awaits it");
         }
@@ -257,7 +257,7 @@ fn reply_later(
     mut receipt: Option<Receipt>,
 ) {
     // A tick or a stream item has no place yet. At the limit, its task runs without one.
-    receipt = receipt.or_else(|| Some(Receipt { port: None, place: Place::take(mailbox.clone()).ok()? }));
+    receipt = receipt.or_else(|| Some(Receipt { reply_to: None, place: Place::take(mailbox.clone()).ok()? }));
     if let Some(receipt) = &mut receipt {
         receipt.place.make_late();
     }
@@ -265,8 +265,8 @@ fn reply_later(
     let (owner, mailbox, keeper) = (engine.clone(), mailbox.clone(), mailbox.keep());
     let reply = async move {
         let _keeper = keeper;
-        let port = receipt.as_mut().and_then(|receipt| receipt.port.as_mut());
-        let asker_left = futures::future::OptionFuture::from(port.map(tokio::sync::oneshot::Sender::closed));
+        let reply_to = receipt.as_mut().and_then(|receipt| receipt.reply_to.as_mut());
+        let asker_left = futures::future::OptionFuture::from(reply_to.map(tokio::sync::oneshot::Sender::closed));
         let result = tokio::select! {
             biased;
             () = owner.env.terms.node_ended.wait() => return,

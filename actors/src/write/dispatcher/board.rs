@@ -1,15 +1,15 @@
-//! Matches the ready work of partitions (heads) with the free capacity of workers (credits).
+//! Matches the ready work of partitions (summaries) with the free capacity of workers (credits).
 //!
 //! The board only plans claims; the partitions decide them. The parent module defines the terms.
 
 mod prefetch;
 
-use super::head::{Demand, Head};
-use super::heads::{Heads, NextQueue, Portion};
 use super::needs::Floors;
 use super::open_lanes::{OpenLanes, Pass};
 use super::remote_work::{AHEAD_MS, FETCH_MAX, Fetch, RemoteWork};
 use super::rounds::FairLanes;
+use super::summaries::{NextQueue, Portion, Summaries};
+use super::summary::{Demand, QueueSummary};
 use super::{WorkerKey, WorkerSpec};
 use crate::write::admission_queue::AdmissionQueue;
 use crate::write::gather::Round;
@@ -71,7 +71,7 @@ pub(super) struct Match {
 
 /// The destination of a worker's next claim.
 enum Choice {
-    /// A head of this node, and the best band that other nodes have (`i64::MAX` if they have no work).
+    /// A summary of this node, and the best band that other nodes have (`i64::MAX` if they have no work).
     Home(NextQueue, i64),
     /// A lane at another node, and the most credits to spend there.
     Remote(LaneId, u32),
@@ -79,7 +79,7 @@ enum Choice {
 
 /// The dispatcher's state, which partitions and workers update under one lock.
 pub(super) struct Board {
-    pub(super) heads: Heads,
+    pub(super) summaries: Summaries,
     /// The work of other nodes, in a cluster.
     pub(super) remote_work: Option<RemoteWork>,
     pub(super) fair: FairLanes,
@@ -115,7 +115,7 @@ pub(super) struct Board {
 impl Default for Board {
     fn default() -> Self {
         Self {
-            heads: Heads::default(),
+            summaries: Summaries::default(),
             remote_work: None,
             fair: FairLanes::default(),
             refusals: BTreeMap::new(),
@@ -137,10 +137,10 @@ impl Default for Board {
 }
 
 impl Board {
-    /// Returns true if there are both credits and heads.
+    /// Returns true if there are both credits and summaries.
     pub(super) fn is_open(&self) -> bool {
         !self.open_lanes.is_empty()
-            && (!self.heads.is_empty() || self.remote_work.as_ref().is_some_and(RemoteWork::has_work))
+            && (!self.summaries.is_empty() || self.remote_work.as_ref().is_some_and(RemoteWork::has_work))
     }
 
     /// Returns true if the store has room for another claim.
@@ -151,7 +151,7 @@ impl Board {
     /// Wakes other nodes for work that no worker here has taken.
     pub(super) fn announce(&mut self) {
         if let Some(remote_work) = &self.remote_work
-            && self.heads.announce()
+            && self.summaries.announce()
         {
             remote_work.status_changed.note();
         }
@@ -177,12 +177,12 @@ impl Board {
         self.workers.get(&key).map(|worker| worker.size)
     }
 
-    pub(super) fn set_head(&mut self, partition: Partition, group: ReadyGroup, head: Option<Head>) {
-        self.heads.set(partition, group, head);
+    pub(super) fn set_summary(&mut self, partition: Partition, group: ReadyGroup, summary: Option<QueueSummary>) {
+        self.summaries.set(partition, group, summary);
     }
 
     pub(super) fn forget(&mut self, partition: Partition) {
-        self.heads.forget(partition);
+        self.summaries.forget(partition);
         self.fair.forget(partition);
     }
 
@@ -193,15 +193,15 @@ impl Board {
             self.refusals.clear();
         }
 
-        let heads = || self.heads.of_group(&full.group).filter(|(_, head)| head.has_limit);
+        let summaries = || self.summaries.of_group(&full.group).filter(|(_, summary)| summary.has_limit);
         let count = self.refusals.entry(full.refusal.limit).or_default();
         *count += 1;
-        if *count < 3 + heads().map(|(_, head)| head.count()).sum::<usize>() / CHECKS_PER_REFUSAL {
+        if *count < 3 + summaries().map(|(_, summary)| summary.count()).sum::<usize>() / CHECKS_PER_REFUSAL {
             return Vec::new();
         }
 
         *count = 0;
-        heads().map(|(partition, _)| *partition).collect()
+        summaries().map(|(partition, _)| *partition).collect()
     }
 
     pub(super) fn open(
@@ -251,7 +251,7 @@ impl Board {
         *self = Self { is_stopped: true, ..Self::default() };
     }
 
-    /// Spends credits on the best heads, one worker at a time, until credits or work run out.
+    /// Spends credits on the best summaries, one worker at a time, until credits or work run out.
     ///
     /// Returns the local claims and sends the remote ones. All free slots are served before any prefetch.
     pub(super) fn match_all(&mut self, claim_batch: u32) -> Vec<Match> {
@@ -261,7 +261,7 @@ impl Board {
         }
 
         let first = self.turn;
-        let mut pass = Pass::new(&self.open_lanes, first, self.heads.lanes().chain(self.remote_lanes()));
+        let mut pass = Pass::new(&self.open_lanes, first, self.summaries.lanes().chain(self.remote_lanes()));
         while self.has_room()
             && let Some(key) = pass.next(&self.open_lanes, |lane| self.has_work(lane))
         {
@@ -295,19 +295,19 @@ impl Board {
     }
 
     fn has_work(&self, lane: &LaneId) -> bool {
-        self.heads.has_lane(lane) || self.remote_lanes().any(|other| other == lane)
+        self.summaries.has_lane(lane) || self.remote_lanes().any(|other| other == lane)
     }
 
-    /// Spends the credits of another node's worker on the heads of this node, down to the floors of its lanes.
+    /// Spends the credits of another node's worker on the summaries of this node, down to the floors of its lanes.
     pub(super) fn match_guest(&mut self, key: WorkerKey, floors: &Floors, claim_batch: u32) -> Option<Vec<Match>> {
         let WorkerSpec { lanes, capabilities, .. } =
             &mut *self.workers.get_mut(&key).filter(|guest| guest.credits > 0)?.spec;
         let floor =
             |lane: &LaneId| floors.iter().find(|(known, _)| known == lane).map_or(i64::MAX, |(_, floor)| *floor);
-        let best = |lane: &LaneId| self.heads.best(std::slice::from_ref(lane), capabilities);
+        let best = |lane: &LaneId| self.summaries.best(std::slice::from_ref(lane), capabilities);
         lanes.retain(|lane| best(lane).is_some_and(|(rank, _)| band(rank) <= floor(lane)));
 
-        let turn = self.heads.turn(lanes, capabilities)?;
+        let turn = self.summaries.turn(lanes, capabilities)?;
         let floor = floor(&turn.group.lane_id);
         self.claim(key, &turn, floor, claim_batch)
     }
@@ -321,7 +321,7 @@ impl Board {
         let lanes = &worker.spec.lanes;
         let offered = &worker.spec.capabilities;
         let Some((_, need)) = self.remote_work.as_mut().and_then(|remote_work| remote_work.best(lanes, offered)) else {
-            return Some(Choice::Home(self.heads.turn(lanes, offered)?, i64::MAX));
+            return Some(Choice::Home(self.summaries.turn(lanes, offered)?, i64::MAX));
         };
         let best_remote_lane = need.lane_id.clone();
         let remote_rank = need.rank;
@@ -341,12 +341,12 @@ impl Board {
         let was_remote = worker.was_remote || lanes.iter().any(|lane| self.were_remote.contains(lane));
 
         // The remote work must wait if a local partition may have a higher priority that it has not read yet.
-        if remote_band <= self.heads.read_until(&remote_lane, offered) {
-            let Some((local_rank, _)) = self.heads.best(lanes, offered) else {
+        if remote_band <= self.summaries.read_until(&remote_lane, offered) {
+            let Some((local_rank, _)) = self.summaries.best(lanes, offered) else {
                 return Some(Choice::Remote(remote_lane, worker.free_slots()));
             };
             if remote_band < band(local_rank) {
-                if self.heads.miss_turn(lanes, offered) {
+                if self.summaries.miss_turn(lanes, offered) {
                     return Some(Choice::Remote(remote_lane, worker.free_slots()));
                 }
             } else if is_remote_overdue(local_rank) && !was_remote {
@@ -355,7 +355,7 @@ impl Board {
         }
 
         // A local lane gets the turn. Within that lane, a higher priority at another node still goes first.
-        let turn = self.heads.turn(lanes, offered)?;
+        let turn = self.summaries.turn(lanes, offered)?;
         let lane = &turn.group.lane_id;
         Some(match self.remote_work.as_ref()?.rank(std::slice::from_ref(lane), offered, None) {
             Some(rank) if band(rank) < band(turn.rank) => Choice::Remote(lane.clone(), worker.free_slots()),
@@ -372,7 +372,7 @@ impl Board {
         let is_behind = |lane: &&LaneId| {
             let lanes = std::slice::from_ref(*lane);
             let lead = if self.fair.contains(lane) { 1 } else { AHEAD_MS };
-            let home = self.heads.best(lanes, offered).map_or(i64::MAX, |(rank, _)| rank);
+            let home = self.summaries.best(lanes, offered).map_or(i64::MAX, |(rank, _)| rank);
             remote_work.rank(lanes, offered, None).is_some_and(|rank| band(rank) == within && rank < home - lead)
         };
 
@@ -380,31 +380,31 @@ impl Board {
         behind.get(self.fetched.checked_rem(behind.len())?).copied()
     }
 
-    /// Spends a worker's credits on a local head, without overtaking work of a higher priority.
+    /// Spends a worker's credits on a local summary, without overtaking work of a higher priority.
     fn claim(&mut self, key: WorkerKey, turn: &NextQueue, remote_band: i64, claim_batch: u32) -> Option<Vec<Match>> {
         let prefetch_allows = self.prefetch_allows(self.workers.get(&key)?);
         let worker = self.workers.get_mut(&key)?;
         let spec = &worker.spec;
-        let head = self.heads.head(turn)?;
-        let floor = self.heads.rival(turn, &spec.lanes, &spec.capabilities).min(remote_band).max(band(turn.rank));
+        let summary = self.summaries.summary(turn)?;
+        let floor = self.summaries.rival(turn, &spec.lanes, &spec.capabilities).min(remote_band).max(band(turn.rank));
 
         // A prefetched task could arrive first, and take the slot that this claim is for.
-        if head.demand > prefetch_allows {
+        if summary.demand > prefetch_allows {
             self.prefetching.remove(&key);
         }
 
         let is_prefetch = worker.free_slots() == 0;
         let most = worker.spendable().min(claim_batch).min(u32::try_from(turn.most).unwrap_or(u32::MAX));
-        let horizon = if head.is_fair { i64::MAX } else { self.heads.horizon(turn, &spec.capabilities, most) };
+        let horizon = if summary.is_fair { i64::MAX } else { self.summaries.horizon(turn, &spec.capabilities, most) };
         // A fair lane takes the lowest ranks across partitions. Any other takes a batch from one partition.
-        let portions = if head.interleaves() {
-            self.heads.take_lowest(turn, &spec.capabilities, most)
+        let portions = if summary.interleaves() {
+            self.summaries.take_lowest(turn, &spec.capabilities, most)
         } else {
-            let in_turn = head.count_until(floor).min(head.count_within(horizon));
-            let available = if is_prefetch { in_turn.min(head.count_prefetchable()) } else { in_turn };
+            let in_turn = summary.count_until(floor).min(summary.count_within(horizon));
+            let available = if is_prefetch { in_turn.min(summary.count_prefetchable()) } else { in_turn };
             let count = most.min(u32::try_from(available).unwrap_or(u32::MAX)).max(1);
-            let portion = Portion { partition: turn.partition, rank: turn.rank, count, has_limit: head.has_limit };
-            self.heads.took(turn.partition, &turn.group, Some(count as usize));
+            let portion = Portion { partition: turn.partition, rank: turn.rank, count, has_limit: summary.has_limit };
+            self.summaries.took(turn.partition, &turn.group, Some(count as usize));
             vec![portion]
         };
 
@@ -479,7 +479,7 @@ impl Board {
 
             let offered = &fetch.spec.capabilities;
             for lane in fetch.spec.lanes.chunks(1) {
-                let home = self.heads.best(lane, offered).map(|(rank, _)| rank);
+                let home = self.summaries.best(lane, offered).map(|(rank, _)| rank);
                 let best = home.into_iter().chain(remote_work.rank(lane, offered, Some(fetch.node))).min();
                 fetch.floors.extend(best.map(|rank| (lane[0].clone(), band(rank))));
             }

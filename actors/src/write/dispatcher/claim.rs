@@ -54,7 +54,7 @@ impl Drop for CreditRefund {
         let left = self.asked.saturating_sub(self.got);
         if left > 0 {
             self.dispatcher.credit(self.worker, left);
-            // The head promised more than the claim got, so ask the partition for its current heads.
+            // The summary promised more than the claim got, so ask the partition for its current summaries.
             self.dispatcher.tell(self.partition, PartitionMsg::Advertise);
         }
     }

@@ -2,15 +2,16 @@
 //!
 //! # Model
 //!
-//! Each node has one dispatcher. Partitions advertise ready work as *heads*. Workers advertise free capacity
+//! Each node has one dispatcher. Partitions advertise ready work as *summaries*. Workers advertise free capacity
 //! as *credits*. Both write directly to a shared board. The actor sends a claim to the partition with the
-//! best head. That partition sends the tasks to the worker once the claim is durable.
+//! best summary. That partition sends the tasks to the worker once the claim is durable.
 //!
 //! A *group* is a lane with a set of required capabilities. Its executions are ordered by *rank*, lowest first. A
 //! *band* is the range of ranks of one priority, so a lower band is more urgent.
 //!
-//! A head counts one partition's executions in a group, by priority. A claim has a *floor*: it takes no priority below
-//! that of other known work. It also has a *horizon*: it takes only executions that are among the oldest of their lane.
+//! A summary counts one partition's executions in a group, by priority. A claim has a *floor*: it takes no priority
+//! below that of other known work. It also has a *horizon*: it takes only executions that are among the oldest of their
+//! lane.
 //!
 //! A worker may offer more credits than it has free slots, to *prefetch* tasks. A prefetch must never overtake other
 //! work, so those credits are spent only when all of these hold:
@@ -26,24 +27,24 @@
 //!
 //! # Authority
 //!
-//! Only the partition decides a claim; the board holds no durable state. A match is subtracted from the head
+//! Only the partition decides a claim; the board holds no durable state. A match is subtracted from the summary
 //! and the credits in advance, so a full claim needs no reply.
 //!
 //! # Failures
 //!
-//! A claim that gets fewer tasks, or is dropped, returns the unused credits. Heads are absolute values and
+//! A claim that gets fewer tasks, or is dropped, returns the unused credits. Summaries are absolute values and
 //! are sent again with each heartbeat, so a lost one is soon replaced. If the actor stops, the board is
 //! cleared and the node's incarnation ends.
 
 mod board;
 mod claim;
 mod current;
-mod head;
-mod heads;
 mod needs;
 mod open_lanes;
 mod remote_work;
 mod rounds;
+mod summaries;
+mod summary;
 mod upcoming;
 
 use crate::shared::watched::Changes;
@@ -54,8 +55,6 @@ use crate::write::router::Router;
 use crate::write::routes::Routes;
 use board::{Board, Match};
 pub use current::CurrentDispatcher;
-pub(crate) use head::Demand;
-pub use head::Head;
 use leasehold_backend::ReadyGroup;
 use leasehold_contract::Assignment;
 use leasehold_core::capability::CapabilitySet;
@@ -70,7 +69,13 @@ pub(crate) use rounds::Rounds;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+pub(crate) use summary::Demand;
+pub use summary::QueueSummary;
 use tokio::sync::mpsc;
+
+// The name of release 0.1.0.
+#[doc(hidden)]
+pub use summary::QueueSummary as Head;
 
 /// A worker as the dispatcher sees it.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
@@ -241,9 +246,9 @@ impl DispatcherHandle {
     }
 
     /// Updates the ready work that a partition has in these groups.
-    pub fn offer(&self, partition: Partition, heads: Vec<(ReadyGroup, Option<Head>)>) {
-        if !heads.is_empty() {
-            self.change(|board| set(board, partition, heads));
+    pub fn offer(&self, partition: Partition, summaries: Vec<(ReadyGroup, Option<QueueSummary>)>) {
+        if !summaries.is_empty() {
+            self.change(|board| set(board, partition, summaries));
         }
     }
 
@@ -253,11 +258,11 @@ impl DispatcherHandle {
     pub fn offer_now(
         &self,
         partition: Partition,
-        heads: Vec<(ReadyGroup, Option<Head>)>,
+        summaries: Vec<(ReadyGroup, Option<QueueSummary>)>,
     ) -> Vec<(Box<ClaimRequest>, ClaimSink)> {
         let mut board = self.board();
-        let is_wanted = heads.iter().any(|(group, _)| board.is_lane_open(&group.lane_id));
-        set(&mut board, partition, heads);
+        let is_wanted = summaries.iter().any(|(group, _)| board.is_lane_open(&group.lane_id));
+        set(&mut board, partition, summaries);
         if !is_wanted {
             board.announce();
             return Vec::new();
@@ -330,9 +335,9 @@ impl DispatcherHandle {
         self.board().free_slots()
     }
 
-    /// Lists the offered queues of a lane whose head ranks after `rank`, in ascending order.
+    /// Lists the offered queues of a lane whose summary ranks after `rank`, in ascending order.
     pub(crate) fn queues(&self, lane: &LaneId, rank: i64) -> Vec<(Arc<ReadyGroup>, Partition)> {
-        self.board().heads.queues(lane, rank)
+        self.board().summaries.queues(lane, rank)
     }
 
     /// Returns the best rank that a worker can get in a lane, and its partition if this node has it.
@@ -344,7 +349,7 @@ impl DispatcherHandle {
             .as_ref()
             .and_then(|remote_work| remote_work.rank(lanes, offered, None))
             .map(|rank| (rank, None));
-        let local = board.heads.best(lanes, offered).map(|(rank, partition)| (rank, Some(partition)));
+        let local = board.summaries.best(lanes, offered).map(|(rank, partition)| (rank, Some(partition)));
         local.into_iter().chain(remote_work).min()
     }
 
@@ -353,7 +358,7 @@ impl DispatcherHandle {
         let board = &mut *self.board();
         work(&mut Rounds {
             lanes: &mut board.fair,
-            heads: &board.heads,
+            summaries: &board.summaries,
             remote_work: board.remote_work.as_ref(),
             partition,
         });
@@ -392,7 +397,7 @@ impl DispatcherHandle {
         let mut board = self.board();
         let Some(remote_work) = &mut board.remote_work else { return Needs::default() };
         remote_work.serial += 1;
-        Needs { serial: remote_work.serial, groups: board.heads.needs() }
+        Needs { serial: remote_work.serial, groups: board.summaries.needs() }
     }
 
     /// Records the ready work of another node. `is_other_zone` is true if that node is in another zone.
@@ -463,9 +468,9 @@ impl DispatcherHandle {
     }
 }
 
-fn set(board: &mut Board, partition: Partition, heads: Vec<(ReadyGroup, Option<Head>)>) {
-    for (group, head) in heads {
-        board.set_head(partition, group, head);
+fn set(board: &mut Board, partition: Partition, summaries: Vec<(ReadyGroup, Option<QueueSummary>)>) {
+    for (group, summary) in summaries {
+        board.set_summary(partition, group, summary);
     }
 }
 

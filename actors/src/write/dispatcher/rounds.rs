@@ -6,8 +6,8 @@
 //!
 //! Only each execution's round is stored. A key stays in memory while it has waiting work that got its round here.
 
-use super::heads::Heads;
 use super::remote_work::RemoteWork;
+use super::summaries::Summaries;
 use leasehold_backend::ReadyGroup;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
@@ -87,7 +87,7 @@ fn lowest(id: &QueueId, near: i64, search: impl FnOnce(&ReadyGroup, i64) -> Opti
 /// One partition's access to the rounds, while the board is locked.
 pub(crate) struct Rounds<'a> {
     pub(super) lanes: &'a mut FairLanes,
-    pub(super) heads: &'a Heads,
+    pub(super) summaries: &'a Summaries,
     pub(super) remote_work: Option<&'a RemoteWork>,
     pub(super) partition: Partition,
 }
@@ -121,7 +121,7 @@ impl Rounds<'_> {
     /// Returns the present round of a queue. An empty queue takes it from other nodes, or else from the most recently
     /// claimed queue of the same lane and priority, or else from the clock.
     fn present(&self, id: &QueueId, now: TimestampMs) -> i64 {
-        let is_offered = || lowest(id, now.0, |group, near| self.heads.lowest(group, near)).is_some();
+        let is_offered = || lowest(id, now.0, |group, near| self.summaries.lowest(group, near)).is_some();
         if let Some(queue) = self.lanes.queues.get(id).filter(|queue| !queue.keys.is_empty() || is_offered()) {
             return queue.present;
         }
@@ -160,7 +160,8 @@ impl Rounds<'_> {
 
     /// Moves the present to a claimed round. A claim by id may have passed lower ones.
     pub fn advance(&mut self, execution: &Execution, round: FairRound, is_counted: bool) {
-        let offered = lowest(&queue_id(execution, round), round.number, |group, near| self.heads.lowest(group, near));
+        let offered =
+            lowest(&queue_id(execution, round), round.number, |group, near| self.summaries.lowest(group, near));
         self.lanes.claims += 1;
 
         let claim = self.lanes.claims;

@@ -9,18 +9,18 @@ use std::sync::Arc;
 const UPCOMING: usize = 8;
 
 impl DispatcherHandle {
-    /// Notifies the partitions with the best heads of a group. `bytes` is the approximate size of one execution.
+    /// Notifies the partitions with the best summaries of a group. `bytes` is the approximate size of one execution.
     pub(crate) fn announce_upcoming(&self, group: ReadyGroup, bytes: usize) {
-        let mut heads: Vec<_> = self
+        let mut summaries: Vec<_> = self
             .board()
-            .heads
+            .summaries
             .of_group(&group)
-            .filter_map(|(partition, head)| Some((head.rank()?, *partition)))
+            .filter_map(|(partition, summary)| Some((summary.rank()?, *partition)))
             .collect();
-        heads.sort_unstable();
+        summaries.sort_unstable();
 
         let group = Arc::new(group);
-        for (_, partition) in heads.into_iter().take(UPCOMING) {
+        for (_, partition) in summaries.into_iter().take(UPCOMING) {
             self.tell(partition, PartitionMsg::Upcoming(group.clone(), bytes));
         }
     }

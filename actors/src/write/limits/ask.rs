@@ -45,10 +45,10 @@ pub(crate) async fn admission_results(
 
     // Queue all quota requests before dropping the claim's own position, so that later claims cannot overtake them.
     let enter = |(id, executions): (QuotaPolicyId, Vec<_>)| {
-        let (port, release) = oneshot::channel();
+        let (reply_to, release) = oneshot::channel();
         let waiting = position
             .as_ref()
-            .map(|position| (position.request(id, Request { executions: executions.clone(), port }), release));
+            .map(|position| (position.request(id, Request { executions: executions.clone(), reply_to }), release));
         take_slots(env, router, id, executions, waiting)
     };
     let takes: Vec<_> = quotas.into_iter().map(enter).collect();
@@ -125,9 +125,9 @@ async fn take_slots(
     let results_for = |executions: &[Arc<Execution>]| -> AdmissionResults {
         executions.iter().filter_map(|execution| Some((execution.id, answers.get(&execution.id)?.clone()))).collect()
     };
-    for Request { executions, port } in others {
+    for Request { executions, reply_to } in others {
         // If that claim was cancelled meanwhile, an audit frees its slots.
-        drop(port.send(Release::Decided(results_for(&executions))));
+        drop(reply_to.send(Release::Decided(results_for(&executions))));
     }
     results_for(&own)
 }

@@ -124,33 +124,33 @@ impl State {
             PartitionMsg::ReadLanes(tickets) => tickets.into_iter().for_each(|ticket| self.read_lane(ticket)),
             // Start reading the lanes that workers asked for before the router knew this partition.
             PartitionMsg::Routed => self.open_wanted(),
-            PartitionMsg::Give(port) => {
+            PartitionMsg::Give(reply_to) => {
                 // The ownership term must end before another node can take the partition.
                 self.env.terms.end(self.partition);
-                self.handover.port = Some(port);
+                self.handover.reply_to = Some(reply_to);
             }
-            PartitionMsg::OwnershipTerm(port) => self.issue_term(port),
+            PartitionMsg::OwnershipTerm(reply_to) => self.issue_term(reply_to),
             PartitionMsg::Reload => self.reload_asked = true,
-            PartitionMsg::Census { page, edge, port } => {
+            PartitionMsg::Census { page, edge, port: reply_to } => {
                 // `edge` is the cursor up to which the census has now counted.
                 self.commit.metrics.page(page, edge);
-                port.send(()).unwrap_or_default();
+                reply_to.send(()).unwrap_or_default();
             }
-            PartitionMsg::Stuck(port) => port.send(self.stuck()).unwrap_or_default(),
-            PartitionMsg::Snapshot(port) => drop(port.send(self.snapshot())),
+            PartitionMsg::Stuck(reply_to) => reply_to.send(self.stuck()).unwrap_or_default(),
+            PartitionMsg::Snapshot(reply_to) => drop(reply_to.send(self.snapshot())),
             PartitionMsg::AdmissionReplied { reply, .. } => self.admission_ended(*reply),
             PartitionMsg::Reconciled { report, child } => self.job_ended(*report, child),
             PartitionMsg::SetAside(full) => self.set_aside(&full),
             PartitionMsg::Upcoming(group, bytes) => self.prepare_for_claims(&group, bytes),
             PartitionMsg::Tick => self.tick(),
             PartitionMsg::Advance => self.generation.flows.advance_received(),
-            PartitionMsg::LeaseExpiresAt(id, port) => {
+            PartitionMsg::LeaseExpiresAt(id, reply_to) => {
                 let promised = if self.serves() { self.generation.leases.promised_until(id) } else { None };
                 // The caller may have stopped waiting.
-                port.send(promised).unwrap_or_default();
+                reply_to.send(promised).unwrap_or_default();
             }
-            PartitionMsg::ClaimedBefore(request, port) => self.claimed_before(request, port),
-            PartitionMsg::Watch(id, port) => self.watch(id, port),
+            PartitionMsg::ClaimedBefore(request, reply_to) => self.claimed_before(request, reply_to),
+            PartitionMsg::Watch(id, reply_to) => self.watch(id, reply_to),
             PartitionMsg::Advertise => {
                 // This message follows each heartbeat, and triggers all periodic housekeeping. If the heartbeat has
                 // detected a clock step, reading the time starts a sweep. A sweep whose read failed resumes.
@@ -158,7 +158,7 @@ impl State {
                 self.scanners.rebasing.stall(false);
                 self.clear_delivered();
                 // Repeat all offers, in case the dispatcher has lost one.
-                self.dispatcher.offer(self.partition, self.generation.ready.offered_heads());
+                self.dispatcher.offer(self.partition, self.generation.ready.offered_summaries());
                 // An idle partition has no commits to trigger eviction, but others may need its memory.
                 self.make_room();
                 self.tidy_up();
@@ -202,11 +202,11 @@ impl State {
         self.scanners.tickets_done.clear();
         self.generation.cache.count_backlog(self.generation.backlog.bytes());
 
-        // Prioritise the partition's recovery if anything is waiting for it. The `hurry` token is only a signal:
-        // cancelling it tells the recovery to hurry, and stops nothing.
+        // Prioritise the partition's recovery if anything is waiting for it. The token is only a signal, and
+        // cancelling it stops nothing.
         let has_waiting_work = !self.parked.is_empty() || self.commit.isolation.first_deadline().is_some();
         if !self.serves() && has_waiting_work {
-            self.scanners.hurry.cancel();
+            self.scanners.prioritise.cancel();
         }
 
         self.leases.count_attempts(&self.generation.leases);
@@ -236,13 +236,13 @@ impl State {
     /// Tells the dispatcher which ready groups have changed. If there is new work and a commit is still open, the
     /// dispatcher matches it to workers at once. The returned claims can then share that commit.
     fn offer(&mut self) -> Vec<(Box<ClaimRequest>, ClaimSink)> {
-        let (heads, more) =
-            if self.is_lost() { (Vec::new(), false) } else { self.generation.ready.changed_heads(self.serves()) };
+        let (summaries, more) =
+            if self.is_lost() { (Vec::new(), false) } else { self.generation.ready.changed_summaries(self.serves()) };
 
         if more && self.commit.slot.rows() > 0 {
-            return self.dispatcher.offer_now(self.partition, heads);
+            return self.dispatcher.offer_now(self.partition, summaries);
         }
-        self.dispatcher.offer(self.partition, heads);
+        self.dispatcher.offer(self.partition, summaries);
         Vec::new()
     }
 }

@@ -90,8 +90,8 @@ async fn a_partition_that_moves_on_while_its_arrival_is_still_loading_keeps_its_
 async fn a_task_that_goes_back_during_a_move_overwrites_no_intent() {
     let (cluster, quota) = (Cluster::of(2).await, QuotaPolicyId::from_uuid(uuid::Uuid::nil()));
     let taker = usize::from(cluster.serves(1, LimitId::Quota(quota).home(&CONFIG)));
-    let (giver, node) = (1 - taker, &cluster.nodes[1 - taker]);
-    let (limited, labelled) = (cluster.id_at(giver), cluster.id_at(taker));
+    let (previous_owner, node) = (1 - taker, &cluster.nodes[1 - taker]);
+    let (limited, labelled) = (cluster.id_at(previous_owner), cluster.id_at(taker));
     let policy_json = Some(format!(r#"{{"quota_policy_id":"{quota}"}}"#).into());
     let later = CreateExecution { delay_until: Some(START.plus(3_600_000)), ..node.create_args(labelled) };
     node.engine.create_quota_policy(CreateQuotaPolicy::new(quota)).await.unwrap();
@@ -101,10 +101,10 @@ async fn a_task_that_goes_back_during_a_move_overwrites_no_intent() {
     // The claim and the intent become durable only once the move has begun. The claim's caller is gone by then.
     node.plan.next_commit(CommitFault::DelayBefore(500));
     drop(stalled(node, node.poll(1, 30_000)).await);
-    let (engine, intent) = (cluster.engine(giver), Defer::new(limited.home()).send(label(labelled, "kept")));
+    let (engine, intent) = (cluster.engine(previous_owner), Defer::new(limited.home()).send(label(labelled, "kept")));
     let sent = spawn(async move { engine.router().submit(intent).await });
     settle().await;
-    cluster.leave(giver).await;
+    cluster.leave(previous_owner).await;
     sent.await.unwrap().unwrap();
     cluster.pass(1000).await;
     assert_eq!(node.label_of(labelled).await.as_deref(), Some("kept"));
@@ -147,9 +147,9 @@ async fn a_giver_whose_receiver_hangs_serves_again_after_a_second() {
 }
 
 #[tokio::test]
-async fn a_receiver_keeps_no_room_for_a_giver_that_has_died() {
+async fn a_receiver_keeps_no_room_for_a_previous_owner_that_has_died() {
     let cluster = Cluster::of(2).await;
-    // After a slow call, the receiver would wait longer for a consent than the giver's lease lasts.
+    // After a slow call, the receiver would wait longer for a consent than the previous owner's lease lasts.
     cluster.nodes[0].plan.next_commit(CommitFault::DelayBefore(2000));
     cluster.time(cluster.create(0, 0)).await;
     cluster.nodes[1].plan.next_commit(CommitFault::DelayBefore(2000));
@@ -187,7 +187,7 @@ async fn a_move_that_fails_halfway_counts_each_partition_by_its_own_result() {
     cluster.pass(200).await;
     let moved = cluster.served()[0] - before;
     cluster.nodes[0].backend.freeze();
-    // The commit ends, and the giver waits eight times its length.
+    // The commit ends, and the previous owner waits eight times its length.
     cluster.pass(100 + 8 * 300).await;
     assert_eq!(cluster.offered_to_leave(1).await, ["failed 1", &format!("moved {moved}")]);
 }

@@ -250,7 +250,7 @@ async fn a_node_awaits_at_most_sixteen_partitions_for_a_second() {
 }
 
 #[tokio::test]
-async fn a_receiver_keeps_no_room_for_a_move_that_its_giver_has_given_up() {
+async fn a_receiver_keeps_no_room_for_a_move_that_its_previous_owner_has_given_up() {
     for gives_up in [false, true] {
         let mut cluster = Cluster::of(1).await;
         let peer = Peer::join(&cluster, json!([])).await;

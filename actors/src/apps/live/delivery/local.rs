@@ -103,8 +103,8 @@ impl Target {
         };
         let Ok(room) = room else { return take(unsent).map(Delivery::Returned) };
 
-        let (port, reply) = matches!(mode, Mode::Ask | Mode::Subscribe).then(oneshot::channel).unzip();
-        let receipt = Receipt { port, place: Place::take(mailbox.clone())? };
+        let (reply_to, reply) = matches!(mode, Mode::Ask | Mode::Subscribe).then(oneshot::channel).unzip();
+        let receipt = Receipt { reply_to, place: Place::take(mailbox.clone())? };
         let pushed = mailbox.push(room, Envelope { message: take(unsent)?, span: self.message_span(mode), receipt });
         unstarted.start();
         match (pushed, reply) {

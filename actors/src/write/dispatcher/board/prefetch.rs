@@ -53,7 +53,7 @@ impl Board {
     fn prefetch_band(&self, worker: &Worker) -> Option<i64> {
         let lanes = &worker.spec.lanes;
         let offered = &worker.spec.capabilities;
-        let home = self.heads.prefetch_band(lanes, offered, self.prefetch_allows(worker))?;
+        let home = self.summaries.prefetch_band(lanes, offered, self.prefetch_allows(worker))?;
         let elsewhere = self.remote_work.as_ref().and_then(|remote_work| remote_work.rank(lanes, offered, None));
         elsewhere.is_none_or(|rank| band(rank) == home).then_some(home)
     }
@@ -63,8 +63,8 @@ impl Board {
         let lanes = &worker.spec.lanes;
         let offered = &worker.spec.capabilities;
         let tail = PRIORITY_TAIL.max(2 * worker.size as usize);
-        self.heads.ends_with(lanes, offered, best)
-            || (worker.has_opted_in() && self.heads.has_more_than(tail, lanes, offered, best))
+        self.summaries.ends_with(lanes, offered, best)
+            || (worker.has_opted_in() && self.summaries.has_more_than(tail, lanes, offered, best))
     }
 
     /// Fills the prefetch of all workers that have a backlog, beginning at this key.

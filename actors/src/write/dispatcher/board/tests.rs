@@ -1,4 +1,4 @@
-//! Tests the matching of heads and credits.
+//! Tests the matching of summaries and credits.
 
 use super::*;
 use crate::shared::watched::Changes;
@@ -67,7 +67,7 @@ fn a_lower_priority_joins_a_claim_elsewhere_only_if_no_other_claim_races_that_on
 fn credits_that_have_gathered_become_few_claims() {
     let mut board = Board::default();
     let _sink = open(&mut board, 1, 0);
-    board.set_head(Partition::flow(3), group(), Some(Head::of(0, 20)));
+    board.set_summary(Partition::flow(3), group(), Some(QueueSummary::of(0, 20)));
     assert!(!board.is_open());
     for _ in 0..18 {
         board.credit(WorkerKey(1), 1);
@@ -86,7 +86,7 @@ fn a_lane_is_open_while_one_of_its_workers_can_take_more() {
     let _sinks = [open(&mut board, 1, 1), open(&mut board, 2, 1), open(&mut board, 3, 0)];
     let is_open = |board: &Board| board.is_lane_open(&LaneId::new("lane"));
     assert!(is_open(&board) && !board.is_lane_open(&LaneId::new("other")));
-    board.set_head(Partition::flow(0), group(), Some(Head::of(0, 1)));
+    board.set_summary(Partition::flow(0), group(), Some(QueueSummary::of(0, 1)));
     assert_eq!(matched(&mut board, 16).len(), 1);
     assert!(is_open(&board), "the second still waits");
     board.close(WorkerKey(2));
@@ -104,7 +104,7 @@ fn no_worker_is_always_first() {
     let _sinks = [open(&mut board, 1, 2), open(&mut board, 2, 2)];
     let mut first = Vec::new();
     for _ in 0..2 {
-        board.set_head(Partition::flow(0), group(), Some(Head::of(0, 1)));
+        board.set_summary(Partition::flow(0), group(), Some(QueueSummary::of(0, 1)));
         first.extend(matched(&mut board, 16));
     }
     assert_eq!(first, [(1, 0, 1), (2, 0, 1)]);
@@ -115,7 +115,7 @@ fn a_worker_that_has_gone_takes_its_credits_along() {
     let mut board = Board::default();
     drop(open(&mut board, 1, 4));
     let _sink = open(&mut board, 2, 4);
-    board.set_head(Partition::flow(0), group(), Some(Head::of(0, 9)));
+    board.set_summary(Partition::flow(0), group(), Some(QueueSummary::of(0, 9)));
     assert_eq!(matched(&mut board, 16), [(2, 0, 4)]);
     board.credit(WorkerKey(1), 4);
     assert!(!board.is_open());
@@ -127,7 +127,7 @@ fn a_board_that_is_over_lets_everybody_go_and_takes_nobody() {
     let mut before = open(&mut board, 1, 1);
     board.end();
     let mut after = open(&mut board, 2, 1);
-    board.set_head(Partition::flow(0), group(), Some(Head::of(0, 1)));
+    board.set_summary(Partition::flow(0), group(), Some(QueueSummary::of(0, 1)));
     assert_eq!(matched(&mut board, 16), []);
     let gone = mpsc::error::TryRecvError::Disconnected;
     assert_eq!([before.try_recv().unwrap_err(), after.try_recv().unwrap_err()], [gone, gone]);
@@ -143,7 +143,7 @@ fn open_ahead(board: &mut Board, key: u64, slots: u32) -> Sink {
 #[test]
 fn the_slots_of_all_workers_come_before_any_prefetch() {
     let mut board = Board::default();
-    board.set_head(Partition::flow(0), group(), Some(Head::of(0, 10)));
+    board.set_summary(Partition::flow(0), group(), Some(QueueSummary::of(0, 10)));
     let _sinks = [open_ahead(&mut board, 1, 2), open(&mut board, 2, 3)];
     assert_eq!(board.free_slots()[&LaneId::new("lane")], 5);
     let claims: Vec<_> = board
@@ -155,11 +155,15 @@ fn the_slots_of_all_workers_come_before_any_prefetch() {
 }
 
 #[test]
-fn a_prefetch_stops_at_a_head_that_needs_a_slot_and_passes_none() {
+fn a_prefetch_stops_at_a_summary_that_needs_a_slot_and_passes_none() {
     let mut board = Board::default();
-    board.set_head(Partition::flow(0), group(), Some(Head::of(0, 4)));
-    board.set_head(Partition::flow(1), group(), Some(Head { demand: Demand::Slot, ..Head::of(1, 1) }));
-    board.set_head(Partition::flow(2), group(), Some(Head::of(2, 4)));
+    board.set_summary(Partition::flow(0), group(), Some(QueueSummary::of(0, 4)));
+    board.set_summary(
+        Partition::flow(1),
+        group(),
+        Some(QueueSummary { demand: Demand::Slot, ..QueueSummary::of(1, 1) }),
+    );
+    board.set_summary(Partition::flow(2), group(), Some(QueueSummary::of(2, 4)));
     let _sink = open_ahead(&mut board, 1, 1);
     assert_eq!(matched(&mut board, 16), [(1, 0, 1), (1, 0, 3)]);
     board.credit_ahead(WorkerKey(1), 1, 97, true);
@@ -172,7 +176,7 @@ fn a_prefetch_stops_at_a_head_that_needs_a_slot_and_passes_none() {
 fn a_prefetch_rests_without_a_backlog_or_a_wish() {
     let mut board = Board::default();
     let _sink = open_ahead(&mut board, 1, 1);
-    board.set_head(Partition::flow(0), group(), Some(Head::of(0, 10)));
+    board.set_summary(Partition::flow(0), group(), Some(QueueSummary::of(0, 10)));
     assert_eq!(matched(&mut board, 16), [(1, 0, 1)]);
     board.credit_ahead(WorkerKey(1), 0, 99, false);
     assert_eq!(matched(&mut board, 16), [(1, 0, 1)]);
@@ -193,7 +197,7 @@ fn another_node_gets_only_the_credits_of_free_slots() {
     let mut remote_work = RemoteWork { needs: BTreeMap::new(), serial: 0, fetches, status_changed: Changes::default() };
     remote_work.set(NodeId::from_uuid(Uuid::from_u128(1)), Needs { serial: 1, groups: vec![need] }, false);
     let mut board = Board { remote_work: Some(remote_work), ..Board::default() };
-    board.set_head(Partition::flow(0), group(), Some(Head::of(0, 10)));
+    board.set_summary(Partition::flow(0), group(), Some(QueueSummary::of(0, 10)));
     let _sink = open_ahead(&mut board, 1, 2);
     assert_eq!(matched(&mut board, 16), [], "the work at home is less urgent");
     assert_eq!(std::iter::from_fn(|| sent.try_recv().ok()).map(|fetch| fetch.credits).sum::<u32>(), 2);
@@ -206,12 +210,12 @@ fn another_node_gets_only_the_credits_of_free_slots() {
 
 #[test]
 fn work_that_is_more_urgent_than_other_work_gets_only_slots() {
-    let mut mixed = Head::of(-RANK_PER_PRIORITY + 1, 1);
+    let mut mixed = QueueSummary::of(-RANK_PER_PRIORITY + 1, 1);
     mixed.add(0, 4);
-    for (other, urgent) in [(Head::of(0, 4), 0), (mixed, 1)] {
+    for (other, urgent) in [(QueueSummary::of(0, 4), 0), (mixed, 1)] {
         let mut board = Board::default();
-        board.set_head(Partition::flow(0), group(), Some(Head::of(-RANK_PER_PRIORITY, 3)));
-        board.set_head(Partition::flow(1), group(), Some(other));
+        board.set_summary(Partition::flow(0), group(), Some(QueueSummary::of(-RANK_PER_PRIORITY, 3)));
+        board.set_summary(Partition::flow(1), group(), Some(other));
         let _sink = open_ahead(&mut board, 1, 1);
         assert_eq!(matched(&mut board, 16), [(1, 0, 1)]);
         board.credit_ahead(WorkerKey(1), 2 + urgent, 100, true);

@@ -146,8 +146,8 @@ impl State {
                 Parked::Claim(request, sink, candidates) => self.claim_candidates(request, sink, candidates),
                 Parked::Due(ids) => self.settle_all(ids),
                 Parked::Internal(command) => self.run_internal(*command),
-                Parked::ClaimedBefore(request, port) => self.claimed_before(request, port),
-                Parked::Watch(id, port) => self.watch(id, port),
+                Parked::ClaimedBefore(request, reply_to) => self.claimed_before(request, reply_to),
+                Parked::Watch(id, reply_to) => self.watch(id, reply_to),
             }
         }
     }
@@ -168,8 +168,8 @@ impl State {
                 }
                 // Retry after the next successful load.
                 Parked::Internal(command) => self.parked.push_back(Parked::Internal(command)),
-                Parked::ClaimedBefore(request, port) => self.claimed_before(request, port),
-                Parked::Watch(_, port) => drop(port.send(Err(error.clone()))),
+                Parked::ClaimedBefore(request, reply_to) => self.claimed_before(request, reply_to),
+                Parked::Watch(_, reply_to) => drop(reply_to.send(Err(error.clone()))),
             }
         }
 
@@ -412,23 +412,23 @@ impl State {
     }
 
     /// Replies when an execution has ended and that is durable, which may be immediately.
-    pub(crate) fn watch(&mut self, id: Uuid, port: Watcher) {
+    pub(crate) fn watch(&mut self, id: Uuid, reply_to: Watcher) {
         let key = RecordKey::Execution(id);
         if !self.serves() || self.want(std::slice::from_ref(&key)) {
-            self.parked.push_back(Parked::Watch(id, port));
+            self.parked.push_back(Parked::Watch(id, reply_to));
             return;
         }
 
         let staged_in = self.generation.cache.staged_in(std::slice::from_ref(&key));
         match self.generation.cache.find(&key).flatten().as_ref().and_then(Record::as_execution) {
-            None => drop(port.send(Err(EngineError::execution_not_found()))),
+            None => drop(reply_to.send(Err(EngineError::execution_not_found()))),
             Some(execution) if execution.has_ended_for_good() && staged_in <= self.commit.durable => {
-                drop(port.send(Ok(Arc::clone(execution))));
+                drop(reply_to.send(Ok(Arc::clone(execution))));
             }
             Some(_) => {
-                let ports = self.generation.watchers.entry(id).or_default();
-                ports.retain(|port| !port.is_closed());
-                ports.push(port);
+                let watchers = self.generation.watchers.entry(id).or_default();
+                watchers.retain(|reply_to| !reply_to.is_closed());
+                watchers.push(reply_to);
             }
         }
     }

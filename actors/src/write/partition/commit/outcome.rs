@@ -79,8 +79,8 @@ impl State {
     /// Notifies the watchers and stream readers of an ended execution, and evicts it.
     fn ended(&mut self, execution: &Arc<Execution>) {
         let id = execution.id.uuid();
-        for port in self.generation.watchers.remove(&id).unwrap_or_default() {
-            drop(port.send(Ok(Arc::clone(execution))));
+        for reply_to in self.generation.watchers.remove(&id).unwrap_or_default() {
+            drop(reply_to.send(Ok(Arc::clone(execution))));
         }
         self.env.tails.publish(crate::shared::tails::Notice::Closed(execution.id));
         self.generation.cache.forget(id, self.commit.durable);

@@ -59,12 +59,12 @@ impl State {
     }
 
     /// Replies with the executions that a request has claimed and still holds. Waits until the leases are loaded.
-    pub(crate) fn claimed_before(&mut self, request: RequestId, port: oneshot::Sender<Vec<Uuid>>) {
+    pub(crate) fn claimed_before(&mut self, request: RequestId, reply_to: oneshot::Sender<Vec<Uuid>>) {
         if self.serves() {
             // The caller may have stopped waiting.
-            port.send(self.generation.leases.of_request(request)).unwrap_or_default();
+            reply_to.send(self.generation.leases.of_request(request)).unwrap_or_default();
         } else {
-            self.parked.push_back(Parked::ClaimedBefore(request, port));
+            self.parked.push_back(Parked::ClaimedBefore(request, reply_to));
         }
     }
 

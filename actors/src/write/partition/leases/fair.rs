@@ -24,10 +24,10 @@ pub(crate) async fn read_current_rounds(
     env: &Env,
     dispatcher: &DispatcherHandle,
     partition: Partition,
-    head: &Recovered,
+    recovered: &Recovered,
 ) {
-    for group in &head.groups {
-        if !head.shares.iter().any(|shares| shares.lane_id == group.lane_id && !shares.fairness.is_off) {
+    for group in &recovered.groups {
+        if !recovered.shares.iter().any(|shares| shares.lane_id == group.lane_id && !shares.fairness.is_off) {
             continue;
         }
 

@@ -7,15 +7,15 @@ use tokio::sync::oneshot;
 
 impl State {
     fn may_issue_term(&self) -> bool {
-        self.serves() && self.handover.port.is_none()
+        self.serves() && self.handover.reply_to.is_none()
     }
 
     /// Replies with the current ownership term. Drops the reply channel if the partition cannot issue one.
-    pub(crate) fn issue_term(&mut self, port: oneshot::Sender<OwnershipTerm>) {
+    pub(crate) fn issue_term(&mut self, reply_to: oneshot::Sender<OwnershipTerm>) {
         if self.may_issue_term() {
             let owner = Owner { partition: self.partition, node: self.node, epoch: self.commit.slot.epoch() };
             self.leases.term = self.env.terms.issue(owner, &self.node_lease);
-            drop(self.leases.term.as_ref().map(|issued| port.send(issued.term.clone())));
+            drop(self.leases.term.as_ref().map(|issued| reply_to.send(issued.term.clone())));
         }
     }
 

@@ -10,7 +10,7 @@ use crate::write::partition::state::State;
 impl State {
     /// Advances a requested handover as far as it can without waiting.
     pub(crate) fn hand_over(&mut self) {
-        let is_requested = self.handover.port.is_some() || self.phase == Phase::Given;
+        let is_requested = self.handover.reply_to.is_some() || self.phase == Phase::Given;
         if self.is_lost() || !is_requested {
             return;
         }
@@ -32,11 +32,11 @@ impl State {
 
         if self.phase == Phase::Leaving
             && self.commit.last_staged <= self.commit.durable
-            && let Some(port) = self.handover.port.take()
+            && let Some(reply_to) = self.handover.reply_to.take()
         {
             self.phase = Phase::Given;
             // If the requester is gone, the rebalancer takes the partition again.
-            port.send(self.commit.slot.epoch()).unwrap_or_default();
+            reply_to.send(self.commit.slot.epoch()).unwrap_or_default();
             // Messages already in the mailbox are still handled. Later sends fail and return their commands.
             drop(self.myself.drain());
         }

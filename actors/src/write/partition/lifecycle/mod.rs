@@ -11,7 +11,7 @@
 
 pub(super) mod generation;
 mod handover;
-mod head;
+mod initial_load;
 pub(super) mod phase;
 mod recovery;
 mod reload;

@@ -37,7 +37,7 @@ pub(crate) enum Start {
 #[derive(Default)]
 pub(crate) struct Handover {
     /// Receives the epoch.
-    pub port: Option<oneshot::Sender<u64>>,
+    pub reply_to: Option<oneshot::Sender<u64>>,
     /// True once the route is removed.
     pub is_withdrawn: bool,
 }

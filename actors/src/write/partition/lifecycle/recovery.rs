@@ -1,11 +1,11 @@
 //! Loads a partition before it decides commands.
 //!
-//! Recovery takes a new epoch if needed, then reads the partition's [head](super::head). The
+//! Recovery takes a new epoch if needed, then performs the [initial load](super::initial_load). The
 //! same path serves start-up, a restart after a panic, a takeover and a reload after a failed commit.
 //!
 //! A busy store, an unknown outcome or a call that panics causes a retry. Any other error stops the actor.
 
-use super::head::Head;
+use super::initial_load::InitialLoad;
 use super::phase::{Phase, Start, TAKEN_BY_ANOTHER};
 use crate::env::Env;
 use crate::env::store_error::{engine_error, may_pass};
@@ -30,9 +30,14 @@ use tokio_util::sync::CancellationToken;
 /// The maximum time that a partition with a fair lane waits for other partitions to load. They may hold lower rounds.
 const FAIR_ROUNDS_WAIT: Duration = Duration::from_millis(500);
 
-/// Reads a head, retrying transient errors.
-async fn read_head(env: &Env, tasks: &Scope, mut head: Head, hurry: &CancellationToken) -> StoreResult<Recovered> {
-    while let Err(error) = tasks.guard(Role::Recovery, head.read(env, hurry).boxed()).await {
+/// Runs an initial load to its end, retrying transient errors.
+async fn complete_load(
+    env: &Env,
+    tasks: &Scope,
+    mut load: InitialLoad,
+    prioritise: &CancellationToken,
+) -> StoreResult<Recovered> {
+    while let Err(error) = tasks.guard(Role::Recovery, load.read(env, prioritise).boxed()).await {
         if error != StoreError::refused(TAKEN_BY_ANOTHER) {
             env.store_health.note(&error);
         }
@@ -41,7 +46,7 @@ async fn read_head(env: &Env, tasks: &Scope, mut head: Head, hurry: &Cancellatio
         }
         env.clock.sleep(RETRY_PAUSE).await;
     }
-    Ok(head.finish(env))
+    Ok(load.finish(env))
 }
 
 impl State {
@@ -53,20 +58,21 @@ impl State {
         let partition = self.partition;
         let generation = self.generation.number;
         let taker = (start == Start::Retake).then_some((self.node, self.nonce));
-        let head = Head::new(partition, taker, start == Start::Empty, self.generation.timers.first_page());
+        let load = InitialLoad::new(partition, taker, start == Start::Empty, self.generation.timers.first_page());
 
-        self.scanners.hurry = CancellationToken::new();
-        let hurry = self.scanners.hurry.clone();
+        self.scanners.prioritise = CancellationToken::new();
+        let prioritise = self.scanners.prioritise.clone();
         let loading = partition.holds_executions().then(|| env.read_order.loading.begin());
         let tasks = self.generation.tasks.clone();
         let dispatcher = self.dispatcher.clone();
         dispatcher.forget_rounds(partition);
 
         self.generation.tasks.spawn(Role::Recovery, async move {
-            let result = read_head(&env, &tasks, head, &hurry).await;
-            let fair = result.as_ref().ok().filter(|head| head.shares.iter().any(|shares| !shares.fairness.is_off));
-            if let Some(head) = fair {
-                read_current_rounds(&env, &dispatcher, partition, head).await;
+            let result = complete_load(&env, &tasks, load, &prioritise).await;
+            let fair =
+                result.as_ref().ok().filter(|recovered| recovered.shares.iter().any(|shares| !shares.fairness.is_off));
+            if let Some(recovered) = fair {
+                read_current_rounds(&env, &dispatcher, partition, recovered).await;
             }
             drop(loading);
 

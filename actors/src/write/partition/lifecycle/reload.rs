@@ -33,8 +33,8 @@ impl State {
                 request.in_flight = None;
             }
         }
-        for (id, ports) in watchers {
-            self.parked.extend(ports.into_iter().map(|port| Parked::Watch(id, port)));
+        for (id, of_execution) in watchers {
+            self.parked.extend(of_execution.into_iter().map(|reply_to| Parked::Watch(id, reply_to)));
         }
 
         self.start_recovery(if epoch.is_some() { Start::Taken } else { Start::Retake });

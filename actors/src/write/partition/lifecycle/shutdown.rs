@@ -32,15 +32,15 @@ impl State {
                 Parked::Claim(_, sink, _) => {
                     sink(Err(error.clone()));
                 }
-                Parked::Watch(_, port) => drop(port.send(Err(error.clone()))),
+                Parked::Watch(_, reply_to) => drop(reply_to.send(Err(error.clone()))),
                 // Dropping the reply channel fails the caller's request.
                 Parked::Due(_) | Parked::Internal(_) | Parked::ClaimedBefore(..) => {}
             }
         }
 
-        for (_, ports) in std::mem::take(&mut self.generation.watchers) {
-            for port in ports {
-                drop(port.send(Err(error.clone())));
+        for (_, watchers) in std::mem::take(&mut self.generation.watchers) {
+            for reply_to in watchers {
+                drop(reply_to.send(Err(error.clone())));
             }
         }
     }

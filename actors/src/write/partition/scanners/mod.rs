@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 #[derive(Default)]
 pub(super) struct Scanners {
     /// Cancelling this token prioritises the partition's recovery, because a caller is waiting.
-    pub hurry: CancellationToken,
+    pub prioritise: CancellationToken,
     /// The lanes whose first scan a worker waits for. Dropping a ticket reports that this partition has read the lane.
     /// These are unrelated to the tickets of quotas.
     pub tickets: BTreeMap<LaneId, LaneTicket>,

@@ -50,7 +50,7 @@ impl State {
         // Remember the cache miss, so that `read_ahead` acts after this claim.
         self.generation.backlog.is_needed = true;
         if self.generation.backlog.get(id).is_some_and(|item| matches!(item.read, Read::Coming(_))) {
-            self.env.hurry_loads(self.partition);
+            self.env.prioritise_loads(self.partition);
             return true;
         }
 
@@ -129,7 +129,7 @@ impl State {
             self.begin_read(group, &unasked, bytes);
         }
         if is_urgent {
-            self.env.hurry_loads(self.partition);
+            self.env.prioritise_loads(self.partition);
         }
     }
 

@@ -1,13 +1,13 @@
 //! Holds the ready work of a partition by group, and tracks what the dispatcher knows of it.
 //!
-//! A group's *head* is the summary of its ready work that the dispatcher gets. A group is *dirty* when its head may
+//! The dispatcher gets a [`QueueSummary`] for each group. A group is *dirty* when its summary may
 //! have changed since the last offer.
 
 mod offers;
 
 use super::window::Window;
 use crate::env::EngineOptions;
-use crate::write::dispatcher::{Demand, Head};
+use crate::write::dispatcher::{Demand, QueueSummary};
 use crate::write::messages::ClaimRequest;
 use crate::write::partition::commit::record_cache::RecordCache;
 use leasehold_backend::ReadyGroup;
@@ -46,8 +46,8 @@ pub(crate) struct Ready {
     closed_lanes: BTreeSet<LaneId>,
     /// Lanes with fairness settings, and whether fairness is on.
     fair_lanes: BTreeMap<LaneId, bool>,
-    /// The heads last sent to the dispatcher.
-    offered: BTreeMap<ReadyGroup, Head>,
+    /// The summaries last sent to the dispatcher.
+    offered: BTreeMap<ReadyGroup, QueueSummary>,
     dirty: BTreeSet<ReadyGroup>,
 }
 

@@ -1,7 +1,7 @@
-//! Computes what a partition offers to the dispatcher: one *head*, a summary of the ready work, for each group.
+//! Computes what a partition offers to the dispatcher: a summary of the ready work in each group.
 
 use super::{Key, Ready};
-use crate::write::dispatcher::Head;
+use crate::write::dispatcher::QueueSummary;
 use crate::write::messages::ClaimRequest;
 use crate::write::partition::scanners::window::Window;
 use leasehold_backend::ReadyGroup;
@@ -10,21 +10,21 @@ use leasehold_core::record::band;
 use std::collections::BTreeSet;
 
 impl Ready {
-    /// Deducts a claim from the offered head, as the dispatcher has. If the claim succeeds, no new offer is needed.
+    /// Deducts a claim from the offered summary, as the dispatcher has. If the claim succeeds, no new offer is needed.
     pub fn took(&mut self, request: &ClaimRequest) {
         let Some(group) = &request.group else { return };
-        let Some(head) = self.offered.get_mut(&**group) else { return };
-        head.take(request.max as usize);
-        if head.is_empty() {
+        let Some(summary) = self.offered.get_mut(&**group) else { return };
+        summary.take(request.max as usize);
+        if summary.is_empty() {
             self.offered.remove(&**group);
         }
         self.dirty.insert((**group).clone());
     }
 
-    /// Returns the heads that changed since the last offer, and true if there is more work.
-    /// A partition that does not serve has no heads.
-    pub fn changed_heads(&mut self, serves: bool) -> (Vec<(ReadyGroup, Option<Head>)>, bool) {
-        let mut heads = Vec::new();
+    /// Returns the summaries that changed since the last offer, and true if there is more work.
+    /// A partition that does not serve has no summaries.
+    pub fn changed_summaries(&mut self, serves: bool) -> (Vec<(ReadyGroup, Option<QueueSummary>)>, bool) {
+        let mut summaries = Vec::new();
         let mut more = false;
         for group in std::mem::take(&mut self.dirty) {
             let window = self.windows.get(&group);
@@ -36,18 +36,18 @@ impl Ready {
                 }
             }
 
-            let head = serves.then(|| self.head(&group)).flatten();
+            let summary = serves.then(|| self.summary(&group)).flatten();
             if is_empty && !self.reclaimable.contains_key(&group) {
                 self.with_limit.remove(&group);
             }
 
             let offered = self.offered.get(&group);
-            if offered == head.as_ref() {
+            if offered == summary.as_ref() {
                 continue;
             }
-            more |= head.as_ref().map_or(0, Head::count) > offered.map_or(0, Head::count);
+            more |= summary.as_ref().map_or(0, QueueSummary::count) > offered.map_or(0, QueueSummary::count);
 
-            match &head {
+            match &summary {
                 Some(offered) => {
                     self.offered.insert(group.clone(), offered.clone());
                 }
@@ -58,13 +58,13 @@ impl Ready {
                     }
                 }
             }
-            heads.push((group, head));
+            summaries.push((group, summary));
         }
-        (heads, more)
+        (summaries, more)
     }
 
-    /// Returns all heads that the dispatcher should have.
-    pub fn offered_heads(&self) -> Vec<(ReadyGroup, Option<Head>)> {
+    /// Returns all summaries that the dispatcher should have.
+    pub fn offered_summaries(&self) -> Vec<(ReadyGroup, Option<QueueSummary>)> {
         self.offered.iter().map(|(group, offered)| (group.clone(), Some(offered.clone()))).collect()
     }
 
@@ -73,42 +73,42 @@ impl Ready {
         self.offered.keys().chain(&self.unread).map(|group| &group.lane_id)
     }
 
-    /// Notes that the dispatcher has dropped this partition's heads.
+    /// Notes that the dispatcher has dropped this partition's summaries.
     pub fn withdrawn(&mut self) {
         self.offered.clear();
     }
 
     /// Returns the work of a group that is known to be ready. What a claim under way has chosen is not offered again.
-    fn head(&self, group: &ReadyGroup) -> Option<Head> {
+    fn summary(&self, group: &ReadyGroup) -> Option<QueueSummary> {
         if self.closed_lanes.contains(&group.lane_id) {
             return None;
         }
 
         let window = self.windows.get(group);
         let queues = || window.map(Window::keys).into_iter().chain(self.reclaimable.get(group));
-        let mut head = Head {
+        let mut summary = QueueSummary {
             has_limit: self.with_limit.contains(group),
             demand: self.demand(group),
             is_fair: self.is_fair(&group.lane_id) == Some(true),
-            ..Head::default()
+            ..QueueSummary::default()
         };
-        head.name(queues().map(|keys| self.unreserved_ranks(keys)));
+        summary.name(queues().map(|keys| self.unreserved_ranks(keys)));
         for keys in queues() {
             match (keys.first(), keys.last()) {
                 // Avoid iterating: a window may hold thousands of keys, and this runs after every claim.
                 (Some(first), Some(last)) if self.reserved.is_empty() && band(first.0) == band(last.0) => {
-                    head.add(first.0, keys.len());
+                    summary.add(first.0, keys.len());
                 }
-                _ => self.unreserved_ranks(keys).for_each(|rank| head.add(rank, 1)),
+                _ => self.unreserved_ranks(keys).for_each(|rank| summary.add(rank, 1)),
             }
         }
 
         // A window full of work that waits for a limit is not refilled, so its unread part must not block other work.
-        let may_not_refill = head.has_limit && !self.reserved.is_empty();
-        head.unread = window.and_then(Window::unread_from).filter(|_| !may_not_refill).map(|(rank, _)| rank);
+        let may_not_refill = summary.has_limit && !self.reserved.is_empty();
+        summary.unread = window.and_then(Window::unread_from).filter(|_| !may_not_refill).map(|(rank, _)| rank);
         // This is half of what a window still holds when its next scan begins.
-        head.kept_for_slots = head.unread.map_or(0, |_| self.capacity / 8);
-        Some(head).filter(|head| !head.is_empty())
+        summary.kept_for_slots = summary.unread.map_or(0, |_| self.capacity / 8);
+        Some(summary).filter(|summary| !summary.is_empty())
     }
 
     fn unreserved_ranks(&self, keys: &BTreeSet<Key>) -> impl Iterator<Item = i64> {

@@ -7,7 +7,7 @@
 //! A task can also overtake the tasks that workers have prefetched, up to 512 for each worker. If a worker has a free
 //! slot, a task can also overtake those that the node is still loading from the store.
 
-use super::{Heads, NextQueue};
+use super::{NextQueue, Summaries};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::partition::Partition;
 use std::collections::BinaryHeap;
@@ -27,7 +27,7 @@ pub(super) struct Horizon {
     credits_left: u32,
 }
 
-impl Heads {
+impl Summaries {
     /// Returns the last rank that a turn may take, and charges `credits` to the cached horizon.
     pub fn horizon(&self, turn: &NextQueue, offered: &CapabilitySet, credits: u32) -> i64 {
         let Some(group) = self.group(&turn.group) else { return i64::MAX };
@@ -35,7 +35,7 @@ impl Heads {
         // A partition that has more executions than this claim in the same span may have thousands unread behind them.
         let is_denser = |other: &Partition| {
             *other != turn.partition
-                && group.by_partition.get(other).is_some_and(|head| head.count() > credits as usize)
+                && group.by_partition.get(other).is_some_and(|summary| summary.count() > credits as usize)
         };
         let mut unread = group.unread.range((turn.rank, Partition::flow(0))..);
         let read_until = unread.find(|(_, other)| is_denser(other)).map_or(i64::MAX, |(rank, _)| *rank);
@@ -53,11 +53,11 @@ impl Heads {
     fn find_horizon(&self, turn: &NextQueue, offered: &CapabilitySet) -> Option<Horizon> {
         let mut oldest = OldestRuns::default();
         for group in self.fitting(&turn.group.lane_id, offered) {
-            for (best, head) in group.in_order() {
+            for (best, summary) in group.in_order() {
                 if !oldest.accepts(best) {
                     break;
                 }
-                oldest.merge(&head.runs);
+                oldest.merge(&summary.runs);
             }
         }
         Some(Horizon { first: turn.rank, last: oldest.last()?.max(turn.rank), credits_left: REUSED_FOR })

@@ -3,7 +3,7 @@
 use leasehold_contract::CREDITS_MAX;
 use leasehold_core::record::band;
 
-/// The most ranks that a head lists. One poll cannot take more.
+/// The most ranks that a summary lists. One poll cannot take more.
 const RANKS_MAX: usize = CREDITS_MAX as usize;
 
 /// The demands of an execution on the worker that claims it, in ascending order.
@@ -20,7 +20,7 @@ pub(crate) enum Demand {
 
 /// The ready executions of a partition in one group, counted by priority.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Head {
+pub struct QueueSummary {
     /// The best rank and the number of executions of each priority, most urgent first.
     pub(crate) levels: Vec<(i64, usize)>,
     /// The rank after which the partition has not read the store yet. Lower priorities wait for that read.
@@ -38,7 +38,7 @@ pub struct Head {
     pub(crate) runs: Vec<(i64, usize)>,
 }
 
-impl Head {
+impl QueueSummary {
     /// Adds executions of one priority.
     pub(crate) fn add(&mut self, rank: i64, count: usize) {
         match self.levels.binary_search_by_key(&band(rank), |(best, _)| band(*best)) {
@@ -100,7 +100,7 @@ impl Head {
         self.levels.is_empty() && self.unread.is_none()
     }
 
-    /// Returns the head of so many executions of one rank.
+    /// Returns the summary of so many executions of one rank.
     #[cfg(test)]
     pub(super) fn of(rank: i64, count: usize) -> Self {
         Self { levels: vec![(rank, count)], ..Self::default() }
@@ -125,27 +125,27 @@ fn subtract(list: &mut Vec<(i64, usize)>, mut count: usize) -> Option<i64> {
 mod tests {
     use super::*;
 
-    fn rank_after(head: &mut Head, count: usize) -> Option<i64> {
-        head.take(count);
-        head.rank()
+    fn rank_after(summary: &mut QueueSummary, count: usize) -> Option<i64> {
+        summary.take(count);
+        summary.rank()
     }
 
     #[test]
-    fn a_fair_head_rises_with_each_named_rank() {
-        let mut head = Head { is_fair: true, ..Head::of(1, 6) };
-        head.name([vec![1, 4, 9], vec![1, 7]].into_iter().map(Vec::into_iter));
-        assert!(head.interleaves());
-        assert_eq!([1, 1, 3].map(|count| rank_after(&mut head, count)), [1, 4, 9].map(Some));
-        assert!(!head.interleaves());
-        assert_eq!(rank_after(&mut head, 1), None);
+    fn a_fair_summary_rises_with_each_named_rank() {
+        let mut summary = QueueSummary { is_fair: true, ..QueueSummary::of(1, 6) };
+        summary.name([vec![1, 4, 9], vec![1, 7]].into_iter().map(Vec::into_iter));
+        assert!(summary.interleaves());
+        assert_eq!([1, 1, 3].map(|count| rank_after(&mut summary, count)), [1, 4, 9].map(Some));
+        assert!(!summary.interleaves());
+        assert_eq!(rank_after(&mut summary, 1), None);
     }
 
     #[test]
-    fn a_plain_head_counts_its_executions_up_to_a_rank() {
-        let mut head = Head::of(1, 5);
-        head.name([[1, 1, 2, 50, 50].into_iter()].into_iter());
-        assert!(!head.interleaves());
-        assert_eq!([1, 49, 50].map(|horizon| head.count_within(horizon)), [2, 3, 5]);
-        assert_eq!([1, 2, 2].map(|count| rank_after(&mut head, count)), [Some(1), Some(50), None]);
+    fn a_plain_summary_counts_its_executions_up_to_a_rank() {
+        let mut summary = QueueSummary::of(1, 5);
+        summary.name([[1, 1, 2, 50, 50].into_iter()].into_iter());
+        assert!(!summary.interleaves());
+        assert_eq!([1, 49, 50].map(|horizon| summary.count_within(horizon)), [2, 3, 5]);
+        assert_eq!([1, 2, 2].map(|count| rank_after(&mut summary, count)), [Some(1), Some(50), None]);
     }
 }

@@ -2,8 +2,8 @@
 
 mod horizon;
 
-use super::head::{Demand, Head};
 use super::needs::Need;
+use super::summary::{Demand, QueueSummary};
 use crate::shared::workers::URGENT_TURNS;
 use horizon::Horizon;
 use leasehold_backend::ReadyGroup;
@@ -22,7 +22,7 @@ const NEEDS_MAX: usize = 4096;
 /// The most priorities of one group that a node advertises. The response to each claim lists the next ones.
 const LEVELS_MAX: usize = 128;
 
-/// The heads of all partitions for one lane and one set of required capabilities.
+/// The summaries of all partitions for one lane and one set of required capabilities.
 #[derive(Debug)]
 struct Group {
     shared: Arc<ReadyGroup>,
@@ -30,8 +30,8 @@ struct Group {
     ranked: BTreeSet<(i64, Partition)>,
     /// The rank after which each partition has not read the store yet.
     unread: BTreeSet<(i64, Partition)>,
-    by_partition: BTreeMap<Partition, Head>,
-    /// The number of its heads that have several priorities.
+    by_partition: BTreeMap<Partition, QueueSummary>,
+    /// The number of its summaries that have several priorities.
     mixed: usize,
     /// The turns that went to other lanes since its last one. A new group starts with one.
     passed: Cell<u32>,
@@ -50,33 +50,33 @@ impl Group {
         NextQueue { group: self.shared.clone(), partition, rank, most }
     }
 
-    fn put(&mut self, partition: Partition, head: Head) {
-        self.mixed += usize::from(head.levels.len() > 1);
-        self.ranked.extend(head.rank().map(|rank| (rank, partition)));
-        self.unread.extend(head.unread.map(|rank| (rank, partition)));
-        self.by_partition.extend((!head.is_empty()).then_some((partition, head)));
+    fn put(&mut self, partition: Partition, summary: QueueSummary) {
+        self.mixed += usize::from(summary.levels.len() > 1);
+        self.ranked.extend(summary.rank().map(|rank| (rank, partition)));
+        self.unread.extend(summary.unread.map(|rank| (rank, partition)));
+        self.by_partition.extend((!summary.is_empty()).then_some((partition, summary)));
     }
 
-    fn take(&mut self, partition: Partition) -> Option<Head> {
-        let head = self.by_partition.remove(&partition)?;
-        self.mixed -= usize::from(head.levels.len() > 1);
-        for (ranks, rank) in [(&mut self.ranked, head.rank()), (&mut self.unread, head.unread)] {
+    fn take(&mut self, partition: Partition) -> Option<QueueSummary> {
+        let summary = self.by_partition.remove(&partition)?;
+        self.mixed -= usize::from(summary.levels.len() > 1);
+        for (ranks, rank) in [(&mut self.ranked, summary.rank()), (&mut self.unread, summary.unread)] {
             ranks.remove(&(rank.unwrap_or_default(), partition));
         }
-        Some(head)
+        Some(summary)
     }
 
-    /// Returns true if each head has a single priority, and none is less urgent than the band `last`.
+    /// Returns true if each summary has a single priority, and none is less urgent than the band `last`.
     fn ends_with(&self, last: i64) -> bool {
         self.mixed == 0 && self.ranked.last().is_none_or(|(rank, _)| band(*rank) <= last)
     }
 
-    /// Iterates over its heads with their ranks, best first.
-    fn in_order(&self) -> impl Iterator<Item = (i64, &Head)> {
+    /// Iterates over its summaries with their ranks, best first.
+    fn in_order(&self) -> impl Iterator<Item = (i64, &QueueSummary)> {
         self.ranked.iter().filter_map(|(rank, partition)| Some((*rank, self.by_partition.get(partition)?)))
     }
 
-    /// Returns the band of its best head.
+    /// Returns the band of its best summary.
     fn band(&self) -> i64 {
         self.ranked.first().map_or(i64::MAX, |(rank, _)| band(*rank))
     }
@@ -87,10 +87,10 @@ fn read_until<'a>(groups: impl Iterator<Item = &'a Group>) -> i64 {
     groups.filter_map(|state| state.unread.first()).map(|(rank, _)| band(*rank)).min().unwrap_or(i64::MAX)
 }
 
-/// The best head of a lane for one worker: its rank, partition and group.
+/// The best summary of a lane for one worker: its rank, partition and group.
 type Candidate<'a> = (i64, Partition, &'a Group);
 
-/// The head whose turn it is.
+/// The summary whose turn it is.
 #[derive(Debug)]
 pub struct NextQueue {
     pub group: Arc<ReadyGroup>,
@@ -109,18 +109,20 @@ pub struct Portion {
     pub has_limit: bool,
 }
 
-/// Heads of all partitions.
+/// Summaries of all partitions.
 #[derive(Debug, Default)]
-pub struct Heads {
+pub struct Summaries {
     lanes: BTreeMap<LaneId, BTreeMap<CapabilitySet, Group>>,
     /// True if a group may be more urgent than was announced.
     has_news: bool,
 }
 
-impl Heads {
-    /// Replaces a partition's head in a group. `None` or an empty head removes it.
-    pub fn set(&mut self, partition: Partition, group: ReadyGroup, head: Option<Head>) {
-        let Some(head) = head.filter(|head| !head.is_empty()) else { return self.took(partition, &group, None) };
+impl Summaries {
+    /// Replaces a partition's summary in a group. `None` or an empty summary removes it.
+    pub fn set(&mut self, partition: Partition, group: ReadyGroup, summary: Option<QueueSummary>) {
+        let Some(summary) = summary.filter(|summary| !summary.is_empty()) else {
+            return self.took(partition, &group, None);
+        };
         let groups = self.lanes.entry(group.lane_id.clone()).or_default();
         let state = groups.entry(group.requirements.clone()).or_insert_with(|| Group {
             shared: Arc::new(group),
@@ -135,18 +137,18 @@ impl Heads {
         });
 
         state.take(partition);
-        state.put(partition, head);
+        state.put(partition, summary);
         self.has_news |= state.band() < state.announced.get();
     }
 
-    /// Subtracts `taken` executions from a head, or removes the head for `None`. The result is an estimate until the
-    /// partition advertises again.
+    /// Subtracts `taken` executions from a summary, or removes the summary for `None`. The result is an estimate
+    /// until the partition advertises again.
     pub fn took(&mut self, partition: Partition, group: &ReadyGroup, taken: Option<usize>) {
         let Some(groups) = self.lanes.get_mut(&group.lane_id) else { return };
         if let Some(state) = groups.get_mut(&group.requirements) {
-            if let Some((mut head, taken)) = state.take(partition).zip(taken) {
-                head.take(taken);
-                state.put(partition, head);
+            if let Some((mut summary, taken)) = state.take(partition).zip(taken) {
+                summary.take(taken);
+                state.put(partition, summary);
             }
             if state.by_partition.is_empty() {
                 groups.remove(&group.requirements);
@@ -157,7 +159,7 @@ impl Heads {
         }
     }
 
-    /// Removes all heads of a partition.
+    /// Removes all summaries of a partition.
     pub fn forget(&mut self, partition: Partition) {
         for groups in self.lanes.values_mut() {
             groups.retain(|_, state| {
@@ -183,7 +185,7 @@ impl Heads {
         read_until(self.fitting(lane, offered))
     }
 
-    /// Returns the best head of a lane that a worker can do, unless more urgent work may be unread.
+    /// Returns the best summary of a lane that a worker can do, unless more urgent work may be unread.
     fn entrant(&self, lane: &LaneId, offered: &CapabilitySet) -> Option<Candidate<'_>> {
         self.fitting(lane, offered)
             .filter_map(|state| state.ranked.first().map(|(rank, partition)| (*rank, *partition, state)))
@@ -198,11 +200,11 @@ impl Heads {
     pub(crate) fn prefetch_band(&self, lanes: &[LaneId], offered: &CapabilitySet, allows: Demand) -> Option<i64> {
         let best = band(self.best(lanes, offered)?.0);
         let may_prefetch = |(rank, partition, state): Candidate<'_>| {
-            let head = state.by_partition.get(&partition);
+            let summary = state.by_partition.get(&partition);
             let passes_unread = state.unread.first().is_some_and(|(unread, _)| *unread < rank);
             band(rank) == best
                 && !passes_unread
-                && head.is_some_and(|head| head.demand <= allows && head.count_prefetchable() > 0)
+                && summary.is_some_and(|summary| summary.demand <= allows && summary.count_prefetchable() > 0)
         };
         lanes.iter().filter_map(|lane| self.entrant(lane, offered)).all(may_prefetch).then_some(best)
     }
@@ -215,13 +217,13 @@ impl Heads {
     /// Returns true if a worker's backlog has more than `count` executions up to and including a band.
     pub fn has_more_than(&self, count: usize, lanes: &[LaneId], offered: &CapabilitySet, last: i64) -> bool {
         let groups = lanes.iter().flat_map(|lane| self.fitting(lane, offered));
-        let mut heads = groups.flat_map(|state| state.in_order().take_while(|(rank, _)| band(*rank) <= last));
-        heads.try_fold(count, |left, (_, head)| left.checked_sub(head.count_until(last))).is_none()
+        let mut summaries = groups.flat_map(|state| state.in_order().take_while(|(rank, _)| band(*rank) <= last));
+        summaries.try_fold(count, |left, (_, summary)| left.checked_sub(summary.count_until(last))).is_none()
     }
 
     /// Gives one of a worker's lanes its turn.
     ///
-    /// Lanes with the highest priority at their heads alternate. Another joins once it has missed [`URGENT_TURNS`].
+    /// Lanes whose best work has the highest priority alternate. Another joins once it has missed [`URGENT_TURNS`].
     pub fn turn(&self, lanes: &[LaneId], offered: &CapabilitySet) -> Option<NextQueue> {
         if let [lane] = lanes {
             return self
@@ -262,7 +264,7 @@ impl Heads {
         true
     }
 
-    /// Returns the best band that a worker could get from any other head than the turn's, or from unread work.
+    /// Returns the best band that a worker could get from any other summary than the turn's, or from unread work.
     pub fn rival(&self, turn: &NextQueue, lanes: &[LaneId], offered: &CapabilitySet) -> i64 {
         let best = |state: &Group| {
             let is_own = Arc::ptr_eq(&state.shared, &turn.group);
@@ -272,8 +274,8 @@ impl Heads {
         lanes.iter().flat_map(|lane| self.fitting(lane, offered)).filter_map(best).min().unwrap_or(i64::MAX)
     }
 
-    /// Returns the head of a turn.
-    pub fn head(&self, turn: &NextQueue) -> Option<&Head> {
+    /// Returns the summary of a turn.
+    pub fn summary(&self, turn: &NextQueue) -> Option<&QueueSummary> {
         self.group(&turn.group)?.by_partition.get(&turn.partition)
     }
 
@@ -281,8 +283,8 @@ impl Heads {
         self.lanes.get(&group.lane_id)?.get(&group.requirements)
     }
 
-    /// Iterates over the heads of a group.
-    pub fn of_group(&self, group: &ReadyGroup) -> impl Iterator<Item = (&Partition, &Head)> {
+    /// Iterates over the summaries of a group.
+    pub fn of_group(&self, group: &ReadyGroup) -> impl Iterator<Item = (&Partition, &QueueSummary)> {
         self.group(group).into_iter().flat_map(|state| &state.by_partition)
     }
 
@@ -303,7 +305,7 @@ impl Heads {
                 break;
             }
 
-            let has_limit = state.by_partition.get(&partition).is_some_and(|head| head.has_limit);
+            let has_limit = state.by_partition.get(&partition).is_some_and(|summary| summary.has_limit);
             match portions.iter_mut().find(|portion| portion.partition == partition) {
                 Some(portion) => portion.count += 1,
                 None => portions.push(Portion { partition, rank, count: 1, has_limit }),
@@ -313,11 +315,11 @@ impl Heads {
         portions
     }
 
-    /// Lists the queues of a lane whose head ranks after `rank`, in ascending order.
+    /// Lists the queues of a lane whose summary ranks after `rank`, in ascending order.
     pub fn queues(&self, lane: &LaneId, rank: i64) -> Vec<(Arc<ReadyGroup>, Partition)> {
         let mut queues = Vec::new();
         for state in self.lanes.get(lane).into_iter().flat_map(BTreeMap::values) {
-            let later = state.by_partition.iter().filter(|(_, head)| head.rank() > Some(rank));
+            let later = state.by_partition.iter().filter(|(_, summary)| summary.rank() > Some(rank));
             queues.extend(later.map(|(partition, _)| (state.shared.clone(), *partition)));
         }
         queues
@@ -350,10 +352,10 @@ impl Heads {
             for state in groups.values() {
                 state.announced.set(state.announced.get().max(state.band()));
 
-                let mut all = Head::default();
-                for head in state.by_partition.values() {
-                    all.has_limit |= head.has_limit;
-                    head.levels.iter().for_each(|(rank, count)| all.add(*rank, *count));
+                let mut all = QueueSummary::default();
+                for summary in state.by_partition.values() {
+                    all.has_limit |= summary.has_limit;
+                    summary.levels.iter().for_each(|(rank, count)| all.add(*rank, *count));
                     all.levels.truncate(LEVELS_MAX);
                 }
 
@@ -401,59 +403,59 @@ mod tests {
 
     #[test]
     fn the_lowest_rank_is_served_first_whatever_its_partition() {
-        let mut heads = Heads::default();
-        heads.set(Partition::flow(1), group("a", &[]), Some(Head::of(50, 3)));
-        heads.set(Partition::flow(2), group("a", &[]), Some(Head::of(-10, 1)));
-        let best = heads.turn(&[LaneId::new("a")], &offer(&[])).unwrap();
+        let mut summaries = Summaries::default();
+        summaries.set(Partition::flow(1), group("a", &[]), Some(QueueSummary::of(50, 3)));
+        summaries.set(Partition::flow(2), group("a", &[]), Some(QueueSummary::of(-10, 1)));
+        let best = summaries.turn(&[LaneId::new("a")], &offer(&[])).unwrap();
         assert_eq!((best.partition.index, best.rank), (2, -10));
     }
 
     #[test]
     fn news_names_the_4096_groups_with_the_best_ranks() {
-        let mut heads = Heads::default();
+        let mut summaries = Summaries::default();
         for rank in (0..=4096).rev() {
-            heads.set(Partition::flow(0), group("a", &[&format!("c{rank}")]), Some(Head::of(rank, 1)));
+            summaries.set(Partition::flow(0), group("a", &[&format!("c{rank}")]), Some(QueueSummary::of(rank, 1)));
         }
-        assert!(heads.needs().iter().map(|need| need.rank).eq(0..4096));
+        assert!(summaries.needs().iter().map(|need| need.rank).eq(0..4096));
     }
 
     #[test]
     fn work_a_worker_cannot_do_hides_nothing() {
-        let mut heads = Heads::default();
-        heads.set(Partition::flow(1), group("a", &["gpu"]), Some(Head::of(-100, 5)));
-        heads.set(Partition::flow(2), group("a", &[]), Some(Head::of(0, 1)));
+        let mut summaries = Summaries::default();
+        summaries.set(Partition::flow(1), group("a", &["gpu"]), Some(QueueSummary::of(-100, 5)));
+        summaries.set(Partition::flow(2), group("a", &[]), Some(QueueSummary::of(0, 1)));
         let lanes = [LaneId::new("a")];
-        assert_eq!(heads.turn(&lanes, &offer(&[])).unwrap().partition, Partition::flow(2));
-        assert_eq!(heads.turn(&lanes, &offer(&["gpu"])).unwrap().partition, Partition::flow(1));
-        assert!(heads.turn(&[LaneId::new("b")], &offer(&["gpu"])).is_none());
+        assert_eq!(summaries.turn(&lanes, &offer(&[])).unwrap().partition, Partition::flow(2));
+        assert_eq!(summaries.turn(&lanes, &offer(&["gpu"])).unwrap().partition, Partition::flow(1));
+        assert!(summaries.turn(&[LaneId::new("b")], &offer(&["gpu"])).is_none());
     }
 
     #[test]
     fn lanes_alternate_at_equal_priority_and_a_lower_one_gets_every_ninth_turn() {
         for (rank, expected) in [(86_400_000, "ababababababababab"), (RANK_PER_PRIORITY, "aaaaaaabaaaaaaaaba")] {
-            let mut heads = Heads::default();
-            heads.set(Partition::flow(1), group("a", &[]), Some(Head::of(0, 99)));
-            heads.set(Partition::flow(2), group("b", &[]), Some(Head::of(rank, 99)));
+            let mut summaries = Summaries::default();
+            summaries.set(Partition::flow(1), group("a", &[]), Some(QueueSummary::of(0, 99)));
+            summaries.set(Partition::flow(2), group("b", &[]), Some(QueueSummary::of(rank, 99)));
             let lanes = ["b", "a"].map(LaneId::new);
-            let turns = (0..18).map(|_| heads.turn(&lanes, &offer(&[])).unwrap().group.lane_id.to_string());
+            let turns = (0..18).map(|_| summaries.turn(&lanes, &offer(&[])).unwrap().group.lane_id.to_string());
             assert_eq!(turns.collect::<String>(), expected);
         }
     }
 
     #[test]
     fn what_was_taken_is_not_offered_again() {
-        let mut heads = Heads::default();
-        heads.set(Partition::flow(1), group("a", &[]), Some(Head::of(0, 2)));
-        heads.took(Partition::flow(1), &group("a", &[]), Some(2));
-        assert!(heads.is_empty());
+        let mut summaries = Summaries::default();
+        summaries.set(Partition::flow(1), group("a", &[]), Some(QueueSummary::of(0, 2)));
+        summaries.took(Partition::flow(1), &group("a", &[]), Some(2));
+        assert!(summaries.is_empty());
     }
 
     #[test]
     fn a_partition_that_is_gone_leaves_nothing_behind() {
-        let mut heads = Heads::default();
-        heads.set(Partition::flow(1), group("a", &[]), Some(Head::of(0, 2)));
-        heads.set(Partition::flow(1), group("b", &["x"]), Some(Head::of(0, 2)));
-        heads.forget(Partition::flow(1));
-        assert!(heads.is_empty());
+        let mut summaries = Summaries::default();
+        summaries.set(Partition::flow(1), group("a", &[]), Some(QueueSummary::of(0, 2)));
+        summaries.set(Partition::flow(1), group("b", &["x"]), Some(QueueSummary::of(0, 2)));
+        summaries.forget(Partition::flow(1));
+        assert!(summaries.is_empty());
     }
 }

@@ -1,8 +1,8 @@
-//! Reads a partition's *head*, the state that it needs before it can serve: leases, ready groups, first timers, intents
-//! and unfinished flows.
+//! Performs a partition's *initial load*, which reads the state that it needs before it can serve: leases, ready
+//! groups, first timers, intents and unfinished flows.
 //!
 //! If the store supports joint reads, many partitions share one call for their epochs and one for their first pages.
-//! The remaining pages of all lists are read concurrently, under the node's limit on head reads. Pages are kept when
+//! The remaining pages of all lists are read concurrently, under the node's limit on scans. Pages are kept when
 //! another read fails. That is safe, because nothing writes to a partition between its new epoch and the end of its
 //! load.
 
@@ -39,7 +39,7 @@ enum Purpose {
     History,
 }
 
-/// The kinds of records in a head, with the number of each to read.
+/// The kinds of records in an initial load, with the number of each to read.
 const KEPT: [(RecordKind, usize, Purpose); 9] = [
     (RecordKind::Intent, ALL, Purpose::Outbound),
     (RecordKind::Timer, 1, Purpose::Outbound),
@@ -66,7 +66,7 @@ impl Purpose {
 /// The part of an index that has been read.
 struct List<T> {
     entries: Vec<T>,
-    /// The number of further entries that the head needs, if they exist.
+    /// The number of further entries that the load needs, if they exist.
     wanted: usize,
 }
 
@@ -98,7 +98,7 @@ impl<T: Send> List<T> {
 }
 
 /// The progress of one load.
-pub(crate) struct Head {
+pub(crate) struct InitialLoad {
     partition: Partition,
     /// The node and nonce under which to take a new epoch. `None` if no new epoch is needed any more.
     taker: Option<(NodeId, u64)>,
@@ -113,7 +113,7 @@ pub(crate) struct Head {
     kept: [List<Record>; KEPT.len()],
 }
 
-impl Head {
+impl InitialLoad {
     /// Plans a load that reads up to `due` timers.
     pub(crate) fn new(partition: Partition, taker: Option<(NodeId, u64)>, empty: bool, due: usize) -> Self {
         let has_executions = !empty && partition.holds_executions();
@@ -131,9 +131,9 @@ impl Head {
     }
 
     /// Reads the missing parts. After a failure, the next call resumes where this one stopped.
-    pub(crate) async fn read(&mut self, env: &Env, hurry: &CancellationToken) -> StoreResult<()> {
+    pub(crate) async fn read(&mut self, env: &Env, prioritise: &CancellationToken) -> StoreResult<()> {
         if env.backend.joint_reads().is_some() {
-            self.read_jointly(env, hurry).await?;
+            self.read_jointly(env, prioritise).await?;
         }
 
         let wanted = [self.active.wanted, self.groups.wanted, self.due.wanted];
@@ -146,11 +146,11 @@ impl Head {
                 // A joint call runs in the node's tasks, so this write is not cancelled if the actor stops.
                 let own = joint::Joint::default();
                 let call = |partitions| take(env, taker, partitions);
-                self.record_epoch(own.ask(&env.tasks, &(), self.partition, hurry, call).await?)?;
+                self.record_epoch(own.ask(&env.tasks, &(), self.partition, prioritise, call).await?)?;
             }
             self.complete(env).await
         };
-        env.read_order.partition_scans.run_with_priority(hurry.cancelled(), alone).await
+        env.read_order.partition_scans.run_with_priority(prioritise.cancelled(), alone).await
     }
 
     fn record_epoch(&mut self, taken: Option<Taken>) -> StoreResult<()> {
@@ -159,11 +159,13 @@ impl Head {
         Ok(())
     }
 
-    async fn read_jointly(&mut self, env: &Env, hurry: &CancellationToken) -> StoreResult<()> {
+    async fn read_jointly(&mut self, env: &Env, prioritise: &CancellationToken) -> StoreResult<()> {
         let order = &env.read_order;
         if let Some(taker) = self.taker {
-            let taken =
-                order.joint_takes.ask(&env.tasks, &taker, self.partition, hurry, |all| take(env, taker, all)).await?;
+            let taken = order
+                .joint_takes
+                .ask(&env.tasks, &taker, self.partition, prioritise, |all| take(env, taker, all))
+                .await?;
             self.record_epoch(taken)?;
         }
         if !self.try_joint_read {
@@ -181,7 +183,7 @@ impl Head {
             async move { joint::reads_of(&*store).read_heads(&all, &limits).await }.boxed()
         };
 
-        match order.joint_initial_loads.ask(&env.tasks, &(), self.partition, hurry, read).await {
+        match order.joint_initial_loads.ask(&env.tasks, &(), self.partition, prioritise, read).await {
             Ok(pages) => {
                 self.active.add(pages.active, limits.active);
                 self.groups.add(pages.groups, limits.groups);
@@ -229,7 +231,7 @@ impl Head {
         join_all(lists).await.into_iter().collect()
     }
 
-    /// Converts a completely read head into the result of recovery.
+    /// Converts a completed load into the result of recovery.
     pub(crate) fn finish(self, env: &Env) -> Recovered {
         let mut outbound = Vec::new();
         let mut flows_left = Vec::new();
