@@ -4,7 +4,7 @@
 //! them together for people. It only reads, and calls no function, so that
 //! none is loaded either.
 
-use crate::connection::{Call, Channel, How, Primary, Role, error_of};
+use crate::connection::{Call, Channel, Primary, Role, SendOptions, error_of};
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::keyspace::{self, Keyspace};
 use crate::options::Durability;
@@ -179,7 +179,7 @@ pub async fn inspect(options: RedisOptions, config: &PartitionConfig, keys: bool
 async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> StoreResult<Report> {
     let mut servers = Vec::new();
     let mut libraries = Vec::new();
-    for primary in &store.wire.topology().primaries {
+    for primary in &store.connections.topology().primaries {
         let server = server::ask(primary).await?;
         // A server that is too old has no functions to list.
         if !server.is_too_old() {
@@ -219,7 +219,7 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
     let mark = if matches!(contents, Contents::Store { .. }) { store.mark().await? } else { None };
     let keys = if keys { Some(keyspace::count(store, &mut servers).await?) } else { None };
     Ok(Report {
-        addresses: store.wire.addresses(),
+        addresses: store.connections.addresses(),
         prefix: store.options.prefix.clone(),
         clustered: store.is_cluster(),
         durability: store.options.durability,
@@ -238,7 +238,7 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
 pub(crate) async fn functions(primary: &Primary) -> StoreResult<Functions> {
     let pattern = format!("{}*", library::STEM);
     let list = redis::cmd("FUNCTION").arg("LIST").arg("LIBRARYNAME").arg(pattern).arg("WITHCODE").clone();
-    let answers = primary.send(Channel::Ownership, [&list]).await.map_err(|cut| server::of_cut(&cut))?;
+    let answers = primary.send(Channel::Ownership, [&list]).await.map_err(|error| server::of_pipeline_error(&error))?;
     if let Some(error) = answers.iter().find_map(error_of) {
         return Err(server::refusal(&primary.address, error));
     }
@@ -291,7 +291,8 @@ async fn description(store: &RedisBackend) -> StoreResult<Contents> {
     let key = store.keys.meta();
     let get = redis::cmd("HMGET").arg(&key).arg(&FIELDS).arg(OLDEST_PROGRAM).clone();
     let exists = redis::cmd("EXISTS").arg(&key).clone();
-    let values = match store.wire.call(&How::READ, Call::new(SYSTEM_TAG, vec![get, exists])).await.read() {
+    let values = match store.connections.call(&SendOptions::READ, Call::new(SYSTEM_TAG, vec![get, exists])).await.read()
+    {
         Ok(values) => values,
         Err(StoreError::Corrupt(error)) => return Ok(Contents::Foreign(error.to_string())),
         Err(other) => return Err(other),
@@ -343,7 +344,7 @@ async fn stray(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Op
         let commands = names.iter().map(|name| redis::cmd("EXISTS").arg(name).clone()).collect();
         Call::new(tag, commands)
     });
-    let answers = store.wire.calls(&How::READ, calls.collect()).await;
+    let answers = store.connections.calls(&SendOptions::READ, calls.collect()).await;
     for ((_, names), answer) in places.iter().zip(answers) {
         for (name, found) in names.iter().zip(answer.read()?) {
             if Origin::new("key", &store.options.prefix).int(&found)? != 0 {

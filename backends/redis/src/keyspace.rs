@@ -162,7 +162,7 @@ pub(crate) async fn count(store: &RedisBackend, servers: &mut [Server]) -> Store
         stray_names: Vec::new(),
         complete: true,
     };
-    for primary in &store.wire.topology().primaries {
+    for primary in &store.connections.topology().primaries {
         walk.over(primary, prefix).await?;
         let largest = walk.largest.take();
         if let Some(server) = servers.iter_mut().find(|server| server.address == primary.address) {
@@ -232,7 +232,7 @@ impl Walk {
         let usage =
             |(_, key): &(Name, Vec<u8>)| redis::cmd("MEMORY").arg("USAGE").arg(key).arg("SAMPLES").arg(SAMPLES).clone();
         let commands: Vec<Cmd> = keys.iter().map(usage).collect();
-        let sizes = primary.send(Channel::Reads, &commands).await.map_err(|cut| server::of_cut(&cut))?;
+        let sizes = primary.send(Channel::Reads, &commands).await.map_err(|error| server::of_pipeline_error(&error))?;
         for ((_, key), size) in keys.iter().zip(sizes) {
             if let Value::Int(bytes) = size
                 && self.largest.as_ref().is_none_or(|(_, most)| bytes.unsigned_abs() > *most)
@@ -254,7 +254,7 @@ impl Walk {
 /// Sends commands that only read; an answer that is an error is left to the
 /// caller only where it tells the type of a key.
 async fn sent(primary: &Primary, commands: &[Cmd]) -> StoreResult<Vec<Value>> {
-    let answers = primary.send(Channel::Reads, commands).await.map_err(|cut| server::of_cut(&cut))?;
+    let answers = primary.send(Channel::Reads, commands).await.map_err(|error| server::of_pipeline_error(&error))?;
     let refused = answers.iter().filter_map(error_of).find(|error| error.code() != "WRONGTYPE");
     match refused {
         Some(error) => Err(server::refusal(&primary.address, error)),

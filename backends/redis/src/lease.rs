@@ -10,7 +10,7 @@
 //! PostgreSQL. While it cannot connect, it borrows the connection for registering nodes. If the checks find that a
 //! primary has been restarted or replaced, the node rejoins with a new id and reloads its partitions.
 
-use crate::connection::{Call, Channel, How, Wait};
+use crate::connection::{Call, Channel, SendOptions, Wait};
 use crate::keys::SYSTEM_TAG;
 use crate::library::Function;
 use crate::{RedisBackend, memory};
@@ -46,7 +46,7 @@ pub(crate) async fn send(store: &RedisBackend, mut call: Cmd, node: NodeId, ttl_
         // Silent Sentinels must not cost the lease.
         _ = timeout(lease / 6, checks).await;
     }
-    if store.wire.runs().have_changed() {
+    if store.connections.runs().have_changed() {
         tracing::warn!(%node, "the store may have lost commits in a restart or failover; restarting the node's engine");
         within(store, lease, burial(store, node, true), store.wait()).await?;
         return Ok(None);
@@ -62,19 +62,19 @@ async fn within(store: &RedisBackend, lease: Duration, command: Cmd, wait: Optio
     let slot = call.slot;
     let must_be_durable = wait.is_some();
     let first = async {
-        let wire = Arc::clone(&store.wire);
-        let how = How { channel: Channel::Heartbeats, repeatable: true, wait };
-        let answer = tokio::spawn(async move { wire.call(&how, call).await }).await;
+        let connections = Arc::clone(&store.connections);
+        let how = SendOptions { channel: Channel::Heartbeats, repeatable: true, wait };
+        let answer = tokio::spawn(async move { connections.call(&how, call).await }).await;
         answer.map_err(|error| StoreError::unknown(error.to_string()))?.write()
     };
-    let abandon = || store.wire.topology().of(slot).into_iter().for_each(|primary| primary.abandon_heartbeats());
+    let abandon = || store.connections.topology().of(slot).into_iter().for_each(|primary| primary.abandon_heartbeats());
     let further = || async {
         if must_be_durable {
             return Err(StoreError::busy("a heartbeat that waits for the disk or for replicas cannot be sent twice"));
         }
-        Box::pin(store.wire.call_apart(slot, &command)).await.inspect(|_| abandon())
+        Box::pin(store.connections.call_on_new_connection(slot, &command)).await.inspect(|_| abandon())
     };
-    let Some(answer) = store.wire.heartbeats().send(lease, Box::pin(first), further).await else {
+    let Some(answer) = store.connections.heartbeats().send(lease, Box::pin(first), further).await else {
         abandon();
         return Err(StoreError::unknown(format!("no response to a heartbeat within {} ms", lease.as_millis())));
     };
@@ -83,14 +83,14 @@ async fn within(store: &RedisBackend, lease: Duration, command: Cmd, wait: Optio
 
 /// Starts the checks, unless none is needed or the last ones still run.
 fn start_checks(store: &RedisBackend) -> Option<JoinHandle<()>> {
-    if !store.wire.changes_silently() && !store.memory.is_full() {
+    if !store.connections.changes_silently() && !store.memory.is_full() {
         return None;
     }
     let running = Arc::clone(&store.checks).try_lock_owned().ok()?;
-    let (wire, memory) = (Arc::clone(&store.wire), Arc::clone(&store.memory));
-    Some(store.wire.home().spawn(async move {
-        wire.meet_all().await;
-        memory::look_again(&wire, &memory).await;
+    let (connections, memory) = (Arc::clone(&store.connections), Arc::clone(&store.memory));
+    Some(store.connections.home().spawn(async move {
+        connections.check_primaries().await;
+        memory::recheck(&connections, &memory).await;
         drop(running);
     }))
 }

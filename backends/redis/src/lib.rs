@@ -77,7 +77,7 @@ pub use server::Server;
 pub use stats::Stats;
 
 use address::Address;
-use connection::{Call, How, Role, Runs, Timeouts, TopologyBuilder, Wait, Wire, WireTimeouts};
+use connection::{Call, ChannelTimeouts, Connections, Role, Runs, SendOptions, Timeouts, TopologyBuilder, Wait};
 use keys::{Keys, SYSTEM_TAG};
 use leasehold_backend::transfer::require_unmarked;
 use leasehold_backend::{Hints, Inbox, InboxEntry, Lifecycle, NodeRow, StoreError, StoreIdentity, StoreResult};
@@ -94,7 +94,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 pub struct RedisBackend {
     options: RedisOptions,
     keys: Keys,
-    wire: Arc<Wire>,
+    connections: Arc<Connections>,
     memory: Arc<Memory>,
     /// Held while the checks of a heartbeat run.
     checks: Arc<tokio::sync::Mutex<()>>,
@@ -140,17 +140,17 @@ impl RedisBackend {
             address: Address::parse(&options.urls)?,
             role,
             readers: options.readers,
-            timeouts: WireTimeouts { reads, writes },
+            timeouts: ChannelTimeouts { reads, writes },
             counters: Arc::<Counters>::default(),
             runs: Arc::<Runs>::default(),
             heartbeats: Arc::default(),
         };
-        let wire = Arc::new(Wire::new(topology_builder));
-        wire.discover().await.map_err(|cut| server::of_cut(&cut))?;
+        let connections = Arc::new(Connections::new(topology_builder));
+        connections.discover().await.map_err(|error| server::of_pipeline_error(&error))?;
         Ok(Self {
             keys: Keys::new(&options.prefix),
             options,
-            wire,
+            connections,
             memory: Arc::default(),
             checks: Arc::default(),
             prepared: RwLock::default(),
@@ -159,18 +159,18 @@ impl RedisBackend {
 
     /// Returns the store's counters.
     pub fn stats(&self) -> Stats {
-        self.wire.counters.read()
+        self.connections.counters.read()
     }
 
     /// Counts the writes to sorted sets that only change their encoding. [`Stats`] leaves them out.
     #[doc(hidden)]
     pub fn encoding_writes(&self) -> u64 {
-        self.wire.counters.long_members.load(std::sync::atomic::Ordering::Relaxed)
+        self.connections.counters.long_members.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     /// Returns true if the store is on a Cluster.
     pub fn is_cluster(&self) -> bool {
-        self.wire.topology().clustered
+        self.connections.topology().clustered
     }
 
     fn prepared(&self) -> Option<Prepared> {
@@ -221,8 +221,8 @@ impl Lifecycle for RedisBackend {
 
     async fn ping(&self) -> StoreResult<()> {
         let call = Call::new(SYSTEM_TAG, vec![redis::cmd("PING")]);
-        self.wire.call(&How::READ, call).await.read()?;
-        self.wire.check_login().await.map_err(|cut| StoreError::busy(cut.text()))
+        self.connections.call(&SendOptions::READ, call).await.read()?;
+        self.connections.check_login().await.map_err(|error| StoreError::busy(error.text()))
     }
 
     async fn now(&self) -> StoreResult<TimestampMs> {
@@ -230,7 +230,7 @@ impl Lifecycle for RedisBackend {
     }
 
     async fn close(&self) {
-        self.wire.close().await;
+        self.connections.close().await;
     }
 }
 

@@ -1,6 +1,6 @@
 //! Implements the calls of a cluster.
 
-use crate::connection::How;
+use crate::connection::SendOptions;
 use crate::library::Function;
 use crate::nodes::{self, Seen, read};
 use crate::values::Origin;
@@ -32,7 +32,7 @@ impl Membership for RedisBackend {
     }
 
     async fn owners(&self) -> StoreResult<Vec<Owner>> {
-        let heads = nodes::owners(self, &How::READ, &self.config()?.all().collect()).await?;
+        let heads = nodes::owners(self, &SendOptions::READ, &self.config()?.all().collect()).await?;
         let owner = |seen: Seen| Some(Owner { partition: seen.partition, node: seen.owner?, epoch: seen.epoch? });
         Ok(heads.into_iter().filter_map(owner).collect())
     }

@@ -1,6 +1,6 @@
 //! Tracks whether the servers have enough memory for creates.
 
-use crate::connection::{Channel, Wire};
+use crate::connection::{Channel, Connections};
 use crate::values::field;
 use leasehold_backend::{Capacity, StoreError, StoreResult};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -35,11 +35,11 @@ impl Memory {
 /// Looks whether there is room again, where there was none. A server that
 /// does not answer is asked again with the next heartbeat, which must not fail
 /// for it.
-pub(crate) async fn look_again(wire: &Wire, memory: &Memory) {
+pub(crate) async fn recheck(connections: &Connections, memory: &Memory) {
     if !memory.is_full() {
         return;
     }
-    match capacities(wire).await {
+    match capacities(connections).await {
         Ok(servers) if servers.iter().all(|one| has_room(one.used_bytes, one.max_bytes)) => memory.set_room(),
         Ok(_) => {}
         Err(error) => tracing::warn!(
@@ -51,11 +51,11 @@ pub(crate) async fn look_again(wire: &Wire, memory: &Memory) {
 }
 
 /// Reads the memory of each primary that has a limit.
-pub(crate) async fn capacities(wire: &Wire) -> StoreResult<Vec<Capacity>> {
+pub(crate) async fn capacities(connections: &Connections) -> StoreResult<Vec<Capacity>> {
     let (info, mut found) = (redis::cmd("INFO").arg("memory").clone(), Vec::new());
-    for primary in &wire.topology().primaries {
+    for primary in &connections.topology().primaries {
         let failed = |cause: &str| StoreError::busy(format!("{}: {cause}", primary.address));
-        let values = primary.send(Channel::Ownership, [&info]).await.map_err(|cut| failed(cut.text()))?;
+        let values = primary.send(Channel::Ownership, [&info]).await.map_err(|error| failed(error.text()))?;
         let text = values.first().and_then(crate::values::text).ok_or_else(|| failed("the server rejected INFO"))?;
         let number = |name| field(&text, name).and_then(|value| value.parse::<u64>().ok());
         if let (Some(used), Some(most @ 1..)) = (number("used_memory"), number("maxmemory")) {

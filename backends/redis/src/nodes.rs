@@ -15,7 +15,7 @@
 //! `{s}:leases7`, and replaces the older hashes with sorted sets, so that an older server's commands fail. The `format`
 //! field in each partition's head stays at 3.
 
-use crate::connection::{Call, Channel, How};
+use crate::connection::{Call, Channel, SendOptions};
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::library::Function;
 use crate::values::{self, Origin};
@@ -38,17 +38,23 @@ const FORGET_AFTER_MS: u64 = 7 * 86_400_000;
 const TRIES: usize = 3;
 
 /// Reads on the connection that takes, so the answer is not older than its earlier writes.
-const AFTER_WRITES: How = How { channel: Channel::Writes, repeatable: true, wait: None };
+const AFTER_WRITES: SendOptions = SendOptions { channel: Channel::Writes, repeatable: true, wait: None };
 
 /// Sends one read to the server that keeps the nodes.
 pub(crate) async fn read(store: &RedisBackend, command: Cmd) -> StoreResult<Value> {
-    Ok(store.wire.call(&How::READ, Call::new(SYSTEM_TAG, vec![command])).await.read()?.pop().unwrap_or(Value::Nil))
+    Ok(store
+        .connections
+        .call(&SendOptions::READ, Call::new(SYSTEM_TAG, vec![command]))
+        .await
+        .read()?
+        .pop()
+        .unwrap_or(Value::Nil))
 }
 
 pub(crate) async fn system(store: &RedisBackend, durable: bool, command: Cmd) -> StoreResult<Value> {
     let wait = if durable { store.wait() } else { None };
-    let how = How { channel: Channel::Ownership, repeatable: true, wait };
-    let mut values = store.wire.call(&how, Call::new(SYSTEM_TAG, vec![command])).await.write()?;
+    let how = SendOptions { channel: Channel::Ownership, repeatable: true, wait };
+    let mut values = store.connections.call(&how, Call::new(SYSTEM_TAG, vec![command])).await.write()?;
     Ok(values.pop().unwrap_or(Value::Nil))
 }
 
@@ -56,7 +62,7 @@ pub(crate) async fn system(store: &RedisBackend, durable: bool, command: Cmd) ->
 ///
 /// It precedes each write that needs no existing key. Without the store's metadata, no node could open such keys again.
 pub(crate) async fn require_same_store(store: &RedisBackend) -> StoreResult<()> {
-    let Some((key, store_id)) = store.wire.identity() else { return Ok(()) };
+    let Some((key, store_id)) = store.connections.identity() else { return Ok(()) };
     let stored = system(store, false, redis::cmd("HGET").arg(key).arg("store_id").clone()).await?;
     if values::text(&stored).as_ref() == Some(store_id) {
         return Ok(());
@@ -73,7 +79,7 @@ pub(crate) async fn now(store: &RedisBackend) -> StoreResult<TimestampMs> {
     if let Some(clock) = &store.options.clock {
         return Ok(clock.now());
     }
-    let answer = store.wire.call(&How::READ, Call::new(SYSTEM_TAG, vec![redis::cmd("TIME")])).await;
+    let answer = store.connections.call(&SendOptions::READ, Call::new(SYSTEM_TAG, vec![redis::cmd("TIME")])).await;
     let origin = Origin::new("server", &"TIME");
     let values = origin.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
     let part = |at: usize, field| {
@@ -88,8 +94,8 @@ impl Ownership for RedisBackend {
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
         // What is read from here on is of the servers that run now, or of later
         // ones, which will show.
-        self.wire.runs().begin();
-        self.wire.set_home();
+        self.connections.runs().begin();
+        self.connections.set_home();
         require_same_store(self).await?;
         let mut call = Function::Register.about_nodes(&self.keys);
         call.arg(node.to_string()).arg(self.given_time()).arg(ttl_ms.min(lease::TTL_MS_MAX)).arg(FORGET_AFTER_MS);
@@ -217,7 +223,7 @@ pub(crate) struct Seen {
 /// Reads the heads of partitions.
 pub(crate) async fn owners(
     store: &RedisBackend,
-    how: &How,
+    how: &SendOptions,
     partitions: &BTreeSet<Partition>,
 ) -> StoreResult<Vec<Seen>> {
     let calls = partitions
@@ -227,7 +233,7 @@ pub(crate) async fn owners(
             Call::new(&tag_of(*partition), vec![get])
         })
         .collect();
-    let answers = store.wire.calls(how, calls).await;
+    let answers = store.connections.calls(how, calls).await;
     partitions
         .iter()
         .zip(answers)
@@ -266,8 +272,8 @@ pub(crate) async fn take_free(
         calls.push(Call::new(&tag_of(seen.partition), vec![call]));
         epochs.push(epoch);
     }
-    let how = How { channel: Channel::Writes, repeatable: false, wait: store.wait() };
-    let answers = store.wire.calls(&how, calls).await;
+    let how = SendOptions { channel: Channel::Writes, repeatable: false, wait: store.wait() };
+    let answers = store.connections.calls(&how, calls).await;
     let mut taken = Vec::with_capacity(free.len());
     for ((seen, epoch), answer) in free.iter().zip(epochs).zip(answers) {
         let value = answer.write()?.pop().unwrap_or(Value::Nil);

@@ -4,7 +4,7 @@
 //! All checks come before the first write, so an unsuitable server or a store with other settings is left untouched.
 
 use crate::RedisBackend;
-use crate::connection::{Call, Channel, How};
+use crate::connection::{Call, Channel, SendOptions};
 use crate::inspect::{self, Contents, FIELDS, Own, SCHEMA_VERSION};
 use crate::keys::SYSTEM_TAG;
 use crate::library::Function;
@@ -35,7 +35,7 @@ pub(crate) async fn prepare(
     config.validate().map_err(|error| StoreError::refused(format!("The partition counts are invalid: {error}.")))?;
 
     // Check every primary and the stored metadata, without writing anything.
-    let primaries = store.wire.topology().primaries.clone();
+    let primaries = store.connections.topology().primaries.clone();
     let mut durability_wait = None;
     let mut without_library = Vec::new();
     for primary in &primaries {
@@ -56,8 +56,8 @@ pub(crate) async fn prepare(
 
     // Load the library first, because `set_up` calls one of its functions.
     for primary in without_library {
-        let response = store.wire.load_library(primary, Channel::Ownership).await;
-        if let Some(error) = response.map_err(|cut| server::of_cut(&cut))? {
+        let response = store.connections.load_library(primary, Channel::Ownership).await;
+        if let Some(error) = response.map_err(|error| server::of_pipeline_error(&error))? {
             return Err(server::refusal(&primary.address, &error));
         }
     }
@@ -65,7 +65,7 @@ pub(crate) async fn prepare(
         Some(existing) => existing,
         None => set_up(store, config, new).await?,
     };
-    store.wire.set_identity(store.keys.meta(), store_id);
+    store.connections.set_identity(store.keys.meta(), store_id);
     store.set_prepared(*config, durability_wait);
 
     // Convert an old format, or continue a conversion that was interrupted.
@@ -75,7 +75,7 @@ pub(crate) async fn prepare(
     }
 
     let get = redis::cmd("HGET").arg(store.keys.meta()).arg(BORN).clone();
-    let mut replies = store.wire.call(&How::READ, Call::new(SYSTEM_TAG, vec![get])).await.read()?;
+    let mut replies = store.connections.call(&SendOptions::READ, Call::new(SYSTEM_TAG, vec![get])).await.read()?;
     let born = replies.pop().unwrap_or(redis::Value::Nil);
     let born_format = Origin::new("meta", &store.options.prefix).maybe_number(BORN, &born)?.unwrap_or(2);
     Ok(StoreIdentity { store_id, schema_version: version.max(upgrade::FORMAT_BEFORE_SWITCH), born_format })
@@ -114,8 +114,8 @@ async fn set_up(store: &RedisBackend, config: &PartitionConfig, new: Option<NewS
     if let Some(new) = new {
         call.arg(MARK).arg(new.mark.to_string());
     }
-    let how = How { channel: Channel::Ownership, repeatable: true, wait: None };
-    store.wire.call(&how, Call::new(SYSTEM_TAG, vec![call])).await.read()?;
+    let how = SendOptions { channel: Channel::Ownership, repeatable: true, wait: None };
+    store.connections.call(&how, Call::new(SYSTEM_TAG, vec![call])).await.read()?;
 
     // Read the metadata back, because another node may have initialized the store first.
     read_metadata(store, config).await?.ok_or_else(|| StoreError::busy("the store's metadata has not been written yet"))

@@ -184,7 +184,7 @@ pub(crate) async fn ask(primary: &Primary) -> StoreResult<Server> {
     let sections = ["server", "memory", "persistence", "replication"];
     let mut commands = sections.map(|section| redis::cmd("INFO").arg(section).clone()).to_vec();
     commands.push(redis::cmd("CONFIG").arg("GET").arg("appendfsync").clone());
-    let mut answers = primary.send(Channel::Ownership, &commands).await.map_err(|cut| of_cut(&cut))?;
+    let mut answers = primary.send(Channel::Ownership, &commands).await.map_err(|error| of_pipeline_error(&error))?;
     // Some servers tell nobody how they are configured, and that is no reason
     // to refuse them.
     let appendfsync = match answers.pop() {
@@ -211,8 +211,8 @@ pub(crate) async fn ask(primary: &Primary) -> StoreResult<Server> {
 }
 
 /// Returns the error for a server that is unreachable at start-up.
-pub(crate) fn of_cut(cut: &PipelineError) -> StoreError {
-    match cut {
+pub(crate) fn of_pipeline_error(error: &PipelineError) -> StoreError {
+    match error {
         PipelineError::Denied(text) => StoreError::refused(text),
         PipelineError::Crowded(text) => StoreError::busy(text),
         PipelineError::Replica(text) => {
@@ -251,7 +251,7 @@ pub(crate) async fn try_wait(primary: &Primary, server: &Server, durability: Dur
         Durability::Acknowledged | Durability::Fsynced => return Ok(()),
     };
     let wait = redis::cmd(name).arg(arguments).clone();
-    let answers = primary.send(Channel::Ownership, [&wait]).await.map_err(|cut| of_cut(&cut))?;
+    let answers = primary.send(Channel::Ownership, [&wait]).await.map_err(|error| of_pipeline_error(&error))?;
     let Some(error) = answers.iter().find_map(error_of) else { return Ok(()) };
     Err(match refusal(&primary.address, error) {
         StoreError::Refused { .. } => StoreError::refused(format!(

@@ -2,7 +2,7 @@
 //!
 //! The mark is a field of the store's description, where `register.lua` checks it.
 
-use crate::connection::{Call, Channel, How, slot_of};
+use crate::connection::{Call, Channel, SendOptions, slot_of};
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::library::Function;
 use crate::prepare::MARK;
@@ -40,7 +40,7 @@ impl Transfer for RedisBackend {
         // Nodes may change the other shards once the mark is gone, so a failover must not bring it back.
         if new.is_none()
             && self.is_cluster()
-            && let Replication::Unconfirmed(reason) = self.wire.wait_for_replicas(slot_of(SYSTEM_TAG)).await?
+            && let Replication::Unconfirmed(reason) = self.connections.wait_for_replicas(slot_of(SYSTEM_TAG)).await?
         {
             tracing::warn!("{reason}, so a failover could undo this step of the move");
         }
@@ -66,8 +66,8 @@ impl Transfer for RedisBackend {
         let calls = calls.collect();
 
         // The commit that follows waits until this is durable.
-        let how = How { channel: Channel::Writes, repeatable: false, wait: None };
-        self.wire.calls(&how, calls).await.into_iter().try_for_each(|answer| answer.write().map(drop))
+        let how = SendOptions { channel: Channel::Writes, repeatable: false, wait: None };
+        self.connections.calls(&how, calls).await.into_iter().try_for_each(|answer| answer.write().map(drop))
     }
 
     async fn replicas(&self) -> StoreResult<Vec<Replica>> {

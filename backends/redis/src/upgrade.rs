@@ -4,7 +4,7 @@
 //! as the records. A failover that loses a turn therefore loses the mark too, and the partition is converted again.
 
 use crate::commit::groups::{Groups, Verb};
-use crate::connection::{Call, Channel, How};
+use crate::connection::{Call, Channel, SendOptions};
 use crate::keys::{self, Kind, tag_of};
 use crate::library::Function;
 use crate::values::Origin;
@@ -29,7 +29,7 @@ pub(crate) async fn unconverted(store: &RedisBackend, config: &PartitionConfig) 
         get.arg(store.keys.of(partition, Kind::Head)).arg(&["epoch", "format", "broken"]);
         Call::new(&tag_of(partition), vec![get])
     });
-    let answers = store.wire.calls(&How::READ, calls.collect()).await;
+    let answers = store.connections.calls(&SendOptions::READ, calls.collect()).await;
     let mut found = Vec::new();
     for (partition, answer) in config.flows().zip(answers) {
         let head = Origin::new("head", &partition).list(answer.read()?.pop().unwrap_or(Value::Nil))?;
@@ -157,7 +157,7 @@ impl RedisBackend {
             return Ok(());
         }
         // Another run of a server has other cursors, and may lack earlier turns.
-        if self.wire.runs().have_changed() {
+        if self.connections.runs().have_changed() {
             return Err(StoreError::busy(
                 "a server was restarted or replaced during the upgrade; run the upgrade again",
             ));
@@ -169,8 +169,8 @@ impl RedisBackend {
             Call::new(&tag_of(partition), vec![call])
         });
         // The takeover that follows waits until all of this is durable.
-        let how = How { channel: Channel::Writes, repeatable: false, wait: None };
-        self.wire.calls(&how, calls.collect()).await.into_iter().try_for_each(|answer| answer.write().map(drop))
+        let how = SendOptions { channel: Channel::Writes, repeatable: false, wait: None };
+        self.connections.calls(&how, calls.collect()).await.into_iter().try_for_each(|answer| answer.write().map(drop))
     }
 }
 

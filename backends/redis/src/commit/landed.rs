@@ -1,7 +1,7 @@
 //! Determines from each partition's head which parts the store has, after an unknown outcome or a failover.
 
 use crate::RedisBackend;
-use crate::connection::{Call, How};
+use crate::connection::{Call, SendOptions};
 use crate::keys::{Kind, tag_of};
 use crate::values::Origin;
 use leasehold_backend::{Acknowledged, Batch, Expected, StoreResult};
@@ -42,7 +42,7 @@ async fn read_heads(
         let marks = redis::cmd("HMGET").arg(store.keys.of(*partition, Kind::Head)).arg(&MARKS).clone();
         Call::new(&tag_of(*partition), vec![marks])
     };
-    let answers = store.wire.calls(&How::READ, partitions.iter().map(call).collect()).await;
+    let answers = store.connections.calls(&SendOptions::READ, partitions.iter().map(call).collect()).await;
 
     let mut heads = BTreeMap::new();
     for (partition, answer) in partitions.into_iter().zip(answers) {

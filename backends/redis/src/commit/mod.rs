@@ -31,7 +31,7 @@ mod landed;
 mod ops;
 
 use crate::RedisBackend;
-use crate::connection::{Answer, Call, Channel, How, slot_of};
+use crate::connection::{Answer, Call, Channel, SendOptions, slot_of};
 use crate::errors;
 use crate::keys::tag_of;
 use crate::options::Durability;
@@ -58,12 +58,12 @@ impl Commits for RedisBackend {
     }
 
     fn committers_max(&self) -> usize {
-        self.committers() * self.wire.topology().primaries.len().max(1)
+        self.committers() * self.connections.topology().primaries.len().max(1)
     }
 
     fn committers_of(&self, partition: Partition) -> Range<usize> {
         // Any committer can report that nobody serves a slot.
-        let primary = self.wire.topology().place_of(slot_of(&tag_of(partition))).unwrap_or(0);
+        let primary = self.connections.topology().place_of(slot_of(&tag_of(partition))).unwrap_or(0);
         primary * self.committers()..(primary + 1) * self.committers()
     }
 
@@ -72,7 +72,7 @@ impl Commits for RedisBackend {
     }
 
     async fn capacities(&self) -> StoreResult<Vec<Capacity>> {
-        crate::memory::capacities(&self.wire).await
+        crate::memory::capacities(&self.connections).await
     }
 
     fn is_full(&self) -> bool {
@@ -106,8 +106,8 @@ impl Commits for RedisBackend {
             calls.push(Call::new(&tag_of(part.expected.partition), vec![call]));
             operations.push(one);
         }
-        let how = How { channel: Channel::Writes, repeatable: false, wait: self.wait() };
-        let answers = self.wire.calls(&how, calls).await;
+        let how = SendOptions { channel: Channel::Writes, repeatable: false, wait: self.wait() };
+        let answers = self.connections.calls(&how, calls).await;
         let outcomes: Vec<StoreResult<PartOutcome>> = answers
             .into_iter()
             .zip(batch.parts.iter().zip(&operations))
@@ -136,7 +136,7 @@ impl Commits for RedisBackend {
         if !self.is_cluster() {
             return Ok(Replication::Confirmed);
         }
-        self.wire.wait_for_replicas(slot_of(&tag_of(partition))).await
+        self.connections.wait_for_replicas(slot_of(&tag_of(partition))).await
     }
 }
 
@@ -183,7 +183,7 @@ fn of_part(error: &ServerError, part: &Part, operations: &Operations) -> StoreEr
 }
 
 fn count(store: &RedisBackend, outcomes: &[StoreResult<PartOutcome>], operations: &[Operations]) {
-    let counters = &store.wire.counters;
+    let counters = &store.connections.counters;
     Counters::add(&counters.commits, 1);
     for (outcome, operations) in outcomes.iter().zip(operations) {
         if matches!(outcome, Ok(PartOutcome::Applied)) {

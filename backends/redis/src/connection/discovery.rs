@@ -7,14 +7,14 @@
 //! | a list | the first primary that holds this store |
 //! | one address | a new connection to it |
 
-use super::{Channel, PipelineError, Primary, Topology, Wire};
+use super::{Channel, Connections, PipelineError, Primary, Topology};
 use crate::values;
 use futures::future::join_all;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, PoisonError};
 use uuid::Uuid;
 
-impl Wire {
+impl Connections {
     /// Finds the primaries for the first time.
     pub(crate) async fn discover(&self) -> Result<(), PipelineError> {
         if self.sentinels.is_some() {
@@ -31,7 +31,7 @@ impl Wire {
                     self.put(if clustered { self.slots(&alone).await? } else { alone });
                     return Ok(());
                 }
-                Err(cut) => failure = failure.or(cut),
+                Err(error) => failure = failure.or(error),
             }
         }
         Err(failure)
@@ -48,15 +48,15 @@ impl Wire {
     }
 
     /// Looks for the primaries again. Keeps the known ones if it finds none.
-    pub(super) async fn follow(&self) {
+    pub(super) async fn rediscover(&self) {
         let is_one_address = self.topology_builder.address.seeds.len() == 1 && self.sentinels.is_none();
         if is_one_address && !self.topology().clustered {
             return;
         }
         let found = self.refresh().await;
-        if let (false, Err(cut)) = (self.survey_fails.swap(found.is_err(), Relaxed), found) {
+        if let (false, Err(error)) = (self.survey_fails.swap(found.is_err(), Relaxed), found) {
             tracing::warn!(
-                error = cut.text(),
+                error = error.text(),
                 "could not discover the store's current primary; the node will use the last known primary and keep \
                  trying"
             );
@@ -69,18 +69,18 @@ impl Wire {
     }
 
     /// Detects a primary that was restarted or replaced although no call has failed.
-    pub(crate) async fn meet_all(&self) {
+    pub(crate) async fn check_primaries(&self) {
         let topology = self.topology();
         if topology.clustered {
             let ping = redis::cmd("PING");
             let met =
                 join_all(topology.primaries.iter().map(|primary| primary.send(Channel::Ownership, [&ping]))).await;
             if met.iter().any(Result::is_err) {
-                self.follow().await;
+                self.rediscover().await;
             }
         } else if self.sentinels.is_some() {
             // A replaced primary takes writes until a Sentinel demotes it.
-            let followed = tokio::time::timeout(self.topology_builder.timeouts.reads.connect, self.follow()).await;
+            let followed = tokio::time::timeout(self.topology_builder.timeouts.reads.connect, self.rediscover()).await;
             if followed.is_err() && !self.survey_fails.swap(true, Relaxed) {
                 tracing::warn!("no Sentinel responded in time; the node uses the last known primary and keeps trying");
             }
@@ -141,7 +141,7 @@ impl Wire {
                         return Ok(topology);
                     }
                 }
-                Err(cut) => failure = failure.or(cut),
+                Err(error) => failure = failure.or(error),
             }
         }
         Err(failure)
@@ -159,7 +159,7 @@ impl Wire {
                     return Ok(Arc::clone(server));
                 }
                 Ok(_) => {}
-                Err(cut) => failure = failure.or(cut),
+                Err(error) => failure = failure.or(error),
             }
         }
         Err(failure)

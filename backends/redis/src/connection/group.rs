@@ -2,7 +2,7 @@
 
 use super::pipeline_error::PipelineError;
 use super::topology::{Channel, Primary, Topology};
-use super::{Answer, COMMANDS_MAX, Call, How, error_of};
+use super::{Answer, COMMANDS_MAX, Call, SendOptions, error_of};
 use crate::errors::{self, Remedy};
 use leasehold_backend::{StoreError, StoreResult};
 use redis::{Pipeline, Value};
@@ -38,7 +38,7 @@ pub(super) struct Again {
 /// commands move into it.
 pub(super) fn group(
     topology: &Topology,
-    how: &How,
+    how: &SendOptions,
     calls: &mut [Call],
     open: &[usize],
     answers: &mut [Option<Answer>],
@@ -80,7 +80,7 @@ pub(super) fn group(
 
 impl Group {
     /// Sends the pipeline. The outer error is the refusal of the gate for reads.
-    pub(super) async fn send(&self, how: &How) -> StoreResult<Result<Sent, PipelineError>> {
+    pub(super) async fn send(&self, how: &SendOptions) -> StoreResult<Result<Sent, PipelineError>> {
         let primary = Arc::clone(&self.primary);
         let pipeline = Arc::clone(&self.pipeline);
         let channel = how.channel;
@@ -89,7 +89,7 @@ impl Group {
         Ok(answers.map(|answers| self.split(answers, how)))
     }
 
-    fn split(&self, answers: Vec<Value>, how: &How) -> Sent {
+    fn split(&self, answers: Vec<Value>, how: &SendOptions) -> Sent {
         let mut answers = answers.into_iter();
         let values = self.members.iter().map(|(_, commands)| answers.by_ref().take(*commands).collect()).collect();
         let shortfall = how.wait.as_ref().zip(answers.next()).and_then(|(wait, answer)| wait.shortfall(&answer));
@@ -113,11 +113,11 @@ impl Group {
                     }));
                 }
             }
-            Ok(Err(cut)) => {
+            Ok(Err(error)) => {
                 again.refresh = true;
-                let lost = matches!(cut, PipelineError::Lost(_));
+                let lost = matches!(error, PipelineError::Lost(_));
                 for &(at, _) in &self.members {
-                    let text = cut.text().to_owned();
+                    let text = error.text().to_owned();
                     answers[at] = Some(if lost { Answer::Unknown(text) } else { Answer::Unreached(text) });
                 }
                 // Once: the answer may have been lost with an old connection. A

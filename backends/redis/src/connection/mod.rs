@@ -22,7 +22,7 @@ mod topology;
 pub(crate) use link::{Role, Timeouts};
 pub(crate) use pipeline_error::PipelineError;
 pub(crate) use runs::Runs;
-pub(crate) use topology::{Channel, Primary, Topology, TopologyBuilder, WireTimeouts, slot_of};
+pub(crate) use topology::{Channel, ChannelTimeouts, Primary, Topology, TopologyBuilder, slot_of};
 
 use crate::address::Endpoint;
 use crate::errors;
@@ -60,7 +60,7 @@ impl Call {
 
 /// Options for sending calls.
 #[derive(Clone, Debug)]
-pub(crate) struct How {
+pub(crate) struct SendOptions {
     pub(crate) channel: Channel,
     /// True if an unanswered pipeline may be sent again.
     pub(crate) repeatable: bool,
@@ -69,7 +69,7 @@ pub(crate) struct How {
     pub(crate) wait: Option<Wait>,
 }
 
-impl How {
+impl SendOptions {
     /// A read: may be sent again.
     pub(crate) const READ: Self = Self { channel: Channel::Reads, repeatable: true, wait: None };
 }
@@ -143,7 +143,7 @@ pub(crate) const fn error_of(value: &Value) -> Option<&redis::ServerError> {
 }
 
 /// The way to the servers.
-pub(crate) struct Wire {
+pub(crate) struct Connections {
     topology_builder: TopologyBuilder,
     topology: RwLock<Arc<Topology>>,
     sentinels: Option<Sentinels>,
@@ -161,7 +161,7 @@ pub(crate) struct Wire {
     pub(crate) counters: Arc<Counters>,
 }
 
-impl Wire {
+impl Connections {
     pub(crate) fn new(topology_builder: TopologyBuilder) -> Self {
         let counters = Arc::clone(&topology_builder.counters);
         Self {
@@ -227,23 +227,23 @@ impl Wire {
     }
 
     /// Sends a command once, over a connection that is made for it.
-    pub(crate) async fn call_apart(&self, slot: u16, command: &Cmd) -> StoreResult<Vec<Value>> {
+    pub(crate) async fn call_on_new_connection(&self, slot: u16, command: &Cmd) -> StoreResult<Vec<Value>> {
         let TopologyBuilder { role, timeouts, .. } = self.topology_builder;
         let endpoint = self.topology().of(slot).map(|primary| primary.endpoint.clone());
         let endpoint = endpoint.ok_or_else(|| StoreError::busy("no server has the slot"))?;
         let link = self.topology_builder.link(endpoint, role, timeouts.writes);
         let values = link.send(redis::pipe().add_command(command.clone())).await;
-        Answer::Values(values.map_err(|cut| StoreError::unknown(cut.text()))?).write()
+        Answer::Values(values.map_err(|error| StoreError::unknown(error.text()))?).write()
     }
 
     /// Sends one call.
-    pub(crate) async fn call(self: &Arc<Self>, how: &How, call: Call) -> Answer {
+    pub(crate) async fn call(self: &Arc<Self>, how: &SendOptions, call: Call) -> Answer {
         let mut answers = self.calls(how, vec![call]).await;
         answers.pop().unwrap_or_else(|| Answer::Unreached("no call".to_owned()))
     }
 
     /// Sends calls and returns what became of each, in their order.
-    pub(crate) async fn calls(self: &Arc<Self>, how: &How, mut calls: Vec<Call>) -> Vec<Answer> {
+    pub(crate) async fn calls(self: &Arc<Self>, how: &SendOptions, mut calls: Vec<Call>) -> Vec<Answer> {
         let mut answers: Vec<Option<Answer>> = calls.iter().map(|_| None).collect();
         let mut open: Vec<usize> = (0..calls.len()).collect();
         for left in (0..TRIES).rev() {
@@ -259,7 +259,7 @@ impl Wire {
                     self.runs().retire_connections();
                 }
                 if again.load
-                    && let Err(text) = Box::pin(self.mend_library(&group.primary, how.channel)).await
+                    && let Err(text) = Box::pin(self.reload_library(&group.primary, how.channel)).await
                 {
                     tracing::warn!(
                         text,
@@ -275,11 +275,11 @@ impl Wire {
                 open.extend(again.calls);
             }
             if refresh && how.channel == Channel::Heartbeats {
-                let wire = Arc::clone(self);
+                let connections = Arc::clone(self);
                 // A heartbeat waits neither for other servers nor for a busy runtime. A later one finds the result.
-                self.home().spawn(async move { wire.follow().await });
+                self.home().spawn(async move { connections.rediscover().await });
             } else if refresh {
-                Box::pin(self.follow()).await;
+                Box::pin(self.rediscover()).await;
             }
             if open.is_empty() || left == 0 {
                 break;
@@ -288,12 +288,12 @@ impl Wire {
         answers.into_iter().map(|answer| answer.unwrap_or_else(|| Answer::Unreached("not sent".to_owned()))).collect()
     }
 
-    async fn mend_library(&self, primary: &Primary, channel: Channel) -> Result<(), String> {
+    async fn reload_library(&self, primary: &Primary, channel: Channel) -> Result<(), String> {
         let channel = if channel == Channel::Heartbeats { channel } else { Channel::Ownership };
         match self.load_library(primary, channel).await {
             Ok(None) => Ok(()),
             Ok(Some(error)) => Err(errors::text(&error)),
-            Err(cut) => Err(cut.text().to_owned()),
+            Err(error) => Err(error.text().to_owned()),
         }
     }
 

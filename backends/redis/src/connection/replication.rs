@@ -13,7 +13,7 @@ use super::link::{Link, Role};
 use super::replicas::{LAG_MAX, Position, Progress, Replica, Replicas, Round};
 use super::runs::Run;
 use super::shard::Shard;
-use super::{Answer, Primary, Wire, error_of};
+use super::{Answer, Connections, Primary, error_of};
 use crate::errors;
 use crate::values::text;
 use leasehold_backend::{Clock, Replication, StoreError, StoreResult};
@@ -25,7 +25,7 @@ use std::time::Duration;
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
-impl Wire {
+impl Connections {
     /// Waits for the replicas of the primary that serves a slot.
     pub(crate) async fn wait_for_replicas(&self, slot: u16) -> StoreResult<Replication> {
         let primary = self.topology().of(slot).cloned().ok_or_else(|| StoreError::busy("no server has the slot"))?;
@@ -34,7 +34,7 @@ impl Wire {
             has_slot.then_some(replication).ok_or_else(|| StoreError::busy("the slot has moved to another server"))
         });
         if result.is_err() {
-            Box::pin(self.follow()).await;
+            Box::pin(self.rediscover()).await;
         }
 
         // A promoted server's replicas say nothing about the commits of its predecessor.
@@ -104,7 +104,7 @@ impl Wire {
         let address = &primary.address;
         let mut commands = redis::pipe();
         commands.cmd("INFO").arg("server").cmd("INFO").arg("replication").cmd("CLUSTER").arg("NODES");
-        let values = primary.replicas.link.send(&commands).await.map_err(|cut| StoreError::busy(cut.text()))?;
+        let values = primary.replicas.link.send(&commands).await.map_err(|error| StoreError::busy(error.text()))?;
         if let Some(error) = values.iter().filter_map(error_of).find(|error| matches!(error.code(), "NOPERM" | "ERR")) {
             return Ok(Err(format!("The server {address} does not list its replicas: {}", errors::text(error))));
         }

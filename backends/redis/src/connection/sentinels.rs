@@ -51,7 +51,7 @@ impl Sentinels {
                     self.next.store(at, Relaxed);
                     return Ok(primary);
                 }
-                Err(cut) => failure = failure.or(cut),
+                Err(error) => failure = failure.or(error),
             }
         }
         Err(failure)

@@ -136,7 +136,7 @@ impl Primary {
 
 /// Timeouts by kind of connection.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct WireTimeouts {
+pub(crate) struct ChannelTimeouts {
     pub(crate) reads: Timeouts,
     pub(crate) writes: Timeouts,
 }
@@ -185,7 +185,7 @@ pub(crate) struct TopologyBuilder {
     pub(crate) address: Address,
     pub(crate) role: Role,
     pub(crate) readers: usize,
-    pub(crate) timeouts: WireTimeouts,
+    pub(crate) timeouts: ChannelTimeouts,
     pub(crate) counters: Arc<Counters>,
     pub(crate) runs: Arc<Runs>,
     pub(crate) heartbeats: Arc<Heartbeats>,

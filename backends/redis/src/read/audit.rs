@@ -6,7 +6,7 @@
 use super::scans::ID_BYTES;
 use super::{guarded, of_partition, scan_call};
 use crate::RedisBackend;
-use crate::connection::{Call, Channel, How};
+use crate::connection::{Call, Channel, SendOptions};
 use crate::keys::{self, Kind, Window, tag_of};
 use crate::library::Function;
 use crate::values::{self, Origin};
@@ -83,8 +83,8 @@ impl Audits for RedisBackend {
 
     async fn mend(&self, flaw: &Flaw) -> StoreResult<bool> {
         let command = self.repairs(flaw.partition, true, std::slice::from_ref(flaw));
-        let how = How { channel: Channel::Writes, repeatable: true, wait: self.wait() };
-        let answer = self.wire.call(&how, Call::new(&tag_of(flaw.partition), vec![command])).await;
+        let how = SendOptions { channel: Channel::Writes, repeatable: true, wait: self.wait() };
+        let answer = self.connections.call(&how, Call::new(&tag_of(flaw.partition), vec![command])).await;
         Ok(!Origin::new("audit", &flaw.partition).list(answer.write()?.pop().unwrap_or(Value::Nil))?.is_empty())
     }
 }
@@ -130,7 +130,7 @@ impl RedisBackend {
     ) -> StoreResult<Suspects> {
         let tail = if hash == Kind::Execution { ID_BYTES } else { 0 };
         let call = scan_call(self, partition, (set, hash), &Window::all_after(after), AUDIT_PAGE, tail);
-        let answer = of_partition(partition, self.wire.call(&How::READ, call).await)?.pop();
+        let answer = of_partition(partition, self.connections.call(&SendOptions::READ, call).await)?.pop();
         let origin = Origin::new(set.as_str(), &partition);
         let mut values = origin.list(answer.unwrap_or(Value::Nil))?.into_iter();
         let (mut suspects, count, mut last) = (Vec::new(), values.len() / 2, None);

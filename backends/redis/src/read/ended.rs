@@ -4,7 +4,7 @@
 
 use super::{guarded_answer, guarded_call};
 use crate::RedisBackend;
-use crate::connection::How;
+use crate::connection::SendOptions;
 use crate::keys::{self, Kind};
 use crate::values::Origin;
 use leasehold_backend::{Ended, StoreResult};
@@ -25,7 +25,7 @@ pub(super) async fn list(store: &RedisBackend, after: Option<Ended>, limit: usiz
             command.arg("LIMIT").arg(0).arg(share);
             guarded_call(store, partition, command)
         });
-        let answers = store.wire.calls(&How::READ, calls.collect()).await;
+        let answers = store.connections.calls(&SendOptions::READ, calls.collect()).await;
         for ((partition, _), answer) in std::mem::take(&mut open).into_iter().zip(answers) {
             let origin = Origin::new("ended", &partition);
             let members = origin.bytes_list(guarded_answer(partition, answer)?)?;

@@ -3,7 +3,7 @@
 use super::scans::{ID_BYTES, executions, id_of};
 use super::{guarded, guarded_answer, guarded_call, log, page, scan_call, scanned};
 use crate::RedisBackend;
-use crate::connection::How;
+use crate::connection::SendOptions;
 use crate::keys::{self, Entry, Kind, Window};
 use crate::library::Function;
 use crate::values::{self, Origin};
@@ -68,7 +68,7 @@ impl Lists for RedisBackend {
                     scan_call(self, *partition, sets, &Window::active(*after), PAGE_MAX, ID_BYTES)
                 })
                 .collect();
-            let answers = self.wire.calls(&How::READ, calls).await;
+            let answers = self.connections.calls(&SendOptions::READ, calls).await;
             let mut next = Vec::new();
             for ((partition, _), answer) in open.into_iter().zip(answers) {
                 let origin = Origin::new("index", &partition);
@@ -108,7 +108,7 @@ impl Lists for RedisBackend {
         let sets = (Kind::Attempts, Kind::Attempt);
         let call = scan_call(self, partition, sets, &Window { from, to }, page(limit), ATTEMPT_BYTES);
         let origin = Origin::new("attempt", &execution);
-        scanned(partition, Kind::Attempts, self.wire.call(&How::READ, call).await)?
+        scanned(partition, Kind::Attempts, self.connections.call(&SendOptions::READ, call).await)?
             .iter()
             .map(|(_, record)| origin.decode(record).map(Arc::new))
             .collect()
@@ -128,7 +128,7 @@ impl Lists for RedisBackend {
             })
             .collect();
         let mut lanes = BTreeSet::new();
-        for (partition, answer) in partitions.zip(self.wire.calls(&How::READ, calls).await) {
+        for (partition, answer) in partitions.zip(self.connections.calls(&SendOptions::READ, calls).await) {
             let origin = Origin::new("lanes", &partition);
             for name in origin.bytes_list(guarded_answer(partition, answer)?)? {
                 let name = String::from_utf8(name).map_err(|error| origin.corrupt("lane", error))?;

@@ -1,7 +1,7 @@
 //! Loading records and blobs by key.
 
 use crate::RedisBackend;
-use crate::connection::{Call, How};
+use crate::connection::{Call, SendOptions};
 use crate::keys::{self, Kind, tag_of};
 use crate::library::Function;
 use crate::values::{self, Origin};
@@ -42,7 +42,7 @@ impl Loads for RedisBackend {
         for hash in &wanted {
             command.arg(hash.fields.len()).arg(&hash.fields);
         }
-        let answer = self.wire.call(&How::READ, Call::new(&tag_of(partition), vec![command])).await;
+        let answer = self.connections.call(&SendOptions::READ, Call::new(&tag_of(partition), vec![command])).await;
         let origin = Origin::new("load", &partition);
         let results = origin.list(super::of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?;
         for (hash, values) in wanted.into_iter().zip(results) {

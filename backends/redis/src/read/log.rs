@@ -5,7 +5,7 @@
 
 use super::{guarded, of_partition};
 use crate::RedisBackend;
-use crate::connection::{Call, Channel, How};
+use crate::connection::{Call, Channel, SendOptions};
 use crate::keys::{self, Kind, tag_of};
 use crate::library::Function;
 use crate::values::Origin;
@@ -42,7 +42,7 @@ pub(super) async fn entries(
         }
         None => command.arg("-").arg(limit).arg("-"),
     };
-    let answer = store.wire.call(&How::READ, Call::new(&tag_of(partition), vec![command])).await;
+    let answer = store.connections.call(&SendOptions::READ, Call::new(&tag_of(partition), vec![command])).await;
     let origin = Origin::new("event", &partition);
     let mut lists = origin.list(of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?;
     let mut found = Vec::new();
@@ -85,8 +85,8 @@ pub(super) async fn blank_event(store: &RedisBackend, partition: Partition, id: 
         let mut command = Function::Blank.call(&[&names[0], &names[1]]);
         command.arg(format!("{}-{}", entry.last.epoch, entry.last.number)).arg(entry.member);
         command.arg([keys::blanked_name(entry.last).as_bytes(), b":", &bytes].concat());
-        let how = How { channel: Channel::Writes, repeatable: true, wait: store.wait() };
-        let answer = store.wire.call(&how, Call::new(&tag_of(partition), vec![command])).await;
+        let how = SendOptions { channel: Channel::Writes, repeatable: true, wait: store.wait() };
+        let answer = store.connections.call(&how, Call::new(&tag_of(partition), vec![command])).await;
         if answer.write()?.pop() == Some(Value::Int(1)) {
             return Ok(());
         }

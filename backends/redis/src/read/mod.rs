@@ -14,7 +14,7 @@ mod newest;
 mod scans;
 
 use crate::RedisBackend;
-use crate::connection::{Answer, Call, How};
+use crate::connection::{Answer, Call, SendOptions};
 use crate::errors;
 use crate::keys::{Kind, Window, tag_of};
 use crate::library::Function;
@@ -63,7 +63,7 @@ fn scanned(partition: Partition, set: Kind, answer: Answer) -> StoreResult<Vec<(
 
 /// A plain command behind the look whether the partition is whole.
 async fn guarded(store: &RedisBackend, partition: Partition, command: Cmd) -> StoreResult<Value> {
-    let answer = store.wire.call(&How::READ, guarded_call(store, partition, command)).await;
+    let answer = store.connections.call(&SendOptions::READ, guarded_call(store, partition, command)).await;
     guarded_answer(partition, answer)
 }
 
@@ -111,7 +111,7 @@ impl RedisBackend {
         let mut scan = redis::cmd("HSCAN");
         scan.arg(self.keys.of(partition, hash)).arg(cursor.unwrap_or(b"0"));
         scan.arg("MATCH").arg(pattern).arg("COUNT").arg(count);
-        let answer = self.wire.call(&How::READ, Call::new(&tag_of(partition), vec![scan])).await;
+        let answer = self.connections.call(&SendOptions::READ, Call::new(&tag_of(partition), vec![scan])).await;
         let origin = Origin::new(hash.as_str(), &partition);
         let mut page = origin.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
         let mut fields = origin.bytes_list(page.pop().unwrap_or(Value::Nil))?.into_iter();

@@ -5,7 +5,7 @@
 use super::ended::entry;
 use super::{guarded_answer, guarded_call};
 use crate::RedisBackend;
-use crate::connection::{Call, How};
+use crate::connection::{Call, SendOptions};
 use crate::keys::{self, Kind};
 use crate::library::Function;
 use crate::values::{self, Origin};
@@ -43,7 +43,7 @@ pub(super) async fn list(
             get.arg(store.keys.of(id.home(), Kind::Execution)).arg(id.uuid().as_bytes());
             Call::new(&keys::tag_of(id.home()), vec![get])
         });
-        let answers = store.wire.calls(&How::READ, calls.collect()).await;
+        let answers = store.connections.calls(&SendOptions::READ, calls.collect()).await;
         for (&(time, id), answer) in places.iter().zip(answers) {
             before = (time, id);
             // It may have ended, been replayed or been removed since its place was read.
@@ -68,7 +68,7 @@ async fn merge(store: &RedisBackend, ended: bool, before: At, limit: usize) -> S
     while !open.is_empty() {
         let share = (2 * limit).div_ceil(open.len()).min(limit);
         let calls = open.iter().map(|&(partition, before)| call(store, ended, partition, before, share)).collect();
-        let answers = store.wire.calls(&How::READ, calls).await;
+        let answers = store.connections.calls(&SendOptions::READ, calls).await;
         for ((partition, before), answer) in std::mem::take(&mut open).into_iter().zip(answers) {
             let own = places(ended, partition, guarded_answer(partition, answer)?)?;
             open.extend(own.range(..before).nth_back(share - 1).map(|reached| (partition, *reached)));

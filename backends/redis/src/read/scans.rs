@@ -2,7 +2,7 @@
 
 use super::{guarded, page, scan_call, scanned};
 use crate::RedisBackend;
-use crate::connection::How;
+use crate::connection::SendOptions;
 use crate::keys::{self, Entry, Kind, Window};
 use crate::library::Function;
 use crate::values::{self, Origin};
@@ -37,7 +37,7 @@ pub(super) async fn executions(
 ) -> StoreResult<Vec<Arc<Execution>>> {
     let call = scan_call(store, partition, (set, Kind::Execution), window, page(limit), ID_BYTES);
     let origin = Origin::new(set.as_str(), &partition);
-    scanned(partition, set, store.wire.call(&How::READ, call).await)?
+    scanned(partition, set, store.connections.call(&SendOptions::READ, call).await)?
         .iter()
         .map(|(member, record)| values::execution(partition, id_of(&origin, member)?, record))
         .collect()
@@ -98,7 +98,7 @@ impl Scans for RedisBackend {
         let names = kept_bounds(range, after)?;
         let window = Window::between(&names.start, &names.end);
         let call = |partition| scan_call(self, partition, (Kind::Listed, Kind::Kept), &window, page(limit), 0);
-        let answers = self.wire.calls(&How::READ, partitions.iter().copied().map(call).collect()).await;
+        let answers = self.connections.calls(&SendOptions::READ, partitions.iter().copied().map(call).collect()).await;
 
         let mut records = Vec::new();
         for (&partition, answer) in partitions.iter().zip(answers) {
@@ -121,7 +121,7 @@ impl Scans for RedisBackend {
         let name_bytes = 0;
         let window = Window::between(&names.start, &names.end);
         let call = scan_call(self, partition, (Kind::Listed, Kind::Kept), &window, page(limit), name_bytes);
-        scanned(partition, Kind::Listed, self.wire.call(&How::READ, call).await)?
+        scanned(partition, Kind::Listed, self.connections.call(&SendOptions::READ, call).await)?
             .iter()
             .map(|(name, bytes)| values::kept(partition, range.kind, name, bytes))
             .collect()
