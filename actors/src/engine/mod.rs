@@ -96,13 +96,13 @@ impl EngineHandle {
     }
 
     async fn submit_command(&self, id: ExecutionId, command: Command, minted: bool) -> EngineResult<Reply> {
-        let again = self.may_find_it_in_the_inbox(&command).then(|| command.clone());
+        let again = self.may_be_in_inbox(&command).then(|| command.clone());
         let command = match (self.router.submit_command(command, minted).await, again) {
             (Err(EngineError::NotFound { entity: Entity::Execution }), Some(command)) => command,
             (reply, _) => return reply,
         };
         Box::pin(async {
-            urgency::needed(self.take_in(command.name(), id)).await?;
+            urgency::needed(self.admit_from_inbox(command.name(), id)).await?;
             self.router.submit_command(command, false).await
         })
         .await
@@ -154,7 +154,7 @@ impl EngineHandle {
         if loaded.0.is_some() || !self.env.outside_writers {
             return Ok(loaded);
         }
-        self.take_in(op, id).await?;
+        self.admit_from_inbox(op, id).await?;
         self.load_once(op, id, blobs).await
     }
 

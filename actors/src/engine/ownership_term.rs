@@ -18,8 +18,8 @@ impl EngineHandle {
         }
         let handle = self.router.handle(partition)?;
         self.router.loaded(partition).await;
-        let (port, answer) = oneshot::channel();
-        handle.send(PartitionMsg::OwnershipTerm(port))?;
+        let (reply, answer) = oneshot::channel();
+        handle.send(PartitionMsg::OwnershipTerm(reply))?;
         answer.await.ok().filter(OwnershipTerm::holds).ok_or_else(|| handle.unavailable())
     }
 

@@ -16,7 +16,7 @@ use std::sync::Arc;
 const LOAD_KEYS: usize = 256;
 
 /// Builds the corruption error for a record of the wrong kind.
-pub(crate) fn stranger(key: &RecordKey) -> EngineError {
+pub(crate) fn wrong_kind(key: &RecordKey) -> EngineError {
     EngineError::corruption(key.kind(), "kind", "unexpected record type")
 }
 
@@ -34,17 +34,17 @@ pub(crate) fn unless_removed<T>(read: EngineResult<T>) -> EngineResult<Option<T>
 }
 
 /// A kind of record that readers ask for by type.
-pub(crate) trait Kept: Sized {
+pub(crate) trait FromRecord: Sized {
     /// The record, if it is of this kind.
     fn of(record: Record) -> Option<Arc<Self>>;
 }
 
-macro_rules! kept {
+macro_rules! from_record {
     ($($wrap:ident $records:ident: $($kind:ident = $type:ty),+;)+) => {
-        $($(impl Kept for $type {
+        $($(impl FromRecord for $type {
             fn of(record: Record) -> Option<Arc<Self>> {
                 match record {
-                    Record::$wrap($records::$kind(kept)) => Some(kept),
+                    Record::$wrap($records::$kind(record)) => Some(record),
                     _ => None,
                 }
             }
@@ -52,7 +52,7 @@ macro_rules! kept {
     };
 }
 
-kept! {
+from_record! {
     Wait WaitRecord:
         Waits = leasehold_core::record::Waits,
         Waitpoint = leasehold_core::record::Waitpoint,
@@ -71,7 +71,7 @@ kept! {
         InPage = leasehold_core::record::flow::InPage;
 }
 
-impl Kept for leasehold_core::record::Execution {
+impl FromRecord for leasehold_core::record::Execution {
     fn of(record: Record) -> Option<Arc<Self>> {
         match record {
             Record::Execution(execution) => Some(execution),
@@ -81,12 +81,12 @@ impl Kept for leasehold_core::record::Execution {
 }
 
 /// A record by its type; none where there is none.
-pub(crate) fn typed<T: Kept>(key: &RecordKey, record: Option<Record>) -> EngineResult<Option<Arc<T>>> {
-    record.map(|record| T::of(record).ok_or_else(|| stranger(key))).transpose()
+pub(crate) fn typed<T: FromRecord>(key: &RecordKey, record: Option<Record>) -> EngineResult<Option<Arc<T>>> {
+    record.map(|record| T::of(record).ok_or_else(|| wrong_kind(key))).transpose()
 }
 
 /// As [`typed`], where another record says that it exists.
-pub(crate) fn named<T: Kept>(key: &RecordKey, record: Option<Record>) -> EngineResult<Arc<T>> {
+pub(crate) fn required<T: FromRecord>(key: &RecordKey, record: Option<Record>) -> EngineResult<Arc<T>> {
     typed(key, record)?.ok_or_else(|| missing(key))
 }
 
@@ -112,7 +112,7 @@ impl EngineHandle {
     }
 
     /// One record; none where there is none.
-    pub(crate) async fn read_one<T: Kept>(
+    pub(crate) async fn read_one<T: FromRecord>(
         &self,
         op: &'static str,
         partition: Partition,
@@ -124,7 +124,7 @@ impl EngineHandle {
     }
 
     /// Records that other records say exist.
-    pub(crate) async fn read_named<T: Kept>(
+    pub(crate) async fn read_required<T: FromRecord>(
         &self,
         op: &'static str,
         partition: Partition,
@@ -133,24 +133,28 @@ impl EngineHandle {
         let keys: Vec<RecordKey> = keys.into_iter().map(Into::into).collect();
         let records = self.read(op, partition, &keys).await?;
         if let Some((RecordKey::Flow(key), _)) = keys.iter().zip(&records).find(|(_, record)| record.is_none()) {
-            self.still_there(op, key.flow_id()).await?;
+            self.check_flow_exists(op, key.flow_id()).await?;
         }
-        keys.iter().zip(records).map(|(key, record)| named(key, record)).collect()
+        keys.iter().zip(records).map(|(key, record)| required(key, record)).collect()
     }
 
     /// Fails with `flow_not_found` if retention has overtaken the read of a flow.
-    pub(crate) async fn still_there(&self, op: &'static str, flow_id: FlowId) -> EngineResult<()> {
+    pub(crate) async fn check_flow_exists(&self, op: &'static str, flow_id: FlowId) -> EngineResult<()> {
         let header = self.read(op, self.flow_home(flow_id), &[FlowKey::Flow(flow_id).into()]).await?.pop().flatten();
         header.map(drop).ok_or(EngineError::not_found(leasehold_core::error::Entity::Flow))
     }
 
     /// One record of a flow.
-    pub(crate) async fn read_flow<T: Kept>(&self, op: &'static str, key: FlowKey) -> EngineResult<Option<Arc<T>>> {
+    pub(crate) async fn read_flow<T: FromRecord>(
+        &self,
+        op: &'static str,
+        key: FlowKey,
+    ) -> EngineResult<Option<Arc<T>>> {
         self.read_one(op, self.flow_home(key.flow_id()), key).await
     }
 
     /// One record of suspension.
-    pub(crate) async fn read_wait<T: Kept>(
+    pub(crate) async fn read_wait<T: FromRecord>(
         &self,
         op: &'static str,
         partition: Partition,
@@ -170,7 +174,7 @@ mod tests {
     fn what_another_record_names_and_is_not_there_is_corruption() {
         let key = RecordKey::from(FlowKey::Edge(Uuid::nil().into(), Uuid::nil().into()));
         assert!(typed::<Edge>(&key, None).unwrap().is_none());
-        let missing = named::<Edge>(&key, None).unwrap_err();
+        let missing = required::<Edge>(&key, None).unwrap_err();
         assert_eq!(missing.code(), "corruption");
         let other = crate::tests::fixture::created();
         assert_eq!(typed::<Edge>(&key, Some(Record::Execution(other))).unwrap_err().code(), "corruption");

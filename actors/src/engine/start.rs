@@ -75,8 +75,8 @@ impl EngineHandle {
         self.env.terms.node_ended.set();
         self.node.kinds.clear();
         if let Some(actor) = &self.node.actor {
-            let (port, done) = oneshot::channel();
-            if actor.cast(NodeMsg::Shutdown(port)).is_ok() {
+            let (reply, done) = oneshot::channel();
+            if actor.cast(NodeMsg::Shutdown(reply)).is_ok() {
                 // The actor going away by itself is as good.
                 drop(done.await);
             }
@@ -114,8 +114,8 @@ impl EngineHandle {
 
     /// Returns the node's status, or `None` if it has stopped.
     pub async fn status(&self) -> Option<NodeStatus> {
-        let (port, status) = oneshot::channel();
-        self.node.actor.as_ref()?.cast(NodeMsg::Status(port)).ok()?;
+        let (reply, status) = oneshot::channel();
+        self.node.actor.as_ref()?.cast(NodeMsg::Status(reply)).ok()?;
         status.await.ok()
     }
 
@@ -129,7 +129,7 @@ impl EngineHandle {
 
     /// Counts the flow partitions whose head is being read. One that a caller needs is read first.
     pub fn loading_partitions(&self) -> usize {
-        self.env.read_order.loading()
+        self.env.read_order.loading.count()
     }
 
     /// Says that an outside writer has committed something to the inbox, so

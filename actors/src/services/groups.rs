@@ -2,7 +2,7 @@
 //!
 //! After the second stage no member can add open work, so one pass over the open executions finds them all.
 
-use super::bulk::lasting;
+use super::bulk::unless_transient;
 use super::search::scan;
 use crate::engine::EngineHandle;
 use futures::future::join_all;
@@ -79,7 +79,7 @@ pub(crate) async fn cancel_group(engine: &EngineHandle, args: CancelGroup) -> En
             Stage::Store => store(engine, &cancel).await,
             Stage::Sweep(place) => sweep(engine, &cancel, place, &mut answer.cancelled).await,
         };
-        match lasting(advanced) {
+        match unless_transient(advanced) {
             Ok(next) => match next? {
                 Some(next) => stage = next,
                 None => return Ok(answer),
@@ -129,7 +129,7 @@ async fn admit_roots(engine: &EngineHandle, cancel: &GroupCancel) -> EngineResul
             // The inbox refuses an entry that cannot be read.
             let root = admit.create().ok().and_then(|create| create.preview(cancel.cut_off).ok());
             if root.map_or(Ok(false), |root| cancel.covers(&root))? {
-                engine.take_in(OP, entry.execution).await?;
+                engine.admit_from_inbox(OP, entry.execution).await?;
             }
         }
         // A page with room for any entry has left none out. Waiting for an empty one could follow a writer for ever.

@@ -61,7 +61,7 @@ fn address_in(record: &Record) -> Option<&MailboxAddress> {
 }
 
 /// Returns the place to leap to if a mailbox is not wanted.
-fn leap(args: &ListActors, partition: u16, address: &MailboxAddress) -> Option<Cursor> {
+fn skip_target(args: &ListActors, partition: u16, address: &MailboxAddress) -> Option<Cursor> {
     let prefix = args.prefix.as_deref().unwrap_or_default();
     let is_in_group = args.namespace.as_ref().is_none_or(|namespace| *namespace == address.namespace)
         && args.name.as_ref().is_none_or(|name| *name == address.name);
@@ -102,7 +102,7 @@ async fn scan(
             engine.env.backend.scan_kept(home, range, Some(&after), asked).await.map_err(engine.store_failed(op))?;
         for record in &page {
             let Some(address) = address_in(record) else { continue };
-            let past = leap(args, home.index, address);
+            let past = skip_target(args, home.index, address);
             found.extend(past.is_none().then(|| record.clone()));
             place = past.unwrap_or_else(|| Cursor::after(home.index, address));
             if found.len() == room {

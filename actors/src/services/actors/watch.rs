@@ -66,8 +66,11 @@ impl Reader {
                 None => changes_here(engine, address.clone()).await,
             }
         };
-        let mut changes =
-            engine.router.at_owner(beside(engine, address).home(), open).await?.ready_chunks(CHANGES_AT_ONCE);
+        let mut changes = engine
+            .router
+            .at_owner(id_in_partition_of(engine, address).home(), open)
+            .await?
+            .ready_chunks(CHANGES_AT_ONCE);
         loop {
             let joined = joins.count();
             let stored = state_of(engine, address.clone()).await?;
@@ -83,13 +86,13 @@ impl Reader {
 }
 
 /// Returns an unused id in the partition of an actor.
-fn beside(engine: &EngineHandle, address: &MailboxAddress) -> ExecutionId {
+fn id_in_partition_of(engine: &EngineHandle, address: &MailboxAddress) -> ExecutionId {
     address.place(Uuid::nil(), &engine.env.options.partitions)
 }
 
 /// Yields an item whenever the state of an actor of this node may have changed. Fails once its partition has gone.
 pub(crate) async fn changes_here(engine: &EngineHandle, address: MailboxAddress) -> EngineResult<Feed<()>> {
-    let (id, router) = (beside(engine, &address), engine.router.clone());
+    let (id, router) = (id_in_partition_of(engine, &address), engine.router.clone());
     let permit = engine.env.tails.open_actor(id.home(), &address)?;
     let version = permit.version();
     // An answer proves that the partition's actor lives, and its end changes the version.
@@ -121,7 +124,7 @@ impl Watcher {
 
 pub(crate) async fn watch_actor(engine: &EngineHandle, args: WatchActor) -> EngineResult<ActorFeed> {
     let address = args.address()?;
-    let permit = engine.env.tails.open(beside(engine, &address))?;
+    let permit = engine.env.tails.open(id_in_partition_of(engine, &address))?;
     let relay = engine.relays.of(address.clone(), |reads| {
         engine.env.tasks.hold(Role::Request, Reader { engine: engine.clone(), address, reads }.run())
     });

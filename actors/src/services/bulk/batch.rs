@@ -4,8 +4,8 @@
 //! for those before it. It cancels them downstreams first, so that no end lets another target start.
 //! A replay takes the messages of mailboxes separately, oldest first.
 
-use super::lasting;
 use super::messages::Messages;
+use super::unless_transient;
 use crate::engine::EngineHandle;
 use crate::services::search::scan;
 use futures::future::OptionFuture;
@@ -71,7 +71,7 @@ fn readable<T>(read: EngineResult<T>) -> EngineResult<Option<T>> {
             "a bulk job could not read a flow, so the job will ignore the dependency order of the flow's members"
         );
     };
-    Ok(lasting(read)?.inspect_err(note).ok())
+    Ok(unless_transient(read)?.inspect_err(note).ok())
 }
 
 impl Batch {
@@ -119,7 +119,7 @@ impl Batch {
     }
 
     /// Finds the targets of the next turn.
-    pub async fn following(self, engine: &EngineHandle, job: &BulkJob, messages: &mut Messages) -> EngineResult<Self> {
+    pub async fn next_batch(self, engine: &EngineHandle, job: &BulkJob, messages: &mut Messages) -> EngineResult<Self> {
         let mut batch = Self { next: job.next, taken: self.taken, ..Self::default() };
         if job.next.is_none() || job.state == BulkState::Stopping {
             return Ok(batch);

@@ -33,7 +33,7 @@ pub(crate) async fn start_bulk(engine: &EngineHandle, args: StartBulk) -> Engine
     let bulk_id = bulk_id.unwrap_or_else(|| engine.env.entropy.uuid().into());
     let mut job = BulkJob::new(bulk_id, order, cursor, engine.env.time.now());
     if !dry_run {
-        return keep(engine, bulk_id, KeepBulk::Start(Arc::new(job))).await;
+        return update_job(engine, bulk_id, KeepBulk::Start(Arc::new(job))).await;
     }
     let limit = job.room().min(SEARCH_READ_MAX as u64) as usize;
     let found =
@@ -44,7 +44,7 @@ pub(crate) async fn start_bulk(engine: &EngineHandle, args: StartBulk) -> Engine
 }
 
 pub(crate) async fn cancel_bulk(engine: &EngineHandle, args: CancelBulk) -> EngineResult<BulkReport> {
-    keep(engine, args.bulk_id, KeepBulk::Cancel(args.bulk_id)).await
+    update_job(engine, args.bulk_id, KeepBulk::Cancel(args.bulk_id)).await
 }
 
 pub(crate) async fn describe_bulk(engine: &EngineHandle, args: DescribeBulk) -> EngineResult<BulkReport> {
@@ -88,7 +88,7 @@ pub(crate) async fn list_bulks(engine: &EngineHandle, args: ListBulks) -> Engine
     Ok(reports)
 }
 
-async fn keep(engine: &EngineHandle, bulk_id: BulkId, step: KeepBulk) -> EngineResult<BulkReport> {
+async fn update_job(engine: &EngineHandle, bulk_id: BulkId, step: KeepBulk) -> EngineResult<BulkReport> {
     let job = engine.router.submit(step).await?.pop().ok_or_else(|| bulk::unknown(bulk_id))?;
     if !job.state.is_open() {
         engine.env.search.bulk_ended.notify_waiters();
@@ -125,7 +125,7 @@ struct JobState {
 }
 
 async fn round(engine: &EngineHandle, states: &mut BTreeMap<BulkId, JobState>) -> EngineResult<()> {
-    if engine.env.cluster.is_some() && !engine.keeps_registry() {
+    if engine.env.cluster.is_some() && !engine.owns_system_partition() {
         // The next owner of the system partition continues the jobs.
         states.clear();
         return Ok(());
@@ -163,17 +163,17 @@ async fn turn(engine: &EngineHandle, job: &BulkJob, state: &mut JobState) -> Eng
             let act =
                 |place: &usize| engine.router.submit(ActInBulk { job: bare.clone(), target: job.targets[*place] });
             for (place, outcome) in places.iter().zip(join_all(places.iter().map(act)).await) {
-                acted[*place] = lasting(outcome)?;
+                acted[*place] = unless_transient(outcome)?;
             }
         }
     }
-    let next = lasting(last.following(engine, job, &mut state.messages).await)?;
+    let next = unless_transient(last.next_batch(engine, job, &mut state.messages).await)?;
     let found = next.as_ref().map(|next| (next.targets.clone(), next.next)).map_err(Clone::clone);
     let next = next.unwrap_or_default();
     let incomplete = (!next.incomplete.is_empty()).then(|| next.incomplete.clone());
     let last_message = next.last_message.filter(|_| engine.env.format.in_force() >= Format::SEVEN);
     let turn = BulkTurn { number: job.turn, acted, found, incomplete, last_message };
-    keep(engine, job.bulk_id, KeepBulk::Advance(job.bulk_id, turn)).await?;
+    update_job(engine, job.bulk_id, KeepBulk::Advance(job.bulk_id, turn)).await?;
     state.batch = Some(next);
     Ok(())
 }

@@ -44,7 +44,7 @@ pub(crate) async fn erase_executions(engine: &EngineHandle, args: EraseExecution
     let ids = Vec::from_iter(BTreeSet::from_iter(&args.execution_ids));
     let mut targets = BTreeMap::new();
     for ids in ids.chunks(AT_ONCE) {
-        let found = try_join_all(ids.iter().map(|id| open(engine, **id, &args))).await?;
+        let found = try_join_all(ids.iter().map(|id| begin(engine, **id, &args))).await?;
         targets.extend(found.into_iter().flatten().map(|target| (target.0.id, target)));
     }
     if !args.dry_run {
@@ -81,7 +81,7 @@ async fn step(engine: &EngineHandle, execution: &Execution, part: ErasePart) -> 
 }
 
 /// Takes the first step. Returns `None` if the caller has no such execution.
-async fn open(engine: &EngineHandle, id: ExecutionId, args: &EraseExecutions) -> EngineResult<Option<Target>> {
+async fn begin(engine: &EngineHandle, id: ExecutionId, args: &EraseExecutions) -> EngineResult<Option<Target>> {
     let is_own = |found: &Arc<Execution>| args.namespace.as_ref().is_none_or(|own| *own == found.spec.namespace);
     let Some(seen) = engine.find(OP, id).await?.filter(is_own) else { return Ok(None) };
     let stage = step(engine, &seen, if args.dry_run { ErasePart::Look } else { ErasePart::Begin }).await?;

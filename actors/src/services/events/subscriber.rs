@@ -49,7 +49,7 @@ struct Subscriber {
     must_compare: bool,
     caught_up: bool,
     /// The events since the last checkpoint.
-    unmarked: u32,
+    since_checkpoint: u32,
     checkpoint_at: Option<Duration>,
 }
 
@@ -101,7 +101,7 @@ pub(crate) async fn open(engine: &EngineHandle, mut args: Subscribe) -> EngineRe
         behind,
         must_compare: false,
         caught_up,
-        unmarked: 0,
+        since_checkpoint: 0,
         checkpoint_at: None,
     };
     let task = subscriber.engine.env.tasks.clone().hold(Role::Request, subscriber.run((permit, attending)));
@@ -256,9 +256,9 @@ impl Subscriber {
             {
                 self.send(EventItem::Event(Box::new(EventView::new(key, &logged.event, notice)))).await;
                 self.args.cursor.pass(key);
-                self.unmarked += 1;
+                self.since_checkpoint += 1;
             }
-            if self.unmarked == CHECKPOINT_EVENTS {
+            if self.since_checkpoint == CHECKPOINT_EVENTS {
                 self.checkpoint().await;
             }
         }
@@ -271,7 +271,7 @@ impl Subscriber {
     }
 
     async fn checkpoint(&mut self) {
-        (self.unmarked, self.checkpoint_at) = (0, None);
+        (self.since_checkpoint, self.checkpoint_at) = (0, None);
         self.send(EventItem::Checkpoint { cursor: self.args.cursor.clone(), caught_up: self.caught_up }).await;
     }
 

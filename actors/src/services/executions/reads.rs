@@ -130,8 +130,8 @@ impl Reads for EngineHandle {
         limit: usize,
     ) -> EngineResult<ExecutionPage> {
         let index = self.flow_partition(partition)?;
-        if let Some(stranger) = cursor.filter(|id| id.home() != index) {
-            let detail = format!("cursor {stranger} is not in partition {partition}; use a cursor from its own pages");
+        if let Some(foreign) = cursor.filter(|id| id.home() != index) {
+            let detail = format!("cursor {foreign} is not in partition {partition}; use a cursor from its own pages");
             return Err(EngineError::invalid_input(detail));
         }
         let backend = &self.env.backend;

@@ -78,7 +78,7 @@ impl EngineHandle {
     async fn row_of(&self, op: &'static str, execution: &Arc<Execution>) -> EngineResult<Option<MemberRow>> {
         let Some(flow_id) = execution.flow_id.filter(|_| caused_by(execution).is_some()) else { return Ok(None) };
         let home = execution.id.home();
-        let mut members = self.read_named(op, home, [FlowKey::Member(flow_id, execution.id.uuid())]).await?;
+        let mut members = self.read_required(op, home, [FlowKey::Member(flow_id, execution.id.uuid())]).await?;
         let edges = self.in_edges(op, home, &members).await?.pop();
         Ok(members.pop().zip(edges).map(|(member, edges)| (member, execution.clone(), edges)))
     }
@@ -89,7 +89,7 @@ impl EngineHandle {
         let causes: Vec<_> = rows.iter().map(causes).collect();
         let shown = causes.iter().flatten().flat_map(|(_, ids)| ids.iter().take(NAMES_SHOWN));
         let keys: BTreeSet<_> = shown.map(|id| FlowKey::Member(first.flow_id, id.uuid())).collect();
-        let upstreams = self.read_named::<Member>(op, first.execution_id.home(), keys).await?;
+        let upstreams = self.read_required::<Member>(op, first.execution_id.home(), keys).await?;
         let names: HashMap<_, _> = upstreams.iter().map(|member| (member.execution_id, member.label())).collect();
         let reasons = rows.iter().zip(causes).map(|((_, execution, _), causes)| match causes {
             Some((verb, ids)) => {

@@ -65,7 +65,7 @@ impl EngineHandle {
         ordinals: std::ops::Range<u32>,
     ) -> EngineResult<Vec<Arc<Member>>> {
         let ids = self.member_ids(op, flow, ordinals).await?;
-        self.read_named(
+        self.read_required(
             op,
             Partition::flow(flow.partition),
             ids.iter().map(|id| FlowKey::Member(flow.flow_id, id.uuid())),
@@ -81,9 +81,9 @@ impl EngineHandle {
         members: Vec<Arc<Member>>,
     ) -> EngineResult<Vec<MemberRow>> {
         let keys = members.iter().map(|member| RecordKey::Execution(member.execution_id.uuid()));
-        let executions = self.read_named::<Execution>(op, partition, keys).await;
+        let executions = self.read_required::<Execution>(op, partition, keys).await;
         if let (Err(_), Some(member)) = (&executions, members.first()) {
-            self.still_there(op, member.flow_id).await?;
+            self.check_flow_exists(op, member.flow_id).await?;
         }
         let executions = executions?;
         let edges = self.in_edges(op, partition, &members).await?;
@@ -99,7 +99,7 @@ impl EngineHandle {
         members: &[Arc<Member>],
     ) -> EngineResult<Vec<Vec<InEdge>>> {
         let pages: Vec<FlowKey> = members.iter().flat_map(|member| member.in_pages()).collect();
-        let mut pages = self.read_named::<InPage>(op, partition, pages).await?.into_iter();
+        let mut pages = self.read_required::<InPage>(op, partition, pages).await?.into_iter();
         let edges = members.iter().map(|member| {
             let mut edges = member.first_in.clone();
             edges.extend(pages.by_ref().take(member.in_pages().count()).flat_map(|page| page.edges.clone()));

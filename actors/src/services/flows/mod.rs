@@ -51,7 +51,7 @@ impl Flows for EngineHandle {
         let add = AddExecutionToFlow { flow_id, partition: self.flow_home(flow_id).index, execution_id };
         match self.submit_to_flow(flow_id, add.clone()).await {
             Err(EngineError::NotFound { entity: Entity::Execution }) if self.env.outside_writers => {
-                self.take_in(AddExecutionToFlow::NAME, execution_id).await?;
+                self.admit_from_inbox(AddExecutionToFlow::NAME, execution_id).await?;
                 self.submit_to_flow(flow_id, add).await
             }
             outcome => outcome,

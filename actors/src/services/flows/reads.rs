@@ -1,7 +1,7 @@
 //! Reads flows directly from the store.
 
 use super::views::{flow_snapshot, group};
-use crate::engine::records::{named, typed, unless_removed};
+use crate::engine::records::{required, typed, unless_removed};
 use crate::engine::{EngineHandle, paging};
 use leasehold_backend::StoreError;
 use leasehold_contract::{EdgeDirection, EdgeSnapshot, EngineResult, FlowEntry, FlowPage, FlowSnapshot, FlowStatus};
@@ -23,7 +23,7 @@ impl EngineHandle {
         let loaded = self.env.backend.load(home, &keys, &[]).await.map_err(self.store_failed(OP))?;
         let mut records = loaded.records.into_iter();
         let Some(flow) = typed::<Flow>(&keys[0], records.next().flatten())? else { return Ok(None) };
-        let summary = named::<FlowSummary>(&keys[1], records.next().flatten())?;
+        let summary = required::<FlowSummary>(&keys[1], records.next().flatten())?;
         let members = self.members(OP, &flow, 0..flow.node_count).await?;
         let groups = members.iter().filter_map(|member| group(member)).collect();
         let state = self.flow_state(OP, &flow, &summary).await?;
@@ -70,7 +70,7 @@ impl EngineHandle {
         let pages = ordinals.start / PAGE_MEMBERS..ordinals.end.div_ceil(PAGE_MEMBERS);
         let first = pages.start * PAGE_MEMBERS;
         let keys = pages.map(|page| FlowKey::MemberPage(flow.flow_id, page));
-        let pages: Vec<Arc<MemberPage>> = self.read_named(op, Partition::flow(flow.partition), keys).await?;
+        let pages: Vec<Arc<MemberPage>> = self.read_required(op, Partition::flow(flow.partition), keys).await?;
         let ids: Vec<_> = pages.iter().flat_map(|page| page.members.iter().copied()).collect();
         let range = (ordinals.start - first) as usize..(ordinals.end - first) as usize;
         let missing =
@@ -95,18 +95,19 @@ impl EngineHandle {
         }
         let mut ids: Vec<EdgeId> = match direction {
             EdgeDirection::Outgoing(_) => {
-                let pages: Vec<Arc<OutPage>> = self.read_named(OP, home, member.out_pages()).await?;
+                let pages: Vec<Arc<OutPage>> = self.read_required(OP, home, member.out_pages()).await?;
                 let further = pages.iter().flat_map(|page| &page.edges);
                 member.first_out.iter().chain(further).map(|edge| edge.edge_id).collect()
             }
             EdgeDirection::Incoming(_) => {
-                let pages: Vec<Arc<InPage>> = self.read_named(OP, home, member.in_pages()).await?;
+                let pages: Vec<Arc<InPage>> = self.read_required(OP, home, member.in_pages()).await?;
                 let further = pages.iter().flat_map(|page| &page.edges);
                 member.first_in.iter().chain(further).map(|edge| edge.edge_id).collect()
             }
         };
         ids.sort_unstable();
-        let edges: Vec<Arc<Edge>> = self.read_named(OP, home, ids.iter().map(|id| FlowKey::Edge(flow_id, *id))).await?;
+        let edges: Vec<Arc<Edge>> =
+            self.read_required(OP, home, ids.iter().map(|id| FlowKey::Edge(flow_id, *id))).await?;
         Ok(edges.iter().map(|found| (&**found).into()).collect())
     }
 
@@ -118,8 +119,8 @@ impl EngineHandle {
     ) -> EngineResult<FlowPage> {
         const OP: &str = "list_flows";
         let index = self.flow_partition(partition)?;
-        if let Some(stranger) = cursor.filter(|id| self.flow_home(*id) != index) {
-            let detail = format!("cursor {stranger} is not in partition {partition}; use a cursor from its own pages");
+        if let Some(foreign) = cursor.filter(|id| self.flow_home(*id) != index) {
+            let detail = format!("cursor {foreign} is not in partition {partition}; use a cursor from its own pages");
             return Err(EngineError::invalid_input(detail));
         }
         let backend = &self.env.backend;
@@ -159,6 +160,6 @@ pub(super) fn header(record: Record) -> EngineResult<Arc<Flow>> {
     let key = record.key();
     match record {
         Record::Flow(FlowRecord::Flow(flow)) => Ok(flow),
-        _ => Err(crate::engine::records::stranger(&key)),
+        _ => Err(crate::engine::records::wrong_kind(&key)),
     }
 }

@@ -59,7 +59,7 @@ const PAGE: usize = 256;
 const FOUND_WITHIN: Duration = Duration::from_secs(2);
 
 /// The most an entry that the store refuses for good is put off.
-const PUT_OFF_MAX: Duration = Duration::from_mins(1);
+const POSTPONE_MAX: Duration = Duration::from_mins(1);
 
 /// A message to the inbox actor.
 pub enum InboxMsg {
@@ -118,16 +118,16 @@ pub struct InboxState {
     stage: Stage,
     after: Option<i64>,
     /// A hint came during a sweep.
-    again: bool,
+    sweep_again: bool,
     /// A sweep passed over entries for want of room.
-    crowded: bool,
+    skipped_for_room: bool,
     /// By number, with their partition.
     in_flight: BTreeMap<i64, Partition>,
     /// Entries that were answered while a page was being read.
-    settled_meanwhile: BTreeSet<i64>,
-    put_off: BTreeMap<i64, RefusedEntry>,
-    turns: Sequencer,
-    alarm: Option<Task>,
+    answered_during_read: BTreeSet<i64>,
+    postponed: BTreeMap<i64, RefusedEntry>,
+    sequencer: Sequencer,
+    tick_timer: Option<Task>,
     tasks: Tasks,
 }
 
@@ -149,13 +149,13 @@ impl Actor for InboxActor {
             myself,
             stage: Stage::Resting,
             after: None,
-            again: false,
-            crowded: false,
+            sweep_again: false,
+            skipped_for_room: false,
             in_flight: BTreeMap::new(),
-            settled_meanwhile: BTreeSet::new(),
-            put_off: BTreeMap::new(),
-            turns: Sequencer::default(),
-            alarm: None,
+            answered_during_read: BTreeSet::new(),
+            postponed: BTreeMap::new(),
+            sequencer: Sequencer::default(),
+            tick_timer: None,
             tasks,
         };
         // The first look comes with the partitions.
@@ -192,24 +192,24 @@ impl InboxState {
     fn handle(&mut self, message: InboxMsg) {
         match message {
             InboxMsg::Hint | InboxMsg::Tick if self.stage == Stage::Resting => self.begin(),
-            InboxMsg::Hint | InboxMsg::Tick => self.again = true,
+            InboxMsg::Hint | InboxMsg::Tick => self.sweep_again = true,
             InboxMsg::Page(Ok(entries)) => self.page(entries),
             InboxMsg::Page(Err(error)) => {
                 self.env.store_health.note(&error);
-                self.settled_meanwhile.clear();
+                self.answered_during_read.clear();
                 self.rest();
             }
-            InboxMsg::Settled(answers) => self.settled(answers),
+            InboxMsg::Settled(answers) => self.on_responses(answers),
         }
     }
 
     /// Begins a sweep.
     fn begin(&mut self) {
-        self.alarm = None;
+        self.tick_timer = None;
         self.after = None;
-        self.again = false;
-        self.crowded = false;
-        self.turns.begin_sweep();
+        self.sweep_again = false;
+        self.skipped_for_room = false;
+        self.sequencer.begin_sweep();
         self.read();
     }
 
@@ -228,7 +228,7 @@ impl InboxState {
                 tracing::debug!("the inbox timer fired after the inbox actor had stopped");
             }
         });
-        self.alarm = Some(task);
+        self.tick_timer = Some(task);
     }
 
     fn read(&mut self) {
@@ -244,8 +244,8 @@ impl InboxState {
 
     fn page(&mut self, entries: Vec<InboxEntry>) {
         let Some(last) = entries.last() else {
-            self.settled_meanwhile.clear();
-            if self.again || self.turns.awaits_sweep() {
+            self.answered_during_read.clear();
+            if self.sweep_again || self.sequencer.awaits_sweep() {
                 self.begin();
             } else {
                 self.rest();
@@ -254,7 +254,7 @@ impl InboxState {
         };
         let is_first_page = self.after.replace(last.number).is_none();
         self.send(entries, is_first_page);
-        self.settled_meanwhile.clear();
+        self.answered_during_read.clear();
         if self.in_flight.len() >= IN_FLIGHT_MAX {
             self.stage = Stage::Full;
         } else {
@@ -266,18 +266,18 @@ impl InboxState {
     fn send(&mut self, entries: Vec<InboxEntry>, is_first_page: bool) {
         let mut groups: BTreeMap<Partition, Vec<Item>> = BTreeMap::new();
         for InboxEntry { number, execution, create } in entries {
-            if self.in_flight.contains_key(&number) || self.settled_meanwhile.contains(&number) {
+            if self.in_flight.contains_key(&number) || self.answered_during_read.contains(&number) {
                 continue;
             }
             let (partition, item) = (execution.home(), (execution, Admit::new(number, execution, &create)));
             let is_early =
-                !is_first_page && self.router.routes().get(partition).is_some() && self.turns.is_early(&item);
-            if is_early || self.turns.must_stay(&item) || !self.can_send(number, execution) {
-                self.turns.leave(&item);
+                !is_first_page && self.router.routes().get(partition).is_some() && self.sequencer.is_early(&item);
+            if is_early || self.sequencer.must_stay(&item) || !self.can_send(number, execution) {
+                self.sequencer.leave(&item);
                 continue;
             }
             self.in_flight.insert(number, partition);
-            if let Some(item) = self.turns.enter(item) {
+            if let Some(item) = self.sequencer.enter(item) {
                 groups.entry(partition).or_default().push(item);
             }
         }
@@ -289,19 +289,19 @@ impl InboxState {
     /// Returns false for an entry that is put off, or whose partition is elsewhere or has no room.
     fn can_send(&mut self, number: i64, id: ExecutionId) -> bool {
         let (partition, now) = (id.home(), self.env.clock.monotonic());
-        if self.put_off.get(&number).is_some_and(|put_off| now < put_off.until) {
+        if self.postponed.get(&number).is_some_and(|postponed| now < postponed.until) {
             return false;
         }
         if partition.index >= self.router.flow_count() {
             // Written by hand: no node will ever serve it.
-            self.put_off(number, id, &EngineError::execution_not_found());
+            self.postpone(number, id, &EngineError::execution_not_found());
             return false;
         }
         if self.router.routes().get(partition).is_none() {
             return false;
         }
         let has_room = self.in_flight.values().filter(|other| **other == partition).count() < PARTITION_MAX;
-        self.crowded |= !has_room;
+        self.skipped_for_room |= !has_room;
         has_room
     }
 
@@ -319,32 +319,32 @@ impl InboxState {
         });
     }
 
-    fn settled(&mut self, answers: Vec<(i64, ExecutionId, EngineResult<Reply>)>) {
+    fn on_responses(&mut self, answers: Vec<(i64, ExecutionId, EngineResult<Reply>)>) {
         let (mut moved, mut successors) = (false, Vec::new());
         for (number, id, reply) in answers {
             self.in_flight.remove(&number);
             if self.stage == Stage::Reading {
-                self.settled_meanwhile.insert(number);
+                self.answered_during_read.insert(number);
             }
             let error = match reply {
                 Ok(reply) => {
-                    let next = self.turns.succeed(number);
+                    let next = self.sequencer.succeed(number);
                     // A sweep for each entry of a long queue would find room for only one more.
                     moved |= next.is_none();
                     successors.extend(next);
-                    self.put_off.remove(&number);
-                    tell(number, id, reply);
+                    self.postponed.remove(&number);
+                    log_outcome(number, id, reply);
                     continue;
                 }
                 Err(error) => error,
             };
-            for (_, admit) in self.turns.fail(number) {
+            for (_, admit) in self.sequencer.fail(number) {
                 self.in_flight.remove(&admit.number());
             }
             if error.is_retryable() {
                 tracing::debug!(number, execution = %id, %error, "an inbox entry will be retried later");
             } else {
-                self.put_off(number, id, &error);
+                self.postpone(number, id, &error);
             }
         }
         if !successors.is_empty() {
@@ -353,23 +353,23 @@ impl InboxState {
         match self.stage {
             Stage::Full if self.in_flight.len() <= IN_FLIGHT_MAX / 2 => self.read(),
             // Without anything having moved it would go round in circles.
-            Stage::Resting if self.crowded && moved => self.begin(),
+            Stage::Resting if self.skipped_for_room && moved => self.begin(),
             _ => {}
         }
     }
 
-    fn put_off(&mut self, number: i64, id: ExecutionId, error: &EngineError) {
+    fn postpone(&mut self, number: i64, id: ExecutionId, error: &EngineError) {
         tracing::error!(number, execution = %id, %error, "the store rejected an inbox entry; it will be retried");
-        let last = self.put_off.get(&number).map(|put_off| put_off.by);
-        let by = last.map_or(self.env.options.inbox_sweep_every, |last| (last * 2).min(PUT_OFF_MAX));
-        if last.is_some() || self.put_off.len() < IN_FLIGHT_MAX {
-            self.put_off.insert(number, RefusedEntry { until: self.env.clock.monotonic() + by, by });
+        let last = self.postponed.get(&number).map(|postponed| postponed.by);
+        let by = last.map_or(self.env.options.inbox_sweep_every, |last| (last * 2).min(POSTPONE_MAX));
+        if last.is_some() || self.postponed.len() < IN_FLIGHT_MAX {
+            self.postponed.insert(number, RefusedEntry { until: self.env.clock.monotonic() + by, by });
         }
     }
 }
 
 /// Leaves word of an entry that became no execution of its own.
-fn tell(number: i64, id: ExecutionId, reply: Reply) {
+fn log_outcome(number: i64, id: ExecutionId, reply: Reply) {
     match Admit::outcome(reply) {
         Ok(AdmitOutcome::Admitted(CreateOutcome::Created { .. })) => {}
         Ok(AdmitOutcome::Admitted(CreateOutcome::Duplicate { execution_id })) => {

@@ -26,7 +26,7 @@ const LOOKS: u32 = 100;
 impl EngineHandle {
     /// Returns true if the command's execution may still be in the inbox. A leased execution cannot be,
     /// because an actor issued the lease.
-    pub(crate) fn may_find_it_in_the_inbox(&self, command: &Command) -> bool {
+    pub(crate) fn may_be_in_inbox(&self, command: &Command) -> bool {
         self.env.outside_writers
             && permits::class(command) == permits::Class::Outside
             && !matches!(command, Command::CreateExecution(_))
@@ -36,7 +36,7 @@ impl EngineHandle {
     /// known of it is in its partition: if it is not in the inbox, somebody
     /// may have taken it in since it was missed, so that it has to be looked
     /// for again in any case.
-    pub(crate) async fn take_in(&self, op: &'static str, id: ExecutionId) -> EngineResult<()> {
+    pub(crate) async fn admit_from_inbox(&self, op: &'static str, id: ExecutionId) -> EngineResult<()> {
         if id.partition() >= self.partition_count() {
             return Ok(());
         }
@@ -74,7 +74,7 @@ impl EngineHandle {
     pub(crate) async fn watch(&self, id: ExecutionId) -> EngineResult<Arc<Execution>> {
         match self.router.watch(id).await {
             Err(EngineError::NotFound { entity: Entity::Execution }) if self.env.outside_writers => {
-                Box::pin(self.take_in("wait_terminal", id)).await?;
+                Box::pin(self.admit_from_inbox("wait_terminal", id)).await?;
                 self.router.watch(id).await
             }
             other => other,

@@ -17,7 +17,7 @@ impl EngineHandle {
     }
 
     /// Stores an order in every partition, and settles it unless it owes rounds.
-    pub(super) async fn spread_order(&self, order: Arc<LaneOrder>) -> EngineResult<()> {
+    pub(super) async fn distribute_order(&self, order: Arc<LaneOrder>) -> EngineResult<()> {
         let apply = |partition| (ApplyLaneOrder { partition, order: order.clone() }.into_command(), false);
         let commands = self.env.options.partitions.flows().map(apply).collect();
         for reply in self.router.submit_bulk(commands).await {
@@ -30,7 +30,7 @@ impl EngineHandle {
     }
 
     /// Returns true while this node serves the system partition.
-    pub(crate) fn keeps_registry(&self) -> bool {
+    pub(crate) fn owns_system_partition(&self) -> bool {
         self.router.routes().get(Partition::SYSTEM).is_some()
     }
 }
@@ -47,7 +47,7 @@ async fn complete_stored(engine: &EngineHandle) {
     loop {
         engine.env.workers.orders.notified().await;
         engine.env.clock.sleep(PAUSE).await;
-        if !engine.keeps_registry() {
+        if !engine.owns_system_partition() {
             continue;
         }
         match complete_all(engine).await {
@@ -60,7 +60,7 @@ async fn complete_stored(engine: &EngineHandle) {
 }
 
 async fn complete_one(engine: &EngineHandle, order: Arc<LaneOrder>) -> EngineResult<()> {
-    engine.spread_order(order.clone()).await?;
+    engine.distribute_order(order.clone()).await?;
     shares::give_rounds(engine, &order).await
 }
 

@@ -45,7 +45,7 @@ async fn carry_out(engine: &EngineHandle, order: &Arc<LaneOrder>) -> EngineResul
     if order.settled {
         return Ok(true);
     }
-    engine.spread_order(order.clone()).await?;
+    engine.distribute_order(order.clone()).await?;
     tokio::select! {
         biased;
         given = give_rounds(engine, order) => given.map(|()| true),

@@ -125,10 +125,10 @@ fn lease_status(execution: &Execution, listed: &ExpiredLease, namespace: Option<
     let Some(lease) = execution.lease.as_ref().filter(|lease| lease.lease_epoch == listed.lease_epoch) else {
         return LeaseStatus::Out;
     };
-    standing_of(execution.vector().ownership_state(), lease)
+    status_by_ownership(execution.vector().ownership_state(), lease)
 }
 
-fn standing_of(ownership: OwnershipState, lease: &Lease) -> LeaseStatus {
+fn status_by_ownership(ownership: OwnershipState, lease: &Lease) -> LeaseStatus {
     match ownership {
         OwnershipState::LeaseExpiredReclaimable => LeaseStatus::Marked,
         // A renewal is answered for at most one time to live beyond what is stored.
@@ -199,9 +199,9 @@ mod tests {
     #[test]
     fn a_marked_lease_counts_and_a_revoked_one_does_not() {
         let lease = fixture::claimed().lease.clone().unwrap();
-        assert_eq!(standing_of(OwnershipState::LeaseExpiredReclaimable, &lease), LeaseStatus::Marked);
-        assert_eq!(standing_of(OwnershipState::LeaseRevoked, &lease), LeaseStatus::Out);
-        assert_eq!(standing_of(OwnershipState::Unowned, &lease), LeaseStatus::Out);
+        assert_eq!(status_by_ownership(OwnershipState::LeaseExpiredReclaimable, &lease), LeaseStatus::Marked);
+        assert_eq!(status_by_ownership(OwnershipState::LeaseRevoked, &lease), LeaseStatus::Out);
+        assert_eq!(status_by_ownership(OwnershipState::Unowned, &lease), LeaseStatus::Out);
     }
 
     #[test]

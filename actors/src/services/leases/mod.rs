@@ -4,6 +4,7 @@
 
 mod claim;
 mod expired;
+mod repeats;
 mod stranded;
 pub(crate) mod work;
 

@@ -60,7 +60,7 @@ impl EngineHandle {
         let reason = BlockingReason::WaitingForCapableWorker;
         while self.runs() {
             let read = self.env.tasks.guard(Role::Request, self.env.backend.list_executions(partition, *after, PAGE));
-            let page = self.env.read_order.heads.pass(read).await;
+            let page = self.env.read_order.partition_scans.run(read).await;
             if let Err(error @ StoreError::Corrupt(_)) = &page {
                 tracing::warn!(
                     %partition,

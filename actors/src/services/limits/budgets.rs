@@ -1,7 +1,7 @@
 //! Implements the operations on budgets.
 
 use super::names;
-use super::pages::{Family, check_home};
+use super::pages::{LimitKind, check_partition_exists};
 use super::warnings::{budget_differences, budget_zeros, calendar_differences, finishing_differences};
 use crate::engine::EngineHandle;
 use leasehold_contract::retry::is_overload;
@@ -24,15 +24,15 @@ use leasehold_core::record::limits::{Amounts, Budget, BudgetTerms, Effect, Limit
 use leasehold_core::time::Rfc3339;
 use std::sync::Arc;
 
-const BUDGETS: Family<Budget> =
-    Family { limit: |id| LimitId::Budget(id.into()), head: |budget| (budget.id.as_uuid(), budget.head) };
+const BUDGETS: LimitKind<Budget> =
+    LimitKind { limit: |id| LimitId::Budget(id.into()), head: |budget| (budget.id.as_uuid(), budget.head) };
 
-fn home(engine: &EngineHandle, id: BudgetId) -> Partition {
+fn partition_of(engine: &EngineHandle, id: BudgetId) -> Partition {
     LimitId::Budget(id).home(&engine.env.options.partitions)
 }
 
 pub(crate) async fn load(engine: &EngineHandle, id: BudgetId) -> EngineResult<Arc<Budget>> {
-    let stored = engine.load_named("get_budget_status", home(engine, id), LimitId::Budget(id).key()).await?;
+    let stored = engine.load_named("get_budget_status", partition_of(engine, id), LimitId::Budget(id).key()).await?;
     Ok(stored.unwrap_or_else(|| Arc::new(Budget::unused(id))))
 }
 
@@ -59,7 +59,7 @@ fn terms(args: CreateBudget) -> BudgetTerms {
 
 pub(crate) async fn create_budget(engine: &EngineHandle, args: CreateBudget) -> EngineResult<LimitOutcome> {
     let id = args.budget_id;
-    engine.router.submit(DefineBudget { home: home(engine, id), id, terms: terms(args) }).await
+    engine.router.submit(DefineBudget { home: partition_of(engine, id), id, terms: terms(args) }).await
 }
 
 pub(crate) async fn create_budget_with_warnings(
@@ -69,7 +69,7 @@ pub(crate) async fn create_budget_with_warnings(
     let name = names::check(engine, LimitId::Budget(args.budget_id), args.name.as_deref())?;
     let finish_started = args.finish_started;
     let (args, cron, time_zone) = args.into_parts();
-    let (id, home, terms) = (args.budget_id, home(engine, args.budget_id), terms(args));
+    let (id, home, terms) = (args.budget_id, partition_of(engine, args.budget_id), terms(args));
     let define = DefineBudget { home, id, terms: terms.clone() };
     let (outcome, calendar) = if cron.is_none() && time_zone.is_none() && finish_started.is_none() {
         (engine.router.submit(define).await?, None)
@@ -104,7 +104,7 @@ pub(crate) async fn update_budget_with_calendar(
     let finish_started = args.finish_started;
     let (args, cron, time_zone) = args.into_parts();
     let UpdateBudget { budget_id: id, hard_limits, soft_limits, reset_interval_ms, stop_work } = args;
-    let (home, warnings) = (home(engine, id), budget_zeros(&hard_limits, &soft_limits));
+    let (home, warnings) = (partition_of(engine, id), budget_zeros(&hard_limits, &soft_limits));
     let adjust = AdjustBudget { home, id, hard_limits, soft_limits, reset_interval_ms, stop_work };
     let mut status = if cron.is_none() && time_zone.is_none() && finish_started.is_none() {
         status(&*engine.router.submit(adjust).await?)?
@@ -118,7 +118,7 @@ pub(crate) async fn update_budget_with_calendar(
 }
 
 async fn set_stopped(engine: &EngineHandle, id: BudgetId, stops: bool) -> EngineResult<BudgetStatus> {
-    engine.router.submit(StopLimit { home: home(engine, id), limit: LimitId::Budget(id), stops }).await?;
+    engine.router.submit(StopLimit { home: partition_of(engine, id), limit: LimitId::Budget(id), stops }).await?;
     status(&*load(engine, id).await?)
 }
 
@@ -133,7 +133,7 @@ pub(crate) async fn resume_budget(engine: &EngineHandle, args: ResumeBudget) -> 
 pub(crate) async fn delete_budget(engine: &EngineHandle, args: DeleteBudget) -> EngineResult<LimitOutcome> {
     engine
         .router
-        .submit(DeleteLimit { home: home(engine, args.budget_id), limit: LimitId::Budget(args.budget_id) })
+        .submit(DeleteLimit { home: partition_of(engine, args.budget_id), limit: LimitId::Budget(args.budget_id) })
         .await
 }
 
@@ -162,7 +162,7 @@ pub(crate) async fn list_budgets(engine: &EngineHandle, args: ListBudgets) -> En
 }
 
 pub(crate) async fn reset_budget(engine: &EngineHandle, args: ResetBudget) -> EngineResult<BudgetStatus> {
-    status(&*engine.router.submit(ResetUsage { home: home(engine, args.budget_id), id: args.budget_id }).await?)
+    status(&*engine.router.submit(ResetUsage { home: partition_of(engine, args.budget_id), id: args.budget_id }).await?)
 }
 
 async fn spend(
@@ -173,8 +173,8 @@ async fn spend(
     key: Option<String>,
     (execution_id, lease_epoch): (Option<ExecutionId>, Option<LeaseEpoch>),
 ) -> EngineResult<UsageAnswer> {
-    execution_id.map_or(Ok(()), |id| check_home(engine, id))?;
-    let (home, key) = (home(engine, id), key.unwrap_or_default());
+    execution_id.map_or(Ok(()), |id| check_partition_exists(engine, id))?;
+    let (home, key) = (partition_of(engine, id), key.unwrap_or_default());
     let spend = SpendBudget { home, id, spending, amounts, key, execution_id, lease_epoch };
     let counted = *engine.router.submit(CountAmounts { home, spend }).await?;
     if let Some(stop) = counted.stop {
@@ -238,7 +238,7 @@ pub(crate) async fn reserve_budget_with_warnings(
     let args = ReserveBudget::from(args);
     let lease_epoch = match (args.execution_id, args.lease_epoch) {
         (Some(id), None) => {
-            check_home(engine, id)?;
+            check_partition_exists(engine, id)?;
             engine.find("reserve_budget", id).await?.and_then(|execution| execution.live_epoch())
         }
         (_, given) => given,
@@ -262,7 +262,7 @@ pub(crate) async fn settle_budget_with_warnings(
 
 pub(crate) async fn release_budget(engine: &EngineHandle, args: ReleaseBudget) -> EngineResult<LimitOutcome> {
     let effects = vec![Effect::Refund(args.budget_id, args.execution_id)];
-    engine.router.submit(ApplyEffects { home: home(engine, args.budget_id), effects }).await?;
+    engine.router.submit(ApplyEffects { home: partition_of(engine, args.budget_id), effects }).await?;
     Ok(LimitOutcome::Released)
 }
 

@@ -1,7 +1,7 @@
 //! Implements the operations on the keys of a quota policy, and brings a change of the policy to its keys.
 
 use super::pages::{page_cursor, page_limit};
-use super::quota_record::{home, load, of_key, pooled};
+use super::quota_record::{load, of_key, partition_of, pooled};
 use super::warnings::quota_zeros;
 use crate::engine::EngineHandle;
 use futures::future::try_join_all;
@@ -20,9 +20,9 @@ use std::sync::Arc;
 const PAGE: usize = 256;
 
 /// The pages of keys that an update, a stop or a resume visits. Further keys learn of it by their alarms.
-pub(super) const PAGES_AT_ONCE: usize = 16;
+pub(super) const REFRESH_PAGES: usize = 16;
 
-async fn defined(engine: &EngineHandle, id: QuotaPolicyId) -> EngineResult<Arc<Quota>> {
+async fn load_defined(engine: &EngineHandle, id: QuotaPolicyId) -> EngineResult<Arc<Quota>> {
     let policy = load(engine, id).await?;
     policy.head.created_at.map(|_| policy).ok_or(EngineError::not_found(Entity::QuotaPolicy))
 }
@@ -36,12 +36,13 @@ pub(crate) async fn load_key(engine: &EngineHandle, key: &QuotaKey, policy: &Quo
 
 pub(crate) async fn read_quota_key(engine: &EngineHandle, args: ReadQuotaKey) -> EngineResult<QuotaKeyStatus> {
     let key = QuotaKey::new(args.quota_policy_id, "key", args.key.into())?;
-    let policy = defined(engine, key.policy_id).await?;
+    let policy = load_defined(engine, key.policy_id).await?;
     QuotaKeyStatus::of(&key, &load_key(engine, &key, &policy).await?, engine.env.time.now())
 }
 
 async fn adjust(engine: &EngineHandle, key: QuotaKey, terms: Option<OwnTerms>) -> EngineResult<QuotaKeyStatus> {
-    let quota = engine.router.submit(AdjustKey { home: home(engine, key.policy_id), key: key.clone(), terms }).await?;
+    let quota =
+        engine.router.submit(AdjustKey { home: partition_of(engine, key.policy_id), key: key.clone(), terms }).await?;
     QuotaKeyStatus::of(&key, &quota, engine.env.time.now())
 }
 
@@ -71,8 +72,9 @@ async fn scan(
 ) -> EngineResult<(Vec<Arc<Quota>>, Option<QuotaPolicyId>)> {
     let range = KeyRange::of(id);
     let after = after.map_or_else(|| range.start(RecordKind::Quota), |after| LimitId::Quota(after).key());
-    let mut page: Vec<Arc<Quota>> =
-        engine.scan_named("list_quota_keys", home(engine, id), RecordKind::Quota.into(), Some(&after), limit).await?;
+    let mut page: Vec<Arc<Quota>> = engine
+        .scan_named("list_quota_keys", partition_of(engine, id), RecordKind::Quota.into(), Some(&after), limit)
+        .await?;
     page.retain(|quota| range.contains(quota.id));
     let next = page.get(limit - 1).map(|last| last.id);
     Ok((page, next))
@@ -86,7 +88,7 @@ pub(crate) async fn list_quota_keys(engine: &EngineHandle, args: ListQuotaKeys) 
             "cursor: must be the `next` value of an earlier page for this quota policy",
         ));
     }
-    let policy = defined(engine, id).await?;
+    let policy = load_defined(engine, id).await?;
     let pages = pooled(engine, &policy).await?;
     let (records, _) = scan(engine, id, after, limit as usize).await?;
     let slots = pages.iter().flat_map(|page| page.held.iter().map(|held| (held.quota_id, Some(page.quota_key(held)))));
@@ -112,8 +114,13 @@ pub(crate) async fn list_quota_keys(engine: &EngineHandle, args: ListQuotaKeys) 
 /// Has the chosen keys among so many pages read their changed policy.
 ///
 /// The change is stored, so a failure is only logged. A key also reads its policy at each admission, alarm and recount.
-pub(super) async fn spread(engine: &EngineHandle, id: QuotaPolicyId, pages: usize, is_chosen: fn(&Quota) -> bool) {
-    let home = home(engine, id);
+pub(super) async fn refresh_keys(
+    engine: &EngineHandle,
+    id: QuotaPolicyId,
+    pages: usize,
+    is_chosen: fn(&Quota) -> bool,
+) {
+    let home = partition_of(engine, id);
     let visit = async {
         let mut after = None;
         for _ in 0..pages {

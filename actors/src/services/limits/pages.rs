@@ -28,12 +28,12 @@ pub(crate) fn page_cursor(cursor: Option<&str>) -> EngineResult<Option<Uuid>> {
 }
 
 /// Describes one kind of limit.
-pub(crate) struct Family<T> {
+pub(crate) struct LimitKind<T> {
     pub limit: fn(Uuid) -> LimitId,
     pub head: fn(&T) -> (Uuid, Head),
 }
 
-impl<T: Named> Family<T> {
+impl<T: Named> LimitKind<T> {
     /// Returns a page in the order of partition and id, with the next cursor.
     ///
     /// A record for which `beyond` returns a name is left out, with all records up to that name.
@@ -112,6 +112,6 @@ impl<T: Named> Family<T> {
 }
 
 /// Refuses an execution whose partition does not exist, because no effect could ever reach it.
-pub(super) fn check_home(engine: &EngineHandle, id: leasehold_core::ids::ExecutionId) -> EngineResult<()> {
+pub(super) fn check_partition_exists(engine: &EngineHandle, id: leasehold_core::ids::ExecutionId) -> EngineResult<()> {
     if id.partition() < engine.partition_count() { Ok(()) } else { Err(EngineError::execution_not_found()) }
 }

@@ -8,12 +8,13 @@ use leasehold_core::record::Record;
 use leasehold_core::record::limits::{KeyRange, LimitId, PooledSlots, Quota};
 use std::sync::Arc;
 
-pub(super) fn home(engine: &EngineHandle, id: QuotaPolicyId) -> Partition {
+pub(super) fn partition_of(engine: &EngineHandle, id: QuotaPolicyId) -> Partition {
     LimitId::Quota(id).home(&engine.env.options.partitions)
 }
 
 pub(crate) async fn load(engine: &EngineHandle, id: QuotaPolicyId) -> EngineResult<Arc<Quota>> {
-    let stored = engine.load_named("read_quota_policy_limits", home(engine, id), LimitId::Quota(id).key()).await?;
+    let stored =
+        engine.load_named("read_quota_policy_limits", partition_of(engine, id), LimitId::Quota(id).key()).await?;
     Ok(stored.unwrap_or_else(|| Arc::new(Quota::unused(id))))
 }
 
@@ -21,7 +22,7 @@ pub(crate) async fn load(engine: &EngineHandle, id: QuotaPolicyId) -> EngineResu
 pub(crate) async fn pooled(engine: &EngineHandle, policy: &Quota) -> EngineResult<Vec<Arc<PooledSlots>>> {
     let key_of = |partition| PooledSlots::key_of(KeyRange::of(policy.id), partition);
     let keys: Vec<_> = policy.pooled_partitions()?.into_iter().map(key_of).collect();
-    let records = engine.read("read_quota_key", home(engine, policy.id), &keys).await?;
+    let records = engine.read("read_quota_key", partition_of(engine, policy.id), &keys).await?;
     Ok(records.iter().flatten().filter_map(Record::named).collect())
 }
 

@@ -1,10 +1,10 @@
 //! Implements the operations on quota policies.
 
-use super::keys::{PAGES_AT_ONCE, spread};
+use super::keys::{REFRESH_PAGES, refresh_keys};
 pub(crate) use super::keys::{list_quota_keys, read_quota_key, set_quota_key, unset_quota_key};
 use super::names;
-use super::pages::{Family, check_home};
-use super::quota_record::{home, load};
+use super::pages::{LimitKind, check_partition_exists};
+use super::quota_record::{load, partition_of};
 use super::warnings::{quota_differences, quota_zeros, total_differences, total_zeros};
 use crate::engine::EngineHandle;
 use crate::write::limits::maintenance::LimitMaintenance;
@@ -22,10 +22,10 @@ use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::record::limits::{Effect, LimitId, OwnTerms, Quota, QuotaTerms, Total};
 use std::sync::Arc;
 
-const QUOTAS: Family<Quota> =
-    Family { limit: |id| LimitId::Quota(id.into()), head: |quota| (quota.id.as_uuid(), quota.head) };
+const QUOTAS: LimitKind<Quota> =
+    LimitKind { limit: |id| LimitId::Quota(id.into()), head: |quota| (quota.id.as_uuid(), quota.head) };
 
-const WINDOW_SECONDS: u64 = 60;
+const WINDOW_SECONDS_DEFAULT: u64 = 60;
 
 /// Describes a policy with its total. Returns `None` if it has no definition.
 fn describe(engine: &EngineHandle, quota: &Quota) -> EngineResult<Option<QuotaStatus>> {
@@ -36,8 +36,8 @@ fn describe(engine: &EngineHandle, quota: &Quota) -> EngineResult<Option<QuotaSt
 }
 
 /// Reads a policy once its total has counted the running work. After a failure, the policy's alarm does the count.
-async fn counted(engine: &EngineHandle, id: QuotaPolicyId) -> EngineResult<Arc<Quota>> {
-    let upkeep = LimitMaintenance { env: &engine.env, router: &engine.router, home: home(engine, id) };
+async fn load_after_counting_keys(engine: &EngineHandle, id: QuotaPolicyId) -> EngineResult<Arc<Quota>> {
+    let upkeep = LimitMaintenance { env: &engine.env, router: &engine.router, home: partition_of(engine, id) };
     upkeep.count_keys(&*load(engine, id).await?).await?;
     load(engine, id).await
 }
@@ -52,7 +52,7 @@ const fn has_waiters(key: &Quota) -> bool {
 
 fn terms(args: &CreateQuotaPolicy) -> QuotaTerms {
     QuotaTerms {
-        window_seconds: args.window_seconds.unwrap_or(WINDOW_SECONDS),
+        window_seconds: args.window_seconds.unwrap_or(WINDOW_SECONDS_DEFAULT),
         rate: args.max_requests_per_window,
         cap: args.max_concurrent,
         jitter_ms: args.jitter_ms,
@@ -61,7 +61,7 @@ fn terms(args: &CreateQuotaPolicy) -> QuotaTerms {
 
 pub(crate) async fn create_quota_policy(engine: &EngineHandle, args: CreateQuotaPolicy) -> EngineResult<LimitOutcome> {
     let id = args.quota_policy_id;
-    engine.router.submit(DefineQuota { home: home(engine, id), id, terms: terms(&args) }).await
+    engine.router.submit(DefineQuota { home: partition_of(engine, id), id, terms: terms(&args) }).await
 }
 
 pub(crate) async fn create_quota_policy_with_warnings(
@@ -78,10 +78,10 @@ pub(crate) async fn create_quota_policy_with_warnings(
     let (id, given) = (args.quota_policy_id, terms(&args));
     let has_total = total.cap.max(total.rate).max(total.window_seconds) > Some(0);
     let outcome = if has_total {
-        let home = home(engine, id);
+        let home = partition_of(engine, id);
         let change = QuotaChange::Define(DefineQuota { home, id, terms: given });
         let is_created = engine.router.submit(SetTotal { home, change, terms: total }).await?;
-        counted(engine, id).await?;
+        load_after_counting_keys(engine, id).await?;
         if is_created { LimitOutcome::Created } else { LimitOutcome::AlreadySatisfied }
     } else {
         create_quota_policy(engine, args).await?
@@ -112,16 +112,16 @@ pub(crate) async fn update_quota_policy_with_total(
     args: UpdateQuotaPolicyWithTotal,
 ) -> EngineResult<QuotaStatus> {
     let UpdateQuotaPolicyWithTotal { quota_policy_id: id, window_seconds, jitter_ms, .. } = args;
-    let (home, rate, cap) = (home(engine, id), args.max_requests_per_window, args.max_concurrent);
+    let (home, rate, cap) = (partition_of(engine, id), args.max_requests_per_window, args.max_concurrent);
     let adjust = AdjustQuota { home, id, window_seconds, rate, cap, jitter_ms };
     let total = args.total();
     let quota: Arc<Quota> = if total == OwnTerms::default() {
         engine.router.submit(adjust).await?.into()
     } else {
         engine.router.submit(SetTotal { home, change: QuotaChange::Adjust(adjust), terms: total }).await?;
-        counted(engine, id).await?
+        load_after_counting_keys(engine, id).await?
     };
-    spread(engine, id, PAGES_AT_ONCE, has_waiters).await;
+    refresh_keys(engine, id, REFRESH_PAGES, has_waiters).await;
     let mut status = status(engine, &quota)?;
     status.warnings = quota_zeros(rate, cap);
     status.warnings.extend(total_zeros(total));
@@ -129,8 +129,8 @@ pub(crate) async fn update_quota_policy_with_total(
 }
 
 async fn set_stopped(engine: &EngineHandle, id: QuotaPolicyId, stops: bool) -> EngineResult<QuotaStatus> {
-    engine.router.submit(StopLimit { home: home(engine, id), limit: LimitId::Quota(id), stops }).await?;
-    spread(engine, id, PAGES_AT_ONCE, has_waiters).await;
+    engine.router.submit(StopLimit { home: partition_of(engine, id), limit: LimitId::Quota(id), stops }).await?;
+    refresh_keys(engine, id, REFRESH_PAGES, has_waiters).await;
     status(engine, &*load(engine, id).await?)
 }
 
@@ -144,9 +144,10 @@ pub(crate) async fn resume_quota_policy(engine: &EngineHandle, args: ResumeQuota
 
 pub(crate) async fn delete_quota_policy(engine: &EngineHandle, args: DeleteQuotaPolicy) -> EngineResult<LimitOutcome> {
     let id = args.quota_policy_id;
-    let outcome = engine.router.submit(DeleteLimit { home: home(engine, id), limit: LimitId::Quota(id) }).await?;
+    let outcome =
+        engine.router.submit(DeleteLimit { home: partition_of(engine, id), limit: LimitId::Quota(id) }).await?;
     // No alarm would remove a key that has only its own terms.
-    spread(engine, id, usize::MAX, |key| has_waiters(key) || key.has_own_terms()).await;
+    refresh_keys(engine, id, usize::MAX, |key| has_waiters(key) || key.has_own_terms()).await;
     Ok(outcome)
 }
 
@@ -175,20 +176,20 @@ pub(crate) async fn list_quota_policies(
 
 pub(crate) async fn check_admission(engine: &EngineHandle, args: CheckAdmission) -> EngineResult<AdmissionOutcome> {
     let (id, execution_id) = (args.quota_policy_id, args.execution_id);
-    check_home(engine, execution_id)?;
+    check_partition_exists(engine, execution_id)?;
     let terms = QuotaTerms {
-        window_seconds: args.window_seconds.unwrap_or(WINDOW_SECONDS),
+        window_seconds: args.window_seconds.unwrap_or(WINDOW_SECONDS_DEFAULT),
         rate: args.max_requests_per_window.unwrap_or(0),
         cap: args.max_concurrent.unwrap_or(0),
         jitter_ms: args.jitter_ms.unwrap_or(0),
     };
-    engine.router.submit(TakeGuard { home: home(engine, id), id, execution_id, terms }).await
+    engine.router.submit(TakeGuard { home: partition_of(engine, id), id, execution_id, terms }).await
 }
 
 pub(crate) async fn release_admission(engine: &EngineHandle, args: ReleaseAdmission) -> EngineResult<LimitOutcome> {
     let ReleaseAdmission { quota_policy_id: id, execution_id, rollback } = args;
     let effect = if rollback { Effect::RollBack(id, execution_id) } else { Effect::Release(id, execution_id, 0) };
-    engine.router.submit(ApplyEffects { home: home(engine, id), effects: vec![effect] }).await?;
+    engine.router.submit(ApplyEffects { home: partition_of(engine, id), effects: vec![effect] }).await?;
     Ok(LimitOutcome::Released)
 }
 

@@ -29,7 +29,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// A step of the clock beyond this stops removal for as long, so that a wrong clock can be mended first.
-const LEAP: Duration = Duration::from_secs(3600);
+const CLOCK_JUMP: Duration = Duration::from_secs(3600);
 
 /// A start after a longer time without a node stops removal like a step of the clock.
 const UNUSED_MAX_MS: u64 = 86_400_000;
@@ -68,7 +68,7 @@ pub(crate) fn run(engine: EngineHandle) -> BoxFuture<'static, ()> {
             log_trouble: None,
             busy_at: now,
         };
-        distrust_gap(&env).await;
+        pause_after_long_gap(&env).await;
         loop {
             // A restart first serves its work.
             let settling = (now + MINUTE).saturating_sub(env.clock.monotonic());
@@ -129,7 +129,7 @@ async fn trim(engine: &EngineHandle, keep: Keep, sweeping: &AtomicBool) -> Engin
 
 /// Holds removal back if the store's clock is far ahead of its last use. Only a person can tell a wrong clock from a
 /// long stop.
-async fn distrust_gap(env: &Env) {
+async fn pause_after_long_gap(env: &Env) {
     let Some(gap_ms) = env.retention.unused_ms.get().filter(|ms| **ms > UNUSED_MAX_MS) else { return };
     let cause = format!(
         "the store's clock is {} hours past the store's last use; retention pauses for an hour in case the \
@@ -138,7 +138,7 @@ async fn distrust_gap(env: &Env) {
     );
     tracing::warn!("{cause}");
     env.retention.reports().trouble = Some(cause);
-    wait(env, Wait::Stop(LEAP)).await;
+    wait(env, Wait::Stop(CLOCK_JUMP)).await;
 }
 
 impl Duty {
@@ -146,9 +146,9 @@ impl Duty {
     async fn round(&mut self) -> Wait {
         let lead_ms = lead_ms(&self.engine);
         let by_ms = lead_ms - std::mem::replace(&mut self.lead_ms, lead_ms);
-        let (wait, trouble) = if by_ms > LEAP.as_millis() as i64 {
+        let (wait, trouble) = if by_ms > CLOCK_JUMP.as_millis() as i64 {
             (
-                Wait::Stop(LEAP),
+                Wait::Stop(CLOCK_JUMP),
                 Some(format!(
                     "the store's clock jumped {by_ms} ms ahead; retention pauses for an hour in case the clock is wrong"
                 )),
@@ -211,7 +211,7 @@ impl Duty {
     }
 
     async fn act(&mut self) -> EngineResult<Wait> {
-        if self.engine.env.cluster.is_some() && !self.engine.keeps_registry() {
+        if self.engine.env.cluster.is_some() && !self.engine.owns_system_partition() {
             return self.assist().await;
         }
         let engine = &self.engine.clone();

@@ -162,7 +162,7 @@ pub(crate) async fn trim_retention(engine: &EngineHandle, args: TrimRetention) -
 }
 
 /// Has the sweep look for ends and cleanup markers that other nodes report only seconds later. False without a cluster.
-fn assume_reports(engine: &EngineHandle) -> bool {
+fn force_rescan(engine: &EngineHandle) -> bool {
     let env = &engine.env;
     if env.cluster.is_some() {
         env.retention.reports().inherited = true;
@@ -178,7 +178,7 @@ pub(crate) async fn trim_here(engine: &EngineHandle, args: TrimRetention) -> Eng
     }
     let (shared, mut work, mut trimmed) =
         (&engine.env.retention, removal::Work::default(), RetentionTrimmed::default());
-    assume_reports(engine);
+    force_rescan(engine);
     shared.plan.lock().await.abandon();
     let (mut sweeps, mut logs, mut removed) = (true, true, 0);
     while (sweeps || logs) && work.entries < limit as usize {
@@ -190,7 +190,7 @@ pub(crate) async fn trim_here(engine: &EngineHandle, args: TrimRetention) -> Eng
             sweeps = sweep::turn(engine, &mut plan, &rules, &mut work).await?;
             // A removal leaves cleanup markers of what remains.
             if !sweeps && removed < work.executions + work.flows {
-                (removed, sweeps) = (work.executions + work.flows, assume_reports(engine));
+                (removed, sweeps) = (work.executions + work.flows, force_rescan(engine));
             }
         } else {
             let log = engine.trim_log(rules.events.max_age_ms, rules.events.max_count).await?;

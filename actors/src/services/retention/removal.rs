@@ -46,7 +46,7 @@ pub(super) fn unless_corrupt<T: Default>(result: EngineResult<T>) -> EngineResul
 }
 
 /// Judges executions and flows, and the flows of those executions.
-pub(super) async fn judge(
+pub(super) async fn remove_due(
     engine: &EngineHandle,
     cuts: &Arc<Cutoffs>,
     mut ids: Vec<ExecutionId>,
@@ -86,7 +86,7 @@ pub(super) async fn judge(
 }
 
 /// Acts on due cleanup markers, then dismisses them.
-pub(super) async fn attend(
+pub(super) async fn handle_markers(
     engine: &EngineHandle,
     cuts: &Arc<Cutoffs>,
     due: Vec<DismissReminders>,
@@ -101,7 +101,7 @@ pub(super) async fn attend(
             Reminded::Key(_) => work.entries += 1,
         }
     }
-    judge(engine, cuts, ids, flows, work).await?;
+    remove_due(engine, cuts, ids, flows, work).await?;
     // The others keep their cleanup markers for the next turn.
     hidden.truncate(AT_ONCE);
     for (id, purged) in hidden.iter().zip(join_all(hidden.iter().map(|id| purge(engine, *id))).await) {

@@ -68,13 +68,13 @@ pub(super) async fn turn(
     };
     let has_old_keys = engine.env.retention.born_format() < 3 && rules.classes().any(|keep| *keep != Keep::FOREVER);
     if plan.reminders.values().any(|at| *at <= cuts.at) {
-        remind(engine, plan, &cuts, work).await?;
+        process_markers(engine, plan, &cuts, work).await?;
     } else if let Some(class) = plan.hindmost() {
         let enough = if plan.backlog { PAGE } else { pace(plan) + PAGE };
         let (page, last) = page(engine, plan.progress.judged[class], cuts.places[class], enough).await?;
         let ids: Vec<_> = page.iter().filter(|place| plan.wants(&cuts, **place)).map(|place| place.1).collect();
         let (wanted, before) = (ids.len(), work.executions);
-        removal::judge(engine, &cuts, ids, BTreeSet::new(), work).await?;
+        removal::remove_due(engine, &cuts, ids, BTreeSet::new(), work).await?;
         plan.advance(&cuts, &page, last);
         plan.unsaved += wanted.saturating_sub((work.executions - before) as usize);
     } else if has_old_keys && plan.progress.keys_walked < engine.partition_count() {
@@ -142,7 +142,12 @@ async fn count(
 }
 
 /// Attends to the due cleanup markers of some partitions.
-async fn remind(engine: &EngineHandle, plan: &mut Plan, cuts: &Arc<Cutoffs>, work: &mut Work) -> EngineResult<()> {
+async fn process_markers(
+    engine: &EngineHandle,
+    plan: &mut Plan,
+    cuts: &Arc<Cutoffs>,
+    work: &mut Work,
+) -> EngineResult<()> {
     let homes: Vec<_> =
         plan.reminders.iter().filter(|(_, at)| **at <= cuts.at).map(|(home, _)| *home).take(8).collect();
     let mut due = Vec::new();
@@ -158,7 +163,7 @@ async fn remind(engine: &EngineHandle, plan: &mut Plan, cuts: &Arc<Cutoffs>, wor
             due.push(DismissReminders { partition, reminders });
         }
     }
-    removal::attend(engine, cuts, due, work).await?;
+    removal::handle_markers(engine, cuts, due, work).await?;
     // Cleanup markers go before all else, so one that stays due would stop the sweep.
     let later = engine.env.time.now().max(cuts.at).plus(STUCK_PAUSE_MS);
     plan.reminders.extend(std::mem::take(&mut work.stuck).into_iter().map(|partition| (partition, later)));

@@ -2,7 +2,7 @@
 
 use super::page_length;
 use crate::engine::EngineHandle;
-use crate::engine::records::Kept;
+use crate::engine::records::FromRecord;
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{ApprovalPage, EngineResult, ListApprovals, PendingApproval};
 use leasehold_core::approval::{self, VOTES_MAX};
@@ -33,7 +33,7 @@ pub(crate) async fn list_approvals(engine: &EngineHandle, args: ListApprovals) -
     for index in 0..engine.partition_count() {
         let (partition, mut after) = (Partition::flow(index), None);
         while !page.is_partial {
-            let entries = kept(engine, partition, RecordKind::Suspended.into(), after, PAGE_MAX).await?;
+            let entries = scan(engine, partition, RecordKind::Suspended.into(), after, PAGE_MAX).await?;
             after = entries.last().filter(|_| entries.len() == PAGE_MAX).map(Record::key);
             seen += entries.len();
             page.is_partial = seen > SUSPENDED_MAX;
@@ -84,7 +84,7 @@ fn keys(entries: Vec<Record>) -> Vec<RecordKey> {
     ids.flat_map(|id| [RecordKey::Execution(id), WaitKey::Waits(id).into()]).collect()
 }
 
-async fn kept(
+async fn scan(
     engine: &EngineHandle,
     partition: Partition,
     range: RecordRange,
@@ -98,7 +98,7 @@ async fn kept(
 /// Reads the signals of an execution at once, or waitpoint by waitpoint if they are many.
 async fn signals(engine: &EngineHandle, execution: &Execution, open: &Suspension) -> EngineResult<Vec<Arc<Signal>>> {
     let id = execution.id.uuid();
-    let read = |after| kept(engine, execution.id.home(), RecordKind::Signal.under(id), after, VOTES_MAX);
+    let read = |after| scan(engine, execution.id.home(), RecordKind::Signal.under(id), after, VOTES_MAX);
     let all = read(None).await?;
     if all.len() < VOTES_MAX {
         return Ok(all.into_iter().filter_map(Signal::of).collect());

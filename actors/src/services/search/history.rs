@@ -3,7 +3,7 @@
 //! The times of a log rise with its places. After a step of the clock backwards, a list may lack events.
 
 use crate::engine::EngineHandle;
-use crate::engine::records::Kept;
+use crate::engine::records::FromRecord;
 use leasehold_backend::LoggedEvent;
 use leasehold_contract::{EngineError, EngineResult, EventView, ExecutionEvents, ListExecutionEvents, SEARCH_READ_MAX};
 use leasehold_core::event::EventId;

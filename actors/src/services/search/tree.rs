@@ -43,7 +43,9 @@ pub(crate) async fn replay_warnings(
 ) -> EngineResult<Vec<String>> {
     let reader = Reader { engine, op: "replay_execution" };
     match engine.get(reader.op, id).await {
-        Ok(execution) if has_failed(&execution) => Ok(reader.whole(&execution).await?.replay_warnings(id, from)),
+        Ok(execution) if has_failed(&execution) => {
+            Ok(reader.review_for_replay(&execution).await?.replay_warnings(id, from))
+        }
         Err(error) if error.code() != EngineError::execution_not_found().code() => Err(error),
         _ => Ok(Vec::new()),
     }
@@ -52,7 +54,7 @@ pub(crate) async fn replay_warnings(
 pub(super) async fn read(engine: &EngineHandle, op: &'static str, execution: &Execution) -> EngineResult<Tree> {
     let (reader, mut tree) = (Reader { engine, op }, Tree::default());
     match execution.journal()? {
-        Some(_) if needs_review(execution) => tree.review = reader.whole(execution).await?,
+        Some(_) if needs_review(execution) => tree.review = reader.review_for_replay(execution).await?,
         Some(Journal { park: Some(park), .. }) => {
             tree.review = reader.review(execution, TAIL_ENTRIES).await?;
             let awaited = park.waits_for.iter().filter_map(|wait| tree.review.open_child(&wait.name)).collect();
@@ -102,7 +104,7 @@ impl Reader<'_> {
     }
 
     /// Folds the journal of an ended execution, and those of the descendants that its replay resumes.
-    async fn whole(&self, execution: &Execution) -> EngineResult<Review> {
+    async fn review_for_replay(&self, execution: &Execution) -> EngineResult<Review> {
         let mut review = self.review(execution, ENTRIES_MAX).await?;
         let mut left = review.resumed_mut();
         for _ in 0..RESUMED_MAX {

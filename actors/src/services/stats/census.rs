@@ -185,7 +185,7 @@ impl Census {
             lock(tally).inventory.begin_page();
         }
         let begun = env.clock.monotonic();
-        let page = env.read_order.heads.pass(page).await;
+        let page = env.read_order.partition_scans.run(page).await;
         self.pace.took += env.clock.monotonic().saturating_sub(begun);
         page.map_err(|error| engine_error("census", self.engine.tag(), error))
     }

@@ -119,9 +119,9 @@ impl EngineHandle {
     pub(crate) async fn stuck(&self) -> BTreeMap<&'static str, u64> {
         let mut asked = Vec::new();
         for (partition, tally) in self.env.meters.tallies().into_iter().filter(|(at, _)| at.holds_executions()) {
-            let (port, answer) = oneshot::channel();
-            // A message that is not sent drops its port, which counts as no answer.
-            drop(self.router.handle(partition).and_then(|handle| handle.send(PartitionMsg::Stuck(port))));
+            let (reply, answer) = oneshot::channel();
+            // A message that is not sent drops its reply channel, which counts as no answer.
+            drop(self.router.handle(partition).and_then(|handle| handle.send(PartitionMsg::Stuck(reply))));
             asked.push((tally, answer));
         }
         let deadline = self.env.clock.sleep(ANSWER_WITHIN).shared();

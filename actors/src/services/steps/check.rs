@@ -2,7 +2,7 @@
 //!
 //! The reads of one execution are no snapshot. So a finding counts only if the execution has not changed.
 
-use super::page::{READ_ENTRIES, whole};
+use super::page::{READ_ENTRIES, with_value};
 use crate::engine::EngineHandle;
 use crate::services::actors::check::is_unlisted;
 use crate::services::limits::pages::page_limit;
@@ -34,7 +34,7 @@ pub(crate) async fn check_journals(engine: &EngineHandle, args: CheckJournals) -
             let has_none = matches!((execution.journal(), execution.parent()), (Ok(None), Ok(None)));
             if !has_none && !execution.is_being_removed() {
                 outcome.processed += 1;
-                if let Some(flaw) = lasting_flaw(engine, &execution, &mut entries).await? {
+                if let Some(flaw) = confirmed_flaw(engine, &execution, &mut entries).await? {
                     tracing::warn!(
                         execution = %execution.id,
                         flaw,
@@ -62,7 +62,7 @@ pub(crate) async fn check_journals(engine: &EngineHandle, args: CheckJournals) -
 }
 
 /// Returns the flaw of an execution that no change under way explains.
-async fn lasting_flaw(
+async fn confirmed_flaw(
     engine: &EngineHandle,
     execution: &Arc<Execution>,
     entries: &mut usize,
@@ -92,7 +92,7 @@ async fn flaw(engine: &EngineHandle, execution: &Execution, entries: &mut usize)
         let page = engine.scan_named::<StoredStep>(OP, home, range, after.as_ref(), READ_ENTRIES).await?;
         *entries += page.len();
         for step in &page {
-            whole(engine, execution, step).await?;
+            with_value(engine, execution, step).await?;
             seqs.push(step.seq());
         }
         if page.len() < READ_ENTRIES {

@@ -60,7 +60,7 @@ async fn read(engine: &EngineHandle, execution: &Execution, after: u64, limit: u
             if bytes > PAGE_BYTES && !page.items.is_empty() {
                 break 'page;
             }
-            page.items.push(whole(engine, execution, &step).await?);
+            page.items.push(with_value(engine, execution, &step).await?);
         }
     }
     page.next = page.items.last().map(|last| last.seq).filter(|last| *last < length);
@@ -68,7 +68,11 @@ async fn read(engine: &EngineHandle, execution: &Execution, after: u64, limit: u
 }
 
 /// Returns an entry with all parts of its value. Fails with `corruption` if one is missing.
-pub(super) async fn whole(engine: &EngineHandle, execution: &Execution, step: &StoredStep) -> EngineResult<StepEntry> {
+pub(super) async fn with_value(
+    engine: &EngineHandle,
+    execution: &Execution,
+    step: &StoredStep,
+) -> EngineResult<StepEntry> {
     if execution.is_erased() {
         return Ok(step.shown_blank());
     }

@@ -77,9 +77,9 @@ impl Follower {
     async fn next(mut self) -> EngineResult<Option<(Followed, Self)>> {
         if self.ready.is_empty() && !self.ended {
             // A task finishes its read even if the reader stops polling, so no permit stays taken.
-            let (port, refilled) = oneshot::channel();
+            let (reply, refilled) = oneshot::channel();
             let tasks = self.tail.engine.env.tasks.clone();
-            let _task = tasks.hold(Role::Request, async move { drop(port.send(self.refill().await)) });
+            let _task = tasks.hold(Role::Request, async move { drop(reply.send(self.refill().await)) });
             self = refilled.await.map_err(|_| EngineError::bug(BugKind::Panic, "the reader of a stream"))??;
         }
         Ok(self.ready.pop_front().map(|item| (item, self)))

@@ -1,6 +1,6 @@
 //! Reads suspensions and their signals.
 
-use crate::engine::records::{named, typed};
+use crate::engine::records::{required, typed};
 use crate::engine::{EngineHandle, paging};
 use crate::write::last_suspension::{resume_signal, view};
 use leasehold_backend::StoreError;
@@ -87,7 +87,7 @@ impl EngineHandle {
             let keys: Vec<RecordKey> = keys.iter().map(|key| WaitKey::Signal(execution.uuid(), *key).into()).collect();
             let records = self.read(op, partition, &keys).await?;
             let found: Vec<Arc<Signal>> =
-                keys.iter().zip(records).map(|(key, record)| named(key, record)).collect::<Result<_, _>>()?;
+                keys.iter().zip(records).map(|(key, record)| required(key, record)).collect::<Result<_, _>>()?;
             let is_stored = |signal: &&Arc<Signal>| matches!(signal.payload, Some(SignalPayload::Stored(_)));
             let keys: Vec<RecordKey> = found
                 .iter()
@@ -148,7 +148,7 @@ impl EngineHandle {
             None => waits,
         };
         let waitpoints: Vec<Arc<Waitpoint>> =
-            records.map(|(key, record)| named(key, record)).collect::<Result<_, _>>()?;
+            records.map(|(key, record)| required(key, record)).collect::<Result<_, _>>()?;
         let mut page =
             wait_lists::list_pending_waitpoints(&waits, waitpoints.iter().map(Arc::as_ref), args.after, args.limit);
         // One that closed between the two reads must not end the list early.
@@ -165,8 +165,8 @@ impl EngineHandle {
         limit: usize,
     ) -> EngineResult<SuspendedPage> {
         let index = self.flow_partition(partition)?;
-        if let Some(stranger) = cursor.filter(|cursor| cursor.execution_id.home() != index) {
-            let id = stranger.execution_id;
+        if let Some(foreign) = cursor.filter(|cursor| cursor.execution_id.home() != index) {
+            let id = foreign.execution_id;
             let detail = format!("cursor {id} is not in partition {partition}; use a cursor from its own pages");
             return Err(EngineError::invalid_input(detail));
         }
@@ -201,6 +201,6 @@ fn suspended(record: Record) -> EngineResult<Arc<Suspended>> {
     let key = record.key();
     match record {
         Record::Wait(WaitRecord::Suspended(entry)) => Ok(entry),
-        _ => Err(crate::engine::records::stranger(&key)),
+        _ => Err(crate::engine::records::wrong_kind(&key)),
     }
 }

@@ -91,7 +91,7 @@ pub(crate) async fn run(engine: EngineHandle) {
 
 /// A full store needs its remaining room for running work.
 fn may_build(engine: &EngineHandle) -> bool {
-    engine.env.format.in_force() >= Format::SEVEN && engine.keeps_registry() && !engine.env.backend.is_full()
+    engine.env.format.in_force() >= Format::SEVEN && engine.owns_system_partition() && !engine.env.backend.is_full()
 }
 
 async fn build(engine: &EngineHandle) -> EngineResult<()> {

@@ -114,7 +114,7 @@ pub(crate) async fn sweep(engine: EngineHandle) {
     loop {
         engine.env.workers.registry.notified().await;
         engine.env.clock.sleep(SWEEP_EVERY).await;
-        if !engine.keeps_registry() {
+        if !engine.owns_system_partition() {
             continue;
         }
         match sweep_all(&engine).await {

@@ -7,7 +7,7 @@
 //! does not account for a growing backlog, `retention_ms` or `--keep-failed`.
 
 use super::Scope;
-use super::wait_messages::{finding, rough};
+use super::wording::{finding, rough};
 use crate::services::retention::get_retention;
 use leasehold_backend::Capacity;
 use leasehold_contract::{

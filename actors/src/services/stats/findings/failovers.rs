@@ -1,6 +1,6 @@
 //! Lists lost commits, lagging replicas, and work that a failover has stranded.
 
-use super::wait_messages::finding;
+use super::wording::finding;
 use super::{OP, Scope};
 use crate::engine::EngineHandle;
 use crate::env::incidents::{Incidents, LostCommits, ReplicaLag};

@@ -6,7 +6,7 @@
 //! The severity is `warning` instead of `failure` if the error was always retried, or is a deadlock between actors.
 
 use super::Scope;
-use super::wait_messages::{counted, finding};
+use super::wording::{counted, finding};
 use crate::services::stats::{list_errors, list_kinds};
 use leasehold_contract::{
     EngineResult, ErrorGroup, FindingPage, KindStats, LaneErrors, ListErrors, ListKinds, Severity,

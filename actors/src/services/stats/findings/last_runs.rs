@@ -2,7 +2,7 @@
 //!
 //! Open and cancelled runs are ignored. The finding also ends when retention removes the failed run.
 
-use super::wait_messages::finding;
+use super::wording::finding;
 use super::{OP, Scope};
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineResult, Finding, Flows, Severity};

@@ -1,7 +1,7 @@
 //! Finds the live actors on all nodes whose call has run for too long.
 
 use super::Scope;
-use super::wait_messages::{finding, rough};
+use super::wording::{finding, rough};
 use crate::apps::live::{HUNG_AFTER, hung_actors};
 use crate::cluster::protocol::{HungActor, ListHung};
 use futures::future::join_all;

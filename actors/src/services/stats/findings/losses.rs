@@ -1,6 +1,6 @@
 //! Finds accepted work that did not run although nobody waits for it. Each loss is listed for a day.
 
-use super::wait_messages::{counted, finding, rough};
+use super::wording::{counted, finding, rough};
 use super::{OP, Scope};
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, Finding, FindingPage, Severity};

@@ -1,6 +1,6 @@
 //! Finds the mailboxes that are paused, or whose front does not end. Those with one cause are one finding.
 
-use super::wait_messages::{counted, finding, rough};
+use super::wording::{counted, finding, rough};
 use super::{OP, Scope, records};
 use leasehold_contract::{EngineResult, Finding, FindingPage, Severity};
 use leasehold_core::explain::{Cause, command_line, mailbox_pause};

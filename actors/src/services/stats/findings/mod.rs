@@ -16,6 +16,7 @@ mod records;
 mod restarts;
 mod wait_messages;
 pub(crate) mod waits;
+mod wording;
 
 use crate::engine::EngineHandle;
 use crate::shared::meters::lock;
@@ -27,7 +28,7 @@ use leasehold_core::search::Filter;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
-use wait_messages::{counted, finding};
+use wording::{counted, finding};
 
 const OP: &str = "list_findings";
 
@@ -35,7 +36,7 @@ const OP: &str = "list_findings";
 const LISTED_MAX: usize = 100;
 
 /// The time that each check has.
-const PATIENCE: Duration = Duration::from_secs(5);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time after which open checks get a ping beside them. It tells a slow store from a silent one.
 const PING_AFTER: Duration = Duration::from_secs(1);
@@ -99,21 +100,21 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
         "Progress",
     ];
     let checks = [
-        in_time(engine, waits::check(scope).boxed()),
-        in_time(engine, overdue::check(scope).boxed()),
-        in_time(engine, mailboxes::check(scope).boxed()),
-        in_time(engine, live_actors::check(scope).boxed()),
-        in_time(engine, failures::check(scope).boxed()),
-        in_time(engine, losses::check(scope).boxed()),
-        in_time(engine, failovers::check(scope).boxed()),
-        in_time(engine, records::schedules(scope).boxed()),
-        in_time(engine, records::reminders(scope).boxed()),
-        in_time(engine, records::keys(scope).boxed()),
-        in_time(engine, capacity::check(scope).boxed()),
-        in_time(engine, restarts::check(scope).boxed()),
-        in_time(engine, progress::check(scope).boxed()),
+        with_timeout(engine, waits::check(scope).boxed()),
+        with_timeout(engine, overdue::check(scope).boxed()),
+        with_timeout(engine, mailboxes::check(scope).boxed()),
+        with_timeout(engine, live_actors::check(scope).boxed()),
+        with_timeout(engine, failures::check(scope).boxed()),
+        with_timeout(engine, losses::check(scope).boxed()),
+        with_timeout(engine, failovers::check(scope).boxed()),
+        with_timeout(engine, records::schedules(scope).boxed()),
+        with_timeout(engine, records::reminders(scope).boxed()),
+        with_timeout(engine, records::keys(scope).boxed()),
+        with_timeout(engine, capacity::check(scope).boxed()),
+        with_timeout(engine, restarts::check(scope).boxed()),
+        with_timeout(engine, progress::check(scope).boxed()),
     ];
-    let (outcomes, has_answered) = beside_ping(engine, join_all(checks)).await;
+    let (outcomes, has_answered) = with_ping(engine, join_all(checks)).await;
     let mut page = of_nodes(scope);
     let mut fault = None;
     let mut is_slow = false;
@@ -126,7 +127,7 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
             }
             Some(Err(error)) => fault = fault.or_else(|| Some(error.to_string())),
             None if has_answered => is_slow = true,
-            None => fault = fault.or_else(|| Some(format!("no response within {} s", PATIENCE.as_secs()))),
+            None => fault = fault.or_else(|| Some(format!("no response within {} s", CHECK_TIMEOUT.as_secs()))),
         }
         page.unchecked.push(format!("{subject} could not be checked."));
     }
@@ -134,7 +135,8 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
         // A slow store explains a check that has not ended.
         fault = None;
     } else if is_slow {
-        page.items.push(progress::of_slow_store(scope, &format!("A check took more than {} s", PATIENCE.as_secs())));
+        page.items
+            .push(progress::of_slow_store(scope, &format!("A check took more than {} s", CHECK_TIMEOUT.as_secs())));
     }
     // The router refuses creates before any call to a full store could fail.
     let full = engine.env.backend.is_full().then(|| "the store is full and does not accept new work".to_owned());
@@ -147,7 +149,7 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
 }
 
 /// Returns the outcome of the checks, and true if the store has answered a ping while they were open.
-async fn beside_ping<T>(engine: &EngineHandle, checks: impl Future<Output = T>) -> (T, bool) {
+async fn with_ping<T>(engine: &EngineHandle, checks: impl Future<Output = T>) -> (T, bool) {
     let mut has_answered = false;
     let ping = async {
         engine.env.clock.sleep(PING_AFTER).await;
@@ -164,7 +166,7 @@ async fn beside_ping<T>(engine: &EngineHandle, checks: impl Future<Output = T>) 
 }
 
 /// Returns `None` for a check that has not ended in time.
-async fn in_time(
+async fn with_timeout(
     engine: &EngineHandle,
     check: BoxFuture<'_, EngineResult<FindingPage>>,
 ) -> Option<EngineResult<FindingPage>> {
@@ -172,7 +174,7 @@ async fn in_time(
         biased;
         // A refusal as surplus would be shown as a failing store.
         checked = urgency::needed(check) => Some(checked),
-        () = engine.env.clock.sleep(PATIENCE) => None,
+        () = engine.env.clock.sleep(CHECK_TIMEOUT) => None,
     }
 }
 
@@ -222,7 +224,7 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
             meters.scraped.notified().await;
             clock.sleep(LEAD).await;
             let mut counts = BTreeMap::new();
-            if engine.keeps_registry() {
+            if engine.owns_system_partition() {
                 let checked = check(&engine, None).await;
                 let gaps = checked.as_ref().map_or(1, |page| page.unchecked.len() as u64);
                 counts.insert(["unchecked", Severity::Notice.as_str(), "", ""].map(str::to_owned), gaps);

@@ -5,7 +5,7 @@
 //! add kinds until it has 50, up to 2,500 in total.
 
 use super::Scope;
-use super::wait_messages::{counted, finding, rough};
+use super::wording::{counted, finding, rough};
 use crate::engine::{EngineHandle, remote_calls};
 use crate::shared::meters::runs::{KindKey, OpenRun, usual_ms};
 use crate::shared::meters::{Histogram, lock};

@@ -7,7 +7,7 @@
 //!
 //! The findings `store_slow` and `work_stalled` appear even when the store is too slow for the other checks.
 
-use super::wait_messages::{counted, finding, rough};
+use super::wording::{counted, finding, rough};
 use super::{Scope, waits};
 use crate::engine::{EngineHandle, remote_calls};
 use crate::shared::meters::waits::{Backlog, Class};

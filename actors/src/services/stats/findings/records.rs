@@ -3,7 +3,7 @@
 //! The checks for schedules and stuck mailboxes read every partition, and cover about 32,000 schedules and 32,000
 //! mailboxes. If the latency to your store is high, these checks time out after 5 s and appear in `unchecked`.
 
-use super::wait_messages::{counted, finding, rough};
+use super::wording::{counted, finding, rough};
 use super::{OP, Scope, last_runs};
 use crate::services::access::list_api_keys;
 use futures::future::try_join_all;

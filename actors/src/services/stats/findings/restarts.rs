@@ -1,7 +1,7 @@
 //! Finds the actors and tasks that keep failing.
 
 use super::Scope;
-use super::wait_messages::{finding, rough};
+use super::wording::{finding, rough};
 use crate::services::stats::describe_supervision;
 use crate::supervision::{RECENT, Role};
 use leasehold_contract::{DescribeSupervision, EngineResult, FindingPage, Severity};

@@ -1,8 +1,9 @@
 //! Words the findings about waiting work.
 
+use super::wording::{counted, finding, rough};
 use crate::shared::meters::waits::Backlog;
 use leasehold_contract::{Finding, Severity};
-use leasehold_core::explain::{Cause, Need, command_line};
+use leasehold_core::explain::{Cause, Need};
 use leasehold_core::ids::LaneId;
 use leasehold_core::record::limits::LimitId;
 use leasehold_core::steps::UNDO_TAG;
@@ -15,24 +16,6 @@ pub(super) struct Verdict {
     pub lane: Option<LaneId>,
     pub kind: Option<String>,
     pub limit: Option<LimitId>,
-}
-
-pub(super) fn finding(code: &str, severity: Severity, summary: String, detail: String, command: &[&str]) -> Finding {
-    let mut found = Finding::new(code, severity, summary);
-    (found.detail, found.command) = (detail, Some(command_line(command)));
-    found
-}
-
-/// Writes a number with the words that fit it.
-pub(super) fn counted(number: u64, one: &str, several: &str) -> String {
-    format!("{number} {}", if number == 1 { one } else { several })
-}
-
-/// Writes a time in its largest unit.
-pub(super) fn rough(ms: u64) -> String {
-    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min")];
-    let (size, unit) = units.into_iter().find(|(size, _)| ms >= *size).unwrap_or((1000, "s"));
-    format!("{} {unit}", ms / size)
 }
 
 pub(super) fn of_wait(verdict: Verdict, Backlog { count, oldest_ms }: Backlog, limit_name: Option<&str>) -> Finding {
