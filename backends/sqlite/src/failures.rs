@@ -107,7 +107,7 @@ async fn an_old_sqlite_copies_the_log_between_commits() {
     assert!(opened.copying.take().is_some());
     let clock = Arc::new(ManualClock::new(leasehold_backend_suite::START));
     let store = SqliteBackend::of(opened, &options, clock.clone(), Arc::default());
-    store.quiet.stop();
+    store.idle_checkpointer.stop();
     let mut engine = Engine::on(Arc::new(store), clock, 1, &[1]).await;
     engine.created([1; 50]).await;
     let mut alone = crate::paths::immutable(&options.path).connect().await.unwrap();

@@ -48,6 +48,7 @@ mod paths;
 #[cfg(test)]
 mod plan;
 mod prepare;
+mod programs;
 mod read;
 mod row;
 mod schema;
@@ -95,7 +96,7 @@ use writer::Writer;
 /// A store in one SQLite file.
 pub struct SqliteBackend {
     // Dropped in this order: the lock outlives the connections.
-    quiet: IdleCheckpointer,
+    idle_checkpointer: IdleCheckpointer,
     writer: Arc<Mutex<Writer>>,
     readers: SqlitePool,
     gate: ReadGate,
@@ -136,7 +137,7 @@ impl SqliteBackend {
         let writer = Arc::new(Mutex::new(opened.writer));
         let patience = opened.readers.options().get_acquire_timeout();
         Self {
-            quiet: IdleCheckpointer::start(&wal, &writer),
+            idle_checkpointer: IdleCheckpointer::start(&wal, &writer),
             writer,
             readers: opened.readers,
             gate: ReadGate::of_pool(options.readers as usize, patience, Arc::new(SystemClock::default())),
@@ -228,7 +229,7 @@ impl SqliteBackend {
     }
 
     async fn after_commit(&self, writer: &mut Writer, rows: u64) {
-        self.quiet.note_commit();
+        self.idle_checkpointer.note_commit();
         self.wal.check(self, writer, rows).await;
     }
 
@@ -287,7 +288,7 @@ impl Lifecycle for SqliteBackend {
         require_unmarked(self).await?;
         let identity = prepare::prepare(self, config, None).await?;
         // The log holds the new schema, or the commits from before a crash.
-        self.quiet.note_commit();
+        self.idle_checkpointer.note_commit();
         Ok(identity)
     }
 
@@ -306,7 +307,7 @@ impl Lifecycle for SqliteBackend {
     }
 
     async fn close(&self) {
-        self.quiet.stop();
+        self.idle_checkpointer.stop();
         self.readers.close().await;
         self.backups.close().await;
         self.wal.close().await;

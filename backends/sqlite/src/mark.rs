@@ -6,7 +6,7 @@
 use crate::binds::Binds;
 use crate::errors;
 use crate::row::Row;
-use crate::writer::{Step, Writer};
+use crate::writer::{Trip, Writer};
 use leasehold_backend::StoreResult;
 use leasehold_backend::sql::Column;
 use leasehold_backend::transfer::{INBOX_CLOSED, Mark, NewStore};
@@ -29,7 +29,7 @@ pub(crate) async fn adopt(writer: &mut Writer, new: NewStore<'_>) -> StoreResult
     let mut binds = Binds::default();
     binds.uuid(new.identity.store_id);
     binds.int(new.identity.born_format.into());
-    writer.run(Step::new("UPDATE meta SET store_id = ?, born_format = ?", binds)).await?;
+    writer.run(Trip::new("UPDATE meta SET store_id = ?, born_format = ?", binds)).await?;
     write_mark(writer, new.mark).await
 }
 
@@ -37,10 +37,10 @@ pub(crate) async fn write_mark(writer: &mut Writer, mark: &Mark) -> StoreResult<
     let trigger = format!(
         "CREATE TRIGGER leasehold_inbox_closed BEFORE INSERT ON inbox BEGIN SELECT RAISE(ABORT, '{INBOX_CLOSED}'); END"
     );
-    writer.run(Step::new(trigger, Binds::default())).await?;
+    writer.run(Trip::new(trigger, Binds::default())).await?;
     writer.run_plain("CREATE TABLE leasehold_move (mark TEXT NOT NULL)").await?;
 
     let mut binds = Binds::default();
     binds.text(&mark.to_string());
-    writer.run(Step::new("INSERT INTO leasehold_move VALUES (?)", binds)).await.map(drop)
+    writer.run(Trip::new("INSERT INTO leasehold_move VALUES (?)", binds)).await.map(drop)
 }

@@ -8,7 +8,7 @@ use crate::binds::Binds;
 use crate::row::Row;
 use crate::texts::{ROWS_MAX, Shape, size_for};
 use crate::write::number;
-use crate::writer::{Step, Writer};
+use crate::writer::{Trip, Writer};
 use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::{NodeRow, Ownership, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
@@ -71,7 +71,7 @@ impl Ownership for SqliteBackend {
         binds.uuid(node.as_uuid());
         binds.int(now.plus(ttl_ms).0);
         binds.int(now.minus(FORGET_AFTER_MS).0);
-        writer.run(Step::new(REGISTER, binds)).await?;
+        writer.run(Trip::new(REGISTER, binds)).await?;
         self.note_node(node)
     }
 
@@ -83,7 +83,7 @@ impl Ownership for SqliteBackend {
         let mut binds = Binds::with_capacity(2);
         binds.int(now.plus(ttl_ms).0);
         binds.uuid(node.as_uuid());
-        let renewed = writer.run_alone(Step::new(HEARTBEAT, binds)).await?.changes > 0;
+        let renewed = writer.run_alone(Trip::new(HEARTBEAT, binds)).await?.changes > 0;
         // Heartbeats alone fill the log of an idle store.
         self.wal.check(self, &mut writer, 0).await;
         Ok(renewed.then_some(now))
@@ -95,7 +95,7 @@ impl Ownership for SqliteBackend {
         binds.uuid(node.as_uuid());
         binds.int(i64::from(proven_gone));
         binds.int(self.time().0);
-        let answers = writer.run(Step::new(BURY, binds)).await?;
+        let answers = writer.run(Trip::new(BURY, binds)).await?;
         Ok(answers.get(2).is_some_and(|alive| alive.rows.is_empty()))
     }
 
@@ -124,7 +124,7 @@ impl Ownership for SqliteBackend {
         let mut writer = self.writer().await?;
         let mut binds = Binds::with_capacity(1);
         binds.uuid(node.as_uuid());
-        let answers = writer.run(Step::new(TAKER, binds)).await?;
+        let answers = writer.run(Trip::new(TAKER, binds)).await?;
         if answers.get(1).is_none_or(|alive| alive.rows.is_empty()) {
             // A buried node that took something would own it unseen.
             writer.roll_back().await;
@@ -137,16 +137,16 @@ impl Ownership for SqliteBackend {
                 return Err(error);
             }
         };
-        let mut steps = writer.steps(&TAKE, taken.clone(), false, |taken, binds| {
+        let mut trips = writer.trips(&TAKE, taken.clone(), false, |taken, binds| {
             binds.partition(taken.partition);
             binds.int(taken.epoch.cast_signed());
             binds.int(nonce.cast_signed());
             binds.uuid(node.as_uuid());
             binds.int(taken.time.0);
         });
-        writer.append_commit(&mut steps);
-        for step in steps {
-            writer.run(step).await?;
+        writer.append_commit(&mut trips);
+        for trip in trips {
+            writer.run(trip).await?;
         }
         Ok(taken)
     }
@@ -169,7 +169,7 @@ async fn free_partitions(
         }
         binds.pad(size - chunk.len());
         let sql = writer.texts.get(&OWNERS, size, "");
-        let answers = writer.run(Step::new(sql, binds)).await?;
+        let answers = writer.run(Trip::new(sql, binds)).await?;
         for row in answers.iter().flat_map(|answer| &answer.rows) {
             taken.extend(free(row, node, epoch_floor)?);
         }

@@ -3,7 +3,7 @@
 use crate::SqliteBackend;
 use crate::binds::Binds;
 use crate::schema::{APPLICATION_ID, KIND, META, MIGRATIONS, counts_of, version_of};
-use crate::writer::{Step, Writer};
+use crate::writer::{Trip, Writer};
 use crate::{inspect, mark};
 use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::transfer::NewStore;
@@ -89,7 +89,7 @@ async fn apply(writer: &mut Writer, from: usize, to: usize) -> StoreResult<()> {
     for (index, migration) in MIGRATIONS.iter().enumerate().take(to).skip(from) {
         writer.run_plain(migration).await?;
         let sql = format!("PRAGMA user_version = {}; PRAGMA application_id = {APPLICATION_ID}", index + 1);
-        writer.run(Step::new(sql, Binds::default())).await?;
+        writer.run(Trip::new(sql, Binds::default())).await?;
     }
     Ok(())
 }
@@ -132,6 +132,6 @@ async fn set_up(store: &SqliteBackend, writer: &mut Writer, config: &PartitionCo
     binds.int(i64::from(config.num_budget_partitions));
     binds.int(i64::from(config.num_quota_partitions));
     binds.int(store.time().0);
-    writer.run(Step::new(SET_UP, binds)).await?;
+    writer.run(Trip::new(SET_UP, binds)).await?;
     Ok(store_id)
 }

@@ -72,14 +72,14 @@ impl Transfer for SqliteBackend {
         }
 
         let mut writer = self.writer().await?;
-        let steps = writer.steps(&SET_EPOCHS, rows, false, |(partition, old, new), binds| {
+        let trips = writer.trips(&SET_EPOCHS, rows, false, |(partition, old, new), binds| {
             binds.partition(partition);
             binds.uuid(node.as_uuid());
             binds.int(old);
             binds.int(new);
         });
-        for step in steps {
-            writer.run_alone(step).await?;
+        for trip in trips {
+            writer.run_alone(trip).await?;
         }
         Ok(())
     }

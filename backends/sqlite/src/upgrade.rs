@@ -56,18 +56,18 @@ impl Upgrade for SqliteBackend {
 
     async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()> {
         let mut writer = self.writer().await?;
-        let mut steps = writer.steps(&PUT, moves.iter().collect(), false, |one: &Move, binds| {
+        let mut trips = writer.trips(&PUT, moves.iter().collect(), false, |one: &Move, binds| {
             binds.partition(partition);
             for bytes in [&one.from, &one.to.0, &one.to.1] {
                 binds.bytes(bytes.clone());
             }
         });
         let old = moves.iter().map(|one| (partition, one.from.clone())).collect();
-        steps.extend(crate::write::kept::delete(&mut writer, old));
-        writer.append_commit(&mut steps);
+        trips.extend(crate::write::kept::delete(&mut writer, old));
+        writer.append_commit(&mut trips);
         writer.run_plain("BEGIN IMMEDIATE").await?;
-        for step in steps {
-            writer.run(step).await?;
+        for trip in trips {
+            writer.run(trip).await?;
         }
         self.after_commit(&mut writer, 2 * moves.len() as u64).await;
         Ok(())

@@ -15,9 +15,10 @@
 //! sent has finished by then.
 
 use crate::binds::Binds;
+use crate::programs::{Kind, Programs};
 use crate::row::Row;
 use crate::stats::Counters;
-use crate::texts::{Kind, ROWS_MAX, Shape, Texts, Wholes, size_for};
+use crate::texts::{ROWS_MAX, Shape, Texts, size_for};
 use crate::{disk_space, errors};
 use futures::TryStreamExt;
 use leasehold_backend::{StoreError, StoreResult};
@@ -30,7 +31,7 @@ use std::sync::Arc;
 pub(crate) const AND_COMMIT: &str = "; COMMIT";
 
 /// One trip: statements and the values bound to them.
-pub(crate) struct Step {
+pub(crate) struct Trip {
     /// The statements, separated by semicolons.
     pub(crate) sql: Arc<str>,
     /// Their values.
@@ -41,7 +42,7 @@ pub(crate) struct Step {
     shape: Option<(&'static Shape, usize)>,
 }
 
-impl Step {
+impl Trip {
     /// A step whose text is no shape.
     pub(crate) fn new(sql: impl Into<Arc<str>>, binds: Binds) -> Self {
         Self { sql: sql.into(), binds, expect_changes: None, shape: None }
@@ -71,7 +72,7 @@ pub(crate) struct Writer {
     open: bool,
     closed: bool,
     pub(crate) texts: Texts,
-    pub(crate) wholes: Wholes,
+    pub(crate) programs: Programs,
     counters: Arc<Counters>,
 }
 
@@ -90,7 +91,7 @@ impl Writer {
             open: false,
             closed: false,
             texts: Texts::default(),
-            wholes: Wholes::default(),
+            programs: Programs::default(),
             counters,
         })
     }
@@ -109,7 +110,7 @@ impl Writer {
         }
         if self.connection.is_none() {
             self.connection = Some(self.options.connect().await.map_err(errors::of_read)?);
-            self.wholes = Wholes::default();
+            self.programs = Programs::default();
         }
         Ok(())
     }
@@ -120,9 +121,9 @@ impl Writer {
     /// # Errors
     ///
     /// As [`errors::of_write`] sorts them.
-    pub(crate) async fn run(&mut self, step: Step) -> StoreResult<Vec<Answer>> {
-        let commits = step.sql.ends_with(AND_COMMIT) || &*step.sql == "COMMIT";
-        self.run_trip(step, commits).await
+    pub(crate) async fn run(&mut self, trip: Trip) -> StoreResult<Vec<Answer>> {
+        let commits = trip.sql.ends_with(AND_COMMIT) || &*trip.sql == "COMMIT";
+        self.run_trip(trip, commits).await
     }
 
     /// Runs one statement that is a transaction of its own.
@@ -130,15 +131,15 @@ impl Writer {
     /// # Errors
     ///
     /// As [`errors::of_write`] sorts them.
-    pub(crate) async fn run_alone(&mut self, step: Step) -> StoreResult<Answer> {
-        Ok(self.run_trip(step, true).await?.pop().unwrap_or_default())
+    pub(crate) async fn run_alone(&mut self, trip: Trip) -> StoreResult<Answer> {
+        Ok(self.run_trip(trip, true).await?.pop().unwrap_or_default())
     }
 
     /// Makes the program of a kind of commit; what runs it.
-    pub(crate) async fn make_whole(&mut self, kind: Kind, statements: &str) -> StoreResult<Arc<str>> {
-        let (program, run) = self.wholes.program(kind.clone(), statements);
+    pub(crate) async fn create_program(&mut self, kind: Kind, statements: &str) -> StoreResult<Arc<str>> {
+        let (program, run) = self.programs.program(kind.clone(), statements);
         if let Err(error) = self.run_outside(program).await {
-            self.wholes.forget(&kind);
+            self.programs.forget(&kind);
             return Err(error);
         }
         Ok(run)
@@ -150,21 +151,21 @@ impl Writer {
     /// # Errors
     ///
     /// As [`errors::of_write`] sorts them.
-    pub(crate) async fn run_whole(&mut self, step: Step) -> StoreResult<bool> {
-        match self.try_trip(step, true).await {
+    pub(crate) async fn run_program(&mut self, trip: Trip) -> StoreResult<bool> {
+        match self.try_trip(trip, true).await {
             Ok(_) => Ok(true),
             Err(Failed { unexpected: true, error: StoreError::Permanent { .. } }) => Ok(false),
             Err(Failed { error, .. }) => Err(error),
         }
     }
 
-    async fn run_trip(&mut self, step: Step, commits: bool) -> StoreResult<Vec<Answer>> {
-        self.try_trip(step, commits).await.map_err(|failed| failed.error)
+    async fn run_trip(&mut self, trip: Trip, commits: bool) -> StoreResult<Vec<Answer>> {
+        self.try_trip(trip, commits).await.map_err(|failed| failed.error)
     }
 
-    async fn try_trip(&mut self, step: Step, commits: bool) -> Result<Vec<Answer>, Failed> {
+    async fn try_trip(&mut self, trip: Trip, commits: bool) -> Result<Vec<Answer>, Failed> {
         self.open = true;
-        let (answers, failure) = self.send(step).await;
+        let (answers, failure) = self.send(trip).await;
         let Some(error) = failure else {
             if commits {
                 self.open = false;
@@ -184,13 +185,13 @@ impl Writer {
 
     /// Runs one trip and reads no more than whether it worked.
     pub(crate) async fn run_plain(&mut self, sql: &'static str) -> StoreResult<Vec<Answer>> {
-        self.run(Step::new(sql, Binds::default())).await
+        self.run(Trip::new(sql, Binds::default())).await
     }
 
     /// Runs a statement that must stand outside a transaction and writes no
     /// record.
     pub(crate) async fn run_outside(&mut self, sql: impl Into<Arc<str>>) -> StoreResult<Vec<Answer>> {
-        let (answers, failure) = self.send(Step::new(sql, Binds::default())).await;
+        let (answers, failure) = self.send(Trip::new(sql, Binds::default())).await;
         match failure {
             None => Ok(answers),
             Some(error) => Err(errors::of_read(error.source)),
@@ -210,17 +211,17 @@ impl Writer {
         self.closed
     }
 
-    async fn send(&mut self, step: Step) -> (Vec<Answer>, Option<SentError>) {
+    async fn send(&mut self, trip: Trip) -> (Vec<Answer>, Option<SentError>) {
         let Some(connection) = self.connection.as_mut() else {
-            return (Vec::new(), Some(SentError { sql: step.sql, source: sqlx::Error::WorkerCrashed }));
+            return (Vec::new(), Some(SentError { sql: trip.sql, source: sqlx::Error::WorkerCrashed }));
         };
-        Counters::add(&self.counters.bytes_bound, step.binds.bytes_bound());
+        Counters::add(&self.counters.bytes_bound, trip.binds.bytes_bound());
         Counters::add(&self.counters.round_trips, 1);
-        let args = match step.binds.finish() {
+        let args = match trip.binds.finish() {
             Ok(args) => args,
-            Err(source) => return (Vec::new(), Some(SentError { sql: step.sql, source })),
+            Err(source) => return (Vec::new(), Some(SentError { sql: trip.sql, source })),
         };
-        let query = sqlx::query_with(AssertSqlSafe(Arc::clone(&step.sql)), args);
+        let query = sqlx::query_with(AssertSqlSafe(Arc::clone(&trip.sql)), args);
         let mut stream = connection.fetch_many(query);
         let mut answers = Vec::with_capacity(4);
         let mut answer = Answer::default();
@@ -232,7 +233,7 @@ impl Writer {
                     answers.push(std::mem::take(&mut answer));
                 }
                 Ok(None) => break None,
-                Err(source) => break Some(SentError { sql: step.sql, source }),
+                Err(source) => break Some(SentError { sql: trip.sql, source }),
             }
         };
         Counters::add(&self.counters.statements, answers.len() as u64);
@@ -263,14 +264,14 @@ impl Writer {
     }
 
     /// Cuts rows into statements of a shape.
-    pub(crate) fn steps<R>(
+    pub(crate) fn trips<R>(
         &mut self,
         shape: &'static Shape,
         rows: Vec<R>,
         exact: bool,
         bind: impl Fn(R, &mut Binds),
-    ) -> Vec<Step> {
-        let mut steps = Vec::with_capacity(rows.len().div_ceil(ROWS_MAX));
+    ) -> Vec<Trip> {
+        let mut trips = Vec::with_capacity(rows.len().div_ceil(ROWS_MAX));
         let mut rows = rows.into_iter();
         while rows.len() > 0 {
             let count = rows.len().min(ROWS_MAX);
@@ -280,23 +281,23 @@ impl Writer {
                 bind(row, &mut binds);
             }
             binds.pad((size - count) * shape.columns);
-            steps.push(Step {
+            trips.push(Trip {
                 sql: self.texts.get(shape, size, ""),
                 binds,
                 expect_changes: exact.then_some(count as u64),
                 shape: Some((shape, size)),
             });
         }
-        steps
+        trips
     }
 
     /// Lets the `COMMIT` ride on the last statement, unless that one's count
     /// is looked at before it may become durable.
-    pub(crate) fn append_commit(&mut self, steps: &mut Vec<Step>) {
-        if let Some(Step { sql, expect_changes: None, shape: Some((shape, size)), .. }) = steps.last_mut() {
+    pub(crate) fn append_commit(&mut self, trips: &mut Vec<Trip>) {
+        if let Some(Trip { sql, expect_changes: None, shape: Some((shape, size)), .. }) = trips.last_mut() {
             *sql = self.texts.get(shape, *size, AND_COMMIT);
         } else {
-            steps.push(Step::new("COMMIT", Binds::default()));
+            trips.push(Trip::new("COMMIT", Binds::default()));
         }
     }
 

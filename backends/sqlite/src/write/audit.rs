@@ -1,12 +1,12 @@
 //! Compares the derived columns with the records, and finds rows without an execution.
 
-use super::executions::bind_whole;
+use super::executions::bind_all_columns;
 use super::rows::EncodedExecution;
 use crate::SqliteBackend;
 use crate::binds::Binds;
 use crate::row::Row;
 use crate::texts::Shape;
-use crate::writer::Step;
+use crate::writer::Trip;
 use leasehold_backend::sql::{Column, parse};
 use leasehold_backend::{AUDIT_PAGE, AuditCursor, AuditPage, Audits, Flaw, FlawKind, StoreResult};
 use leasehold_core::codec;
@@ -93,7 +93,7 @@ impl Audits for SqliteBackend {
         let sql = match (flaw.kind, flaw.execution, flaw.evidence.first()) {
             (FlawKind::Misindexed, _, Some(record)) => {
                 let row = EncodedExecution { execution: Arc::new(codec::decode(record)?), record: record.clone() };
-                bind_whole((flaw.partition, row), &mut binds);
+                bind_all_columns((flaw.partition, row), &mut binds);
                 MEND.text(1, "")
             }
             (FlawKind::Orphan, Some(id), _) => {
@@ -105,7 +105,7 @@ impl Audits for SqliteBackend {
         };
         let mut writer = self.writer().await?;
         writer.run_plain("BEGIN IMMEDIATE").await?;
-        let changed = writer.run(Step::new(sql, binds)).await?.first().map_or(0, |answer| answer.changes);
+        let changed = writer.run(Trip::new(sql, binds)).await?.first().map_or(0, |answer| answer.changes);
         writer.run_plain("COMMIT").await?;
         self.after_commit(&mut writer, changed).await;
         Ok(changed > 0)
@@ -119,7 +119,9 @@ impl SqliteBackend {
         for row in rows {
             let key = key(row, table)?;
             match parse::execution(row, key.0) {
-                Ok(execution) => bind_whole((key.0, EncodedExecution { execution, record: record(row)? }), &mut binds),
+                Ok(execution) => {
+                    bind_all_columns((key.0, EncodedExecution { execution, record: record(row)? }), &mut binds)
+                }
                 Err(_) => flaws.push(Flaw::of(FlawKind::Unreadable, table, key)),
             }
         }

@@ -1,9 +1,9 @@
 //! Writes payloads and results.
 
-use super::rows::In;
+use super::rows::InPartition;
 use crate::binds::Binds;
 use crate::texts::Shape;
-use crate::writer::{Step, Writer};
+use crate::writer::{Trip, Writer};
 use leasehold_core::record::BlobKey;
 
 /// Writes blobs, over what was there.
@@ -30,8 +30,8 @@ pub(super) static DELETE_OLD: Shape = Shape {
     tail: "))",
 };
 
-pub(super) fn put(writer: &mut Writer, rows: Vec<In<(BlobKey, Vec<u8>)>>) -> Vec<Step> {
-    writer.steps(&PUT, rows, false, |(partition, (key, bytes)), binds| {
+pub(super) fn put(writer: &mut Writer, rows: Vec<InPartition<(BlobKey, Vec<u8>)>>) -> Vec<Trip> {
+    writer.trips(&PUT, rows, false, |(partition, (key, bytes)), binds| {
         binds.uuid(key.execution);
         binds.partition(partition);
         binds.text(key.kind.as_str());
@@ -39,13 +39,13 @@ pub(super) fn put(writer: &mut Writer, rows: Vec<In<(BlobKey, Vec<u8>)>>) -> Vec
     })
 }
 
-pub(super) fn delete(writer: &mut Writer, rows: Vec<In<BlobKey>>) -> Vec<Step> {
-    let bind = |(partition, key): In<BlobKey>, binds: &mut Binds| {
+pub(super) fn delete(writer: &mut Writer, rows: Vec<InPartition<BlobKey>>) -> Vec<Trip> {
+    let bind = |(partition, key): InPartition<BlobKey>, binds: &mut Binds| {
         binds.uuid(key.execution);
         binds.partition(partition);
         binds.text(key.kind.as_str());
     };
-    let mut steps = writer.steps(&DELETE_OLD, rows.clone(), false, bind);
-    steps.extend(writer.steps(&DELETE, rows, false, bind));
-    steps
+    let mut trips = writer.trips(&DELETE_OLD, rows.clone(), false, bind);
+    trips.extend(writer.trips(&DELETE, rows, false, bind));
+    trips
 }

@@ -3,7 +3,7 @@
 use super::number;
 use crate::SqliteBackend;
 use crate::binds::Binds;
-use crate::writer::Step;
+use crate::writer::Trip;
 use leasehold_backend::sql::{Column, parse};
 use leasehold_backend::{StoreResult, log};
 use leasehold_core::event::EventId;
@@ -35,7 +35,7 @@ pub(super) async fn blank_event(store: &SqliteBackend, partition: Partition, id:
         binds.bytes(old);
         let mut writer = store.writer().await?;
         writer.run_plain("BEGIN IMMEDIATE").await?;
-        let changed = writer.run(Step::new(REPLACE, binds)).await?.first().map_or(0, |answer| answer.changes);
+        let changed = writer.run(Trip::new(REPLACE, binds)).await?.first().map_or(0, |answer| answer.changes);
         writer.run_plain("COMMIT").await?;
         store.after_commit(&mut writer, changed).await;
         if changed > 0 {

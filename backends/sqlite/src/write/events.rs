@@ -1,8 +1,8 @@
 //! Appends to and trims the events table.
 
-use super::rows::{In, LogRow};
+use super::rows::{InPartition, LogRow};
 use crate::texts::Shape;
-use crate::writer::{Step, Writer};
+use crate::writer::{Trip, Writer};
 
 /// Appends events.
 pub(super) static APPEND: Shape = Shape {
@@ -12,8 +12,8 @@ pub(super) static APPEND: Shape = Shape {
     tail: ") WHERE column1 IS NOT NULL",
 };
 
-pub(super) fn append(writer: &mut Writer, rows: Vec<In<LogRow>>) -> Vec<Step> {
-    writer.steps(&APPEND, rows, false, |(partition, event), binds| {
+pub(super) fn append(writer: &mut Writer, rows: Vec<InPartition<LogRow>>) -> Vec<Trip> {
+    writer.trips(&APPEND, rows, false, |(partition, event), binds| {
         binds.partition(partition);
         binds.int(event.epoch);
         binds.int(event.number);
@@ -32,8 +32,8 @@ pub(super) static TRIM: Shape = Shape {
         AND (e.epoch, e.number) <= (+v.column2, +v.column3))",
 };
 
-pub(super) fn trim(writer: &mut Writer, rows: Vec<In<(i64, i64)>>) -> Vec<Step> {
-    writer.steps(&TRIM, rows, false, |(partition, (epoch, number)), binds| {
+pub(super) fn trim(writer: &mut Writer, rows: Vec<InPartition<(i64, i64)>>) -> Vec<Trip> {
+    writer.trips(&TRIM, rows, false, |(partition, (epoch, number)), binds| {
         binds.partition(partition);
         binds.int(epoch);
         binds.int(number);

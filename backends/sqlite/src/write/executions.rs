@@ -1,9 +1,9 @@
 //! Writes the rows of the executions table.
 
-use super::rows::{EncodedExecution, In};
+use super::rows::{EncodedExecution, InPartition};
 use crate::binds::Binds;
 use crate::texts::Shape;
-use crate::writer::{Step, Writer};
+use crate::writer::{Trip, Writer};
 use leasehold_core::ids::WorkerInstanceId;
 use leasehold_core::index::{self, Queue};
 use leasehold_core::record::Execution;
@@ -39,15 +39,15 @@ pub(super) static DELETE: Shape = Shape {
     tail: ") AS v CROSS JOIN executions AS e ON e.partition = v.column1 AND e.id = v.column2)",
 };
 
-pub(super) fn insert(writer: &mut Writer, mut rows: Vec<In<EncodedExecution>>) -> Vec<Step> {
+pub(super) fn insert(writer: &mut Writer, mut rows: Vec<InPartition<EncodedExecution>>) -> Vec<Trip> {
     // Rows lie in the order of their insertion, and what was made in a row is
     // mostly claimed in a row.
     rows.sort_unstable_by_key(|(_, row)| row.execution.id.uuid());
-    writer.steps(&INSERT, rows, false, bind_whole)
+    writer.trips(&INSERT, rows, false, bind_all_columns)
 }
 
 /// Binds all columns, in the order of the table.
-pub(super) fn bind_whole((partition, row): In<EncodedExecution>, binds: &mut Binds) {
+pub(super) fn bind_all_columns((partition, row): InPartition<EncodedExecution>, binds: &mut Binds) {
     let execution = &*row.execution;
     binds.partition(partition);
     binds.uuid(execution.id.uuid());
@@ -59,8 +59,8 @@ pub(super) fn bind_whole((partition, row): In<EncodedExecution>, binds: &mut Bin
     binds.bytes(row.record);
 }
 
-pub(super) fn update(writer: &mut Writer, rows: Vec<In<EncodedExecution>>) -> Vec<Step> {
-    writer.steps(&UPDATE, rows, true, |(partition, row), binds| {
+pub(super) fn update(writer: &mut Writer, rows: Vec<InPartition<EncodedExecution>>) -> Vec<Trip> {
+    writer.trips(&UPDATE, rows, true, |(partition, row), binds| {
         binds.partition(partition);
         binds.uuid(row.execution.id.uuid());
         bind_changing(&row.execution, binds);
@@ -68,8 +68,8 @@ pub(super) fn update(writer: &mut Writer, rows: Vec<In<EncodedExecution>>) -> Ve
     })
 }
 
-pub(super) fn delete(writer: &mut Writer, rows: Vec<In<Uuid>>) -> Vec<Step> {
-    writer.steps(&DELETE, rows, false, |(partition, id), binds| {
+pub(super) fn delete(writer: &mut Writer, rows: Vec<InPartition<Uuid>>) -> Vec<Trip> {
+    writer.trips(&DELETE, rows, false, |(partition, id), binds| {
         binds.partition(partition);
         binds.uuid(id);
     })

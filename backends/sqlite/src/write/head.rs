@@ -6,7 +6,7 @@
 use super::rows::number;
 use crate::binds::Binds;
 use crate::texts::{Shape, size_for};
-use crate::writer::{Step, Writer};
+use crate::writer::{Trip, Writer};
 use leasehold_backend::sql::Column;
 use leasehold_backend::{Batch, Part, StoreResult};
 use leasehold_core::partition::Partition;
@@ -80,7 +80,7 @@ pub(super) async fn advance(writer: &mut Writer, batch: &Batch) -> StoreResult<O
         bind_parts(first, size, &mut binds)?;
         writer.texts.get(&ADVANCE, size, "")
     };
-    let answers = writer.run(Step::new(sql, binds)).await?;
+    let answers = writer.run(Trip::new(sql, binds)).await?;
     if answers.get(1).is_none_or(|advance| advance.changes == 0) {
         return Ok(None);
     }
@@ -91,7 +91,7 @@ pub(super) async fn advance(writer: &mut Writer, batch: &Batch) -> StoreResult<O
         let mut binds = Binds::with_capacity(3 * size);
         bind_parts(parts, size, &mut binds)?;
         let sql = writer.texts.get(&COMPARE, size, "");
-        collect(writer.run(Step::new(sql, binds)).await?, &mut refused)?;
+        collect(writer.run(Trip::new(sql, binds)).await?, &mut refused)?;
     }
     Ok(Some(refused))
 }
@@ -138,6 +138,6 @@ pub(super) async fn note_refused(writer: &mut Writer, batch: &Batch, refused: &H
     let mut binds = Binds::with_capacity(2);
     binds.text(&list.join(","));
     binds.uuid(batch.node.as_uuid());
-    writer.run(Step::new(NOTE_REFUSED, binds)).await?;
+    writer.run(Trip::new(NOTE_REFUSED, binds)).await?;
     Ok(())
 }

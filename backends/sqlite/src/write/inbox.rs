@@ -1,8 +1,8 @@
 //! Deletes rows from the inbox table. Commits never insert there.
 
-use super::rows::In;
+use super::rows::InPartition;
 use crate::texts::Shape;
-use crate::writer::{Step, Writer};
+use crate::writer::{Trip, Writer};
 
 /// Takes entries away; one that is gone already is gone.
 pub(super) static LEAVE: Shape = Shape {
@@ -12,6 +12,6 @@ pub(super) static LEAVE: Shape = Shape {
     tail: "))",
 };
 
-pub(super) fn leave(writer: &mut Writer, rows: Vec<In<i64>>) -> Vec<Step> {
-    writer.steps(&LEAVE, rows, false, |(_, number), binds| binds.int(number))
+pub(super) fn leave(writer: &mut Writer, rows: Vec<InPartition<i64>>) -> Vec<Trip> {
+    writer.trips(&LEAVE, rows, false, |(_, number), binds| binds.int(number))
 }

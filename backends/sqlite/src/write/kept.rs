@@ -1,8 +1,8 @@
 //! Writes the rows of the table of kept records.
 
-use super::rows::In;
+use super::rows::InPartition;
 use crate::texts::Shape;
-use crate::writer::{Step, Writer};
+use crate::writer::{Trip, Writer};
 
 /// Writes kept records, over what was there.
 pub(super) static PUT: Shape = Shape {
@@ -20,16 +20,16 @@ pub(super) static DELETE: Shape = Shape {
     tail: "))",
 };
 
-pub(super) fn put(writer: &mut Writer, rows: Vec<In<(Vec<u8>, Vec<u8>)>>) -> Vec<Step> {
-    writer.steps(&PUT, rows, false, |(partition, (name, record)), binds| {
+pub(super) fn put(writer: &mut Writer, rows: Vec<InPartition<(Vec<u8>, Vec<u8>)>>) -> Vec<Trip> {
+    writer.trips(&PUT, rows, false, |(partition, (name, record)), binds| {
         binds.partition(partition);
         binds.bytes(name);
         binds.bytes(record);
     })
 }
 
-pub(crate) fn delete(writer: &mut Writer, rows: Vec<In<Vec<u8>>>) -> Vec<Step> {
-    writer.steps(&DELETE, rows, false, |(partition, name), binds| {
+pub(crate) fn delete(writer: &mut Writer, rows: Vec<InPartition<Vec<u8>>>) -> Vec<Trip> {
+    writer.trips(&DELETE, rows, false, |(partition, name), binds| {
         binds.partition(partition);
         binds.bytes(name);
     })

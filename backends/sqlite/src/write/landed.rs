@@ -4,7 +4,7 @@ use super::rows::number;
 use crate::SqliteBackend;
 use crate::binds::Binds;
 use crate::row::Row;
-use crate::writer::Step;
+use crate::writer::Trip;
 use leasehold_backend::sql::Column;
 use leasehold_backend::{Batch, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
@@ -69,5 +69,5 @@ async fn take_back(store: &SqliteBackend, batch: &Batch, seq: i64) -> StoreResul
     binds.int(seq);
     binds.uuid(batch.node.as_uuid());
     binds.int(seq.saturating_add(1));
-    writer.run(Step::new(TAKE_BACK, binds)).await.map(drop)
+    writer.run(Trip::new(TAKE_BACK, binds)).await.map(drop)
 }

@@ -50,7 +50,7 @@ pub(crate) use rows::number;
 
 use crate::SqliteBackend;
 use crate::stats::Counters;
-use crate::writer::{Step, Writer};
+use crate::writer::{Trip, Writer};
 use leasehold_backend::sql::corrupt;
 use leasehold_backend::{Batch, Commits, PartOutcome, StoreResult};
 use leasehold_core::partition::Partition;
@@ -114,10 +114,10 @@ async fn by_trips(
         head::note_refused(writer, batch, &refused).await?;
     }
     let count = rows.counts().iter().sum();
-    let mut steps = rows.into_steps(writer);
-    writer.append_commit(&mut steps);
-    for step in steps {
-        run_exactly(writer, step).await?;
+    let mut trips = rows.into_trips(writer);
+    writer.append_commit(&mut trips);
+    for trip in trips {
+        run_exactly(writer, trip).await?;
     }
     Ok(Some((batch.parts.iter().map(|part| outcome(&refused, part.expected.partition)).collect(), count)))
 }
@@ -129,10 +129,10 @@ fn outcome(refused: &HashSet<Partition>, partition: Partition) -> PartOutcome {
 /// Runs a step and makes sure that it changed the rows it was about. A record
 /// that the engine knows and the store does not is damage, and the batch must
 /// not become durable without it.
-async fn run_exactly(writer: &mut Writer, step: Step) -> StoreResult<()> {
-    let expected = step.expect_changes;
-    let name = step.name();
-    let answers = writer.run(step).await?;
+async fn run_exactly(writer: &mut Writer, trip: Trip) -> StoreResult<()> {
+    let expected = trip.expect_changes;
+    let name = trip.name();
+    let answers = writer.run(trip).await?;
     let changed = answers.first().map_or(0, |answer| answer.changes);
     match expected {
         Some(expected) if changed != expected => {

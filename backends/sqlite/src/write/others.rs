@@ -1,8 +1,8 @@
 //! Writes the tables that few commits touch: attempts, idempotency keys and lanes.
 
-use super::rows::In;
+use super::rows::InPartition;
 use crate::texts::Shape;
-use crate::writer::{Step, Writer};
+use crate::writer::{Trip, Writer};
 use leasehold_core::ids::LaneId;
 use leasehold_core::record::{Attempt, AttemptKey, Idempotency, IdempotencyKey, Lane};
 use std::sync::Arc;
@@ -56,8 +56,8 @@ pub(super) static DELETE_LANES: Shape = Shape {
     tail: "))",
 };
 
-pub(super) fn put_attempts(writer: &mut Writer, rows: Vec<In<(Arc<Attempt>, Vec<u8>)>>) -> Vec<Step> {
-    writer.steps(&PUT_ATTEMPTS, rows, false, |(partition, (attempt, record)), binds| {
+pub(super) fn put_attempts(writer: &mut Writer, rows: Vec<InPartition<(Arc<Attempt>, Vec<u8>)>>) -> Vec<Trip> {
+    writer.trips(&PUT_ATTEMPTS, rows, false, |(partition, (attempt, record)), binds| {
         let key = attempt.key();
         binds.uuid(key.execution);
         binds.partition(partition);
@@ -66,16 +66,16 @@ pub(super) fn put_attempts(writer: &mut Writer, rows: Vec<In<(Arc<Attempt>, Vec<
     })
 }
 
-pub(super) fn delete_attempts(writer: &mut Writer, rows: Vec<In<AttemptKey>>) -> Vec<Step> {
-    writer.steps(&DELETE_ATTEMPTS, rows, false, |(partition, key), binds| {
+pub(super) fn delete_attempts(writer: &mut Writer, rows: Vec<InPartition<AttemptKey>>) -> Vec<Trip> {
+    writer.trips(&DELETE_ATTEMPTS, rows, false, |(partition, key), binds| {
         binds.uuid(key.execution);
         binds.partition(partition);
         binds.int(i64::from(key.index.0));
     })
 }
 
-pub(super) fn put_idempotency(writer: &mut Writer, rows: Vec<In<Arc<Idempotency>>>) -> Vec<Step> {
-    writer.steps(&PUT_IDEMPOTENCY, rows, false, |(partition, idempotency), binds| {
+pub(super) fn put_idempotency(writer: &mut Writer, rows: Vec<InPartition<Arc<Idempotency>>>) -> Vec<Trip> {
+    writer.trips(&PUT_IDEMPOTENCY, rows, false, |(partition, idempotency), binds| {
         binds.partition(partition);
         binds.text(idempotency.key.namespace.as_str());
         binds.shared(&idempotency.key.key);
@@ -85,16 +85,16 @@ pub(super) fn put_idempotency(writer: &mut Writer, rows: Vec<In<Arc<Idempotency>
     })
 }
 
-pub(super) fn delete_idempotency(writer: &mut Writer, rows: Vec<In<IdempotencyKey>>) -> Vec<Step> {
-    writer.steps(&DELETE_IDEMPOTENCY, rows, false, |(partition, key), binds| {
+pub(super) fn delete_idempotency(writer: &mut Writer, rows: Vec<InPartition<IdempotencyKey>>) -> Vec<Trip> {
+    writer.trips(&DELETE_IDEMPOTENCY, rows, false, |(partition, key), binds| {
         binds.partition(partition);
         binds.text(key.namespace.as_str());
         binds.shared(&key.key);
     })
 }
 
-pub(super) fn put_lanes(writer: &mut Writer, rows: Vec<In<Arc<Lane>>>) -> Vec<Step> {
-    writer.steps(&PUT_LANES, rows, false, |(partition, lane), binds| {
+pub(super) fn put_lanes(writer: &mut Writer, rows: Vec<InPartition<Arc<Lane>>>) -> Vec<Trip> {
+    writer.trips(&PUT_LANES, rows, false, |(partition, lane), binds| {
         binds.text(lane.lane_id.as_str());
         binds.partition(partition);
         binds.text(lane.state.as_str());
@@ -102,8 +102,8 @@ pub(super) fn put_lanes(writer: &mut Writer, rows: Vec<In<Arc<Lane>>>) -> Vec<St
     })
 }
 
-pub(super) fn delete_lanes(writer: &mut Writer, rows: Vec<In<LaneId>>) -> Vec<Step> {
-    writer.steps(&DELETE_LANES, rows, false, |(partition, lane), binds| {
+pub(super) fn delete_lanes(writer: &mut Writer, rows: Vec<InPartition<LaneId>>) -> Vec<Trip> {
+    writer.trips(&DELETE_LANES, rows, false, |(partition, lane), binds| {
         binds.text(lane.as_str());
         binds.partition(partition);
     })

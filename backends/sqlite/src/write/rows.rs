@@ -1,7 +1,7 @@
 //! Encodes the changes of a batch and groups the rows by table.
 
 use super::{blobs, events, executions, inbox, kept, others};
-use crate::writer::{Step, Writer};
+use crate::writer::{Trip, Writer};
 use leasehold_backend::{Batch, Part, StoreError, StoreResult, kept_name, kept_row, log, replaces_execution};
 use leasehold_core::codec;
 use leasehold_core::decision::Change;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// A row with the partition it belongs to.
-pub(super) type In<T> = (Partition, T);
+pub(super) type InPartition<T> = (Partition, T);
 
 /// An execution with its encoding.
 pub(super) struct EncodedExecution {
@@ -35,24 +35,24 @@ pub(super) struct LogRow {
 /// Everything a batch writes.
 #[derive(Default)]
 pub(super) struct Rows {
-    pub(super) created: Vec<In<EncodedExecution>>,
-    pub(super) updated: Vec<In<EncodedExecution>>,
-    pub(super) deleted: Vec<In<Uuid>>,
-    pub(super) blobs: Vec<In<(BlobKey, Vec<u8>)>>,
-    pub(super) deleted_blobs: Vec<In<BlobKey>>,
-    pub(super) attempts: Vec<In<(Arc<Attempt>, Vec<u8>)>>,
-    pub(super) deleted_attempts: Vec<In<AttemptKey>>,
-    pub(super) idempotency: Vec<In<Arc<Idempotency>>>,
-    pub(super) deleted_idempotency: Vec<In<IdempotencyKey>>,
-    pub(super) lanes: Vec<In<Arc<Lane>>>,
-    pub(super) deleted_lanes: Vec<In<LaneId>>,
+    pub(super) created: Vec<InPartition<EncodedExecution>>,
+    pub(super) updated: Vec<InPartition<EncodedExecution>>,
+    pub(super) deleted: Vec<InPartition<Uuid>>,
+    pub(super) blobs: Vec<InPartition<(BlobKey, Vec<u8>)>>,
+    pub(super) deleted_blobs: Vec<InPartition<BlobKey>>,
+    pub(super) attempts: Vec<InPartition<(Arc<Attempt>, Vec<u8>)>>,
+    pub(super) deleted_attempts: Vec<InPartition<AttemptKey>>,
+    pub(super) idempotency: Vec<InPartition<Arc<Idempotency>>>,
+    pub(super) deleted_idempotency: Vec<InPartition<IdempotencyKey>>,
+    pub(super) lanes: Vec<InPartition<Arc<Lane>>>,
+    pub(super) deleted_lanes: Vec<InPartition<LaneId>>,
     /// Names and bytes.
-    pub(super) kept: Vec<In<(Vec<u8>, Vec<u8>)>>,
-    pub(super) deleted_kept: Vec<In<Vec<u8>>>,
+    pub(super) kept: Vec<InPartition<(Vec<u8>, Vec<u8>)>>,
+    pub(super) deleted_kept: Vec<InPartition<Vec<u8>>>,
     /// The epoch and number up to which a log is trimmed.
-    pub(super) trims: Vec<In<(i64, i64)>>,
-    pub(super) events: Vec<In<LogRow>>,
-    pub(super) left_inbox: Vec<In<i64>>,
+    pub(super) trims: Vec<InPartition<(i64, i64)>>,
+    pub(super) events: Vec<InPartition<LogRow>>,
+    pub(super) left_inbox: Vec<InPartition<i64>>,
 }
 
 impl Rows {
@@ -172,7 +172,7 @@ impl Rows {
 
     /// Leaves out what belongs to the given partitions.
     pub(super) fn drop_partitions(&mut self, refused: &HashSet<Partition>) {
-        fn keep<T>(rows: &mut Vec<In<T>>, refused: &HashSet<Partition>) {
+        fn keep<T>(rows: &mut Vec<InPartition<T>>, refused: &HashSet<Partition>) {
             rows.retain(|(partition, _)| !refused.contains(partition));
         }
         keep(&mut self.created, refused);
@@ -195,25 +195,25 @@ impl Rows {
 
     /// As statements. Events come last: nothing looks at their count, so the
     /// `COMMIT` can ride on them.
-    pub(super) fn into_steps(self, writer: &mut Writer) -> Vec<Step> {
-        let mut steps = Vec::with_capacity(4);
-        steps.extend(executions::update(writer, self.updated));
-        steps.extend(executions::delete(writer, self.deleted));
-        steps.extend(executions::insert(writer, self.created));
-        steps.extend(blobs::put(writer, self.blobs));
-        steps.extend(blobs::delete(writer, self.deleted_blobs));
-        steps.extend(others::put_attempts(writer, self.attempts));
-        steps.extend(others::delete_attempts(writer, self.deleted_attempts));
-        steps.extend(others::put_idempotency(writer, self.idempotency));
-        steps.extend(others::delete_idempotency(writer, self.deleted_idempotency));
-        steps.extend(others::put_lanes(writer, self.lanes));
-        steps.extend(others::delete_lanes(writer, self.deleted_lanes));
-        steps.extend(kept::put(writer, self.kept));
-        steps.extend(kept::delete(writer, self.deleted_kept));
-        steps.extend(inbox::leave(writer, self.left_inbox));
-        steps.extend(events::trim(writer, self.trims));
-        steps.extend(events::append(writer, self.events));
-        steps
+    pub(super) fn into_trips(self, writer: &mut Writer) -> Vec<Trip> {
+        let mut trips = Vec::with_capacity(4);
+        trips.extend(executions::update(writer, self.updated));
+        trips.extend(executions::delete(writer, self.deleted));
+        trips.extend(executions::insert(writer, self.created));
+        trips.extend(blobs::put(writer, self.blobs));
+        trips.extend(blobs::delete(writer, self.deleted_blobs));
+        trips.extend(others::put_attempts(writer, self.attempts));
+        trips.extend(others::delete_attempts(writer, self.deleted_attempts));
+        trips.extend(others::put_idempotency(writer, self.idempotency));
+        trips.extend(others::delete_idempotency(writer, self.deleted_idempotency));
+        trips.extend(others::put_lanes(writer, self.lanes));
+        trips.extend(others::delete_lanes(writer, self.deleted_lanes));
+        trips.extend(kept::put(writer, self.kept));
+        trips.extend(kept::delete(writer, self.deleted_kept));
+        trips.extend(inbox::leave(writer, self.left_inbox));
+        trips.extend(events::trim(writer, self.trims));
+        trips.extend(events::append(writer, self.events));
+        trips
     }
 }
 

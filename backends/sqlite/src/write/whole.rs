@@ -10,8 +10,9 @@
 use super::head;
 use super::rows::Rows;
 use crate::binds::Binds;
-use crate::texts::{Kind, size_for};
-use crate::writer::{Step, Writer};
+use crate::programs::Kind;
+use crate::texts::size_for;
+use crate::writer::{Trip, Writer};
 use leasehold_backend::{Batch, StoreResult};
 
 /// The most parts of a batch that goes in one trip. With more of them hardly
@@ -28,14 +29,14 @@ const EXPECT_CHANGES: &str = concat!("; ", unexpected!(), " WHERE changes() <> ?
 /// when it has to go trip by trip: nothing of it has happened.
 pub(super) async fn commit(writer: &mut Writer, batch: &Batch, rows: &mut Option<Rows>) -> StoreResult<bool> {
     let Some(kind) = rows.as_ref().and_then(|rows| kind(batch, rows)) else { return Ok(false) };
-    if !writer.wholes.note(&kind) {
+    if !writer.programs.note(&kind) {
         return Ok(false);
     }
     let Some(rows) = rows.take() else { return Ok(false) };
-    let steps = rows.into_steps(writer);
-    let sql = match writer.wholes.text(&kind) {
+    let trips = rows.into_trips(writer);
+    let sql = match writer.programs.text(&kind) {
         Some(sql) => sql,
-        None => match writer.make_whole(kind, &text(batch, &steps)).await {
+        None => match writer.create_program(kind, &text(batch, &trips)).await {
             Ok(sql) => sql,
             Err(error) => {
                 // If the store is at fault, the trips say so.
@@ -47,15 +48,15 @@ pub(super) async fn commit(writer: &mut Writer, batch: &Batch, rows: &mut Option
             }
         },
     };
-    let mut binds = Binds::with_capacity(steps.len() * 16);
+    let mut binds = Binds::with_capacity(trips.len() * 16);
     head::bind_expected(batch, &mut binds)?;
-    for step in steps {
-        binds.append(step.binds);
-        if let Some(expected) = step.expect_changes {
+    for trip in trips {
+        binds.append(trip.binds);
+        if let Some(expected) = trip.expect_changes {
             binds.int(super::number("number of rows", expected)?);
         }
     }
-    writer.run_whole(Step::new(sql, binds)).await
+    writer.run_program(Trip::new(sql, binds)).await
 }
 
 /// The kind of a small batch.
@@ -66,12 +67,12 @@ fn kind(batch: &Batch, rows: &Rows) -> Option<Kind> {
     small.then(|| std::iter::once(batch.parts.len()).chain(counts.iter().map(size)).collect())
 }
 
-fn text(batch: &Batch, steps: &[Step]) -> String {
+fn text(batch: &Batch, trips: &[Trip]) -> String {
     let mut text = head::expected_text(batch.parts.len());
-    for step in steps {
+    for trip in trips {
         text.push_str("; ");
-        text.push_str(&step.sql);
-        if step.expect_changes.is_some() {
+        text.push_str(&trip.sql);
+        if trip.expect_changes.is_some() {
             text.push_str(EXPECT_CHANGES);
         }
     }
