@@ -235,7 +235,7 @@ impl NodeBuilder {
     async fn open_here(self) -> EngineResult<Node> {
         let url = self.store.as_ref().and_then(Store::url);
         // A given clock may belong to the caller's runtime.
-        let beats_apart = url.is_some() && self.clock.is_none();
+        let heartbeat_has_own_thread = url.is_some() && self.clock.is_none();
         let clock = self.clock.unwrap_or_else(|| Arc::new(SystemClock::default()));
         let entropy = self.entropy.unwrap_or_else(|| Arc::new(SystemEntropy::default()));
         #[cfg(feature = "sqlite")]
@@ -278,7 +278,7 @@ impl NodeBuilder {
         };
         let mut env = Env::new(backend.clone(), clock, entropy, self.options);
         env.keeps_all = self.keeps_all;
-        match Box::pin(start(env, self.cluster, url, beats_apart)).await {
+        match Box::pin(start(env, self.cluster, url, heartbeat_has_own_thread)).await {
             Ok((engine, cluster_address)) => Ok(Node {
                 engine,
                 cluster_address,
@@ -299,7 +299,7 @@ async fn start(
     mut env: Env,
     cluster: Option<ClusterOptions>,
     store_url: Option<String>,
-    beats_apart: bool,
+    heartbeat_has_own_thread: bool,
 ) -> Result<(EngineHandle, Option<String>), StoreError> {
     let mut address = None;
     if let Some(cluster) = cluster {
@@ -308,7 +308,7 @@ async fn start(
         env = env.clustered(cluster);
     }
     let no_thread = |error| StoreError::refused(format!("The heartbeat thread cannot be started: {error}."));
-    let thread = if beats_apart { Some(HeartbeatThread::start().await.map_err(no_thread)?) } else { None };
+    let thread = if heartbeat_has_own_thread { Some(HeartbeatThread::start().await.map_err(no_thread)?) } else { None };
     env.heartbeat_runtime = thread.as_ref().map(|thread| thread.runtime.clone());
     let engine = EngineHandle::start(env).await?;
     if let Some(thread) = thread {

@@ -78,7 +78,7 @@ impl Step {
         self.from != Some(self.to)
     }
 
-    fn told(&self, dry_run: bool) -> String {
+    fn describe(&self, dry_run: bool) -> String {
         let Self { what, from, to } = self;
         let done = if dry_run { "would be" } else { "was" };
         match from {
@@ -116,11 +116,11 @@ async fn dispatch(args: &MigrateArgs) -> Result<(), MigrateError> {
     for unused in unused_store_urls(&config) {
         output::note(&format!("warning: {unused}"));
     }
-    tell(args, &migrate(args, &config).await?);
+    print_plan(args, &migrate(args, &config).await?);
     Ok(())
 }
 
-fn tell(args: &MigrateArgs, Plan { steps, triggers, upgrade, .. }: &Plan) {
+fn print_plan(args: &MigrateArgs, Plan { steps, triggers, upgrade, .. }: &Plan) {
     if args.json {
         let steps: Vec<Value> = steps.iter().map(Step::json).collect();
         let upgrade = upgrade.as_ref().map(|Remaining { partitions, nodes }| {
@@ -161,7 +161,7 @@ async fn migrate(args: &MigrateArgs, config: &Config) -> Result<Plan, MigrateErr
     let counts = partitions(config);
     let Some(target) = Target::of(config)? else { return Ok(Plan::default()) };
     let if_in_use = "Stop that process first; a server also upgrades its SQLite file automatically when it starts";
-    let plan = target.look(&counts, if_in_use).await?;
+    let plan = target.inspect(&counts, if_in_use).await?;
     if let Some(obstacle) = plan.obstacle.clone().or_else(|| plan.mark.as_ref().map(Mark::obstacle)) {
         return Err(StoreError::from(obstacle).into());
     }
@@ -224,7 +224,7 @@ impl Target {
     /// Returns the pending steps, and the obstacle that prevents them, if any.
     ///
     /// `if_in_use` is the advice for a SQLite file that another process has open.
-    async fn look(&self, counts: &PartitionConfig, if_in_use: &str) -> StoreResult<Plan> {
+    async fn inspect(&self, counts: &PartitionConfig, if_in_use: &str) -> StoreResult<Plan> {
         Ok(match self {
             Self::Sqlite(options) => {
                 let mut report = leasehold_sqlite::inspect(&options.path).await?;

@@ -59,7 +59,7 @@ enum ServeError {
     Listen(SocketAddr, io::Error),
     #[error(transparent)]
     NoAddress(#[from] NoAddress),
-    #[error("{}", words(.0))]
+    #[error("{}", plain_message(.0))]
     Engine(#[from] EngineError),
     #[error("the store was not ready within {0} ms (store.wait_ms): {1}")]
     NotReady(u32, String),
@@ -73,7 +73,7 @@ enum ServeError {
 
 /// The words of a store stand for themselves; what kind of error they are is
 /// for programs.
-pub(crate) fn words(error: &EngineError) -> String {
+pub(crate) fn plain_message(error: &EngineError) -> String {
     match error {
         EngineError::Transport { message, .. } => message.clone(),
         other => other.to_string(),
@@ -121,7 +121,7 @@ async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
 
     log_start(&config, address, node.cluster_address(), file_handles);
     let url = config.http.url(address);
-    tell(args, &url, edge.dashboard(&url), node.cluster_address());
+    print_addresses(args, &url, edge.dashboard(&url), node.cluster_address());
     let (running, stopped) = oneshot::channel::<()>();
     let signals = async {
         let signal = stop.next().await;
@@ -238,7 +238,7 @@ fn log_start(config: &Config, listen: SocketAddr, cluster: Option<&str>, file_ha
 
 /// Says where the server listens, which a program that started it with port 0
 /// cannot know.
-fn tell(args: &ServeArgs, url: &str, dashboard: Option<String>, cluster: Option<&str>) {
+fn print_addresses(args: &ServeArgs, url: &str, dashboard: Option<String>, cluster: Option<&str>) {
     if args.json {
         let mut told = serde_json::json!({ "url": url });
         if let Some(cluster) = cluster {

@@ -43,7 +43,7 @@ pub(super) async fn perform(args: &DemoArgs) -> Result<ExitCode, Box<dyn Error>>
         node.shutdown().await;
         return prepared.map(|_| ExitCode::from(INTERRUPTED));
     };
-    tell(args, &format!("http://{}", listener.local_addr()?), shop.featured.clone());
+    print_addresses(args, &format!("http://{}", listener.local_addr()?), shop.featured.clone());
     let work = async {
         tokio::select! {
             Err(error) = shop.go_on() => Err(error),
@@ -77,7 +77,7 @@ async fn prepare<'a>(
     Ok((Shop::open(node).await?, listener))
 }
 
-fn tell(args: &DemoArgs, url: &str, mut told: Value) {
+fn print_addresses(args: &DemoArgs, url: &str, mut told: Value) {
     let page = format!("{url}/ui");
     if args.json {
         (told["url"], told["dashboard"]) = (url.into(), page.as_str().into());

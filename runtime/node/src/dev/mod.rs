@@ -7,8 +7,8 @@ mod watch;
 
 use crate::config::{Config, Log};
 use crate::options::{Edge, edge};
+use crate::serve::plain_message;
 use crate::serve::process::{Stop, raise_handle_limit};
-use crate::serve::words;
 use group::Group;
 use leasehold::testing::skip::{Held, held_leases};
 use leasehold::{Node, NodeBuilder, http_defaults};
@@ -66,7 +66,7 @@ async fn start(args: &DevArgs) -> Result<ExitCode, String> {
     if args.test {
         return Box::pin(test::serve(args, builder, (listener, edge), &url, stop)).await.map(|()| ExitCode::SUCCESS);
     }
-    let node = builder.open().await.map_err(|error| words(&error))?;
+    let node = builder.open().await.map_err(|error| plain_message(&error))?;
     output::note(&format!("leasehold: listening on {url}, with the store in {store}"));
     if let Some(dashboard) = edge.dashboard(&url) {
         output::note(&format!("leasehold: dashboard at {dashboard}"));

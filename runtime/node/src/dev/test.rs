@@ -2,8 +2,8 @@
 
 use super::serve_during;
 use crate::options::Edge;
+use crate::serve::plain_message;
 use crate::serve::process::Stop;
-use crate::serve::words;
 use leasehold::NodeBuilder;
 use leasehold::testing::TestNode;
 use leasehold::testing::skip::Skip;
@@ -26,7 +26,7 @@ pub(super) async fn serve(
     mut stop: Stop,
 ) -> Result<(), String> {
     let time = args.now_ms.map_or_else(|| SystemClock::default().now(), TimestampMs);
-    let node = Arc::new(TestNode::open(builder, time, !args.still).await.map_err(|error| words(&error))?);
+    let node = Arc::new(TestNode::open(builder, time, !args.still).await.map_err(|error| plain_message(&error))?);
     let shared = node.clone();
     let test_clock: leasehold_http::TestClock = Arc::new(move |request| Box::pin(advance(shared.clone(), request)));
     let (dashboard, version) = (edge.dashboard(url), env!("CARGO_PKG_VERSION"));

@@ -35,7 +35,8 @@ impl StoreLocation {
             adapt_to_move(options);
         }
 
-        let plan = options.look(&partitions(config), "Stop all servers and embedded nodes that use it first").await?;
+        let plan =
+            options.inspect(&partitions(config), "Stop all servers and embedded nodes that use it first").await?;
         if let Some(obstacle) = &plan.obstacle {
             return Err(StoreError::from(obstacle.clone()).into());
         }

@@ -31,7 +31,7 @@ impl TestNode {
     }
 
     /// Nobody awaits a tell, so its failure would otherwise pass unseen.
-    pub(super) async fn refuse_poison(&self) {
+    pub(super) async fn panic_if_poisoned(&self) {
         let mut args = ListActors::default();
         args.stuck = true;
         let mut next = (!self.allows_poison).then_some(None);

@@ -23,9 +23,9 @@
 mod actors;
 mod clock;
 mod ending;
-mod look;
 #[doc(hidden)]
 pub mod skip;
+mod snapshot;
 mod tasks;
 
 pub use tasks::run_task;
@@ -208,14 +208,14 @@ impl TestNode {
     /// That includes the timers of live actors. The methods that wait for an execution skip over those instead, and an
     /// overdue timer fires once after each jump of the clock.
     pub async fn advance(&self, time: Duration) {
-        self.insist(Skip { by: Some(time), ..Skip::default() }).await;
+        self.skip_or_panic(Skip { by: Some(time), ..Skip::default() }).await;
     }
 
     /// Skips time until an execution has ended and its undos have run, and returns its outcome.
     ///
     /// Panics at once if no time can end it, as when it waits for an approval.
     pub async fn outcome(&self, id: ExecutionId) -> Outcome {
-        self.insist(Skip { until: Some(id), ..Skip::default() }).await;
+        self.skip_or_panic(Skip { until: Some(id), ..Skip::default() }).await;
         let outcome = self.client().codec(self.codec.clone()).wait(id, self.patience).await;
         outcome.unwrap_or_else(|error| panic!("could not get the outcome of {id}: {error}"))
     }
@@ -253,13 +253,13 @@ impl TestNode {
     }
 
     /// Skips with the lanes of the node's workers, and panics unless the goal is met.
-    async fn insist(&self, mut skip: Skip) {
+    async fn skip_or_panic(&self, mut skip: Skip) {
         let mut fleets = self.engine().fleets();
         fleets.retain(|fleet| fleet.status().health == FleetHealth::Claiming && !fleet.is_paused());
         skip.lanes = Some(fleets.iter().flat_map(|fleet| fleet.options().lanes.clone()).collect());
         skip.wait = self.patience;
         let skipped = self.skip(&skip).await.unwrap_or_else(|error| panic!("could not skip time: {error}"));
-        self.refuse_poison().await;
+        self.panic_if_poisoned().await;
         if !matches!(skipped.stop, Stop::Reached | Stop::Ended) {
             let mut lines = vec![skipped.message];
             if let Some(id) = skip.until.or(skipped.leases.first().map(|held| held.execution_id)) {

@@ -6,8 +6,8 @@
 
 use super::clock::SkippingClock;
 use super::ending::{Declines, Ending, Endings, store_failed};
-use super::look::Look;
-pub use super::look::{Held, held_leases};
+use super::snapshot::NodeSnapshot;
+pub use super::snapshot::{Held, held_leases};
 use crate::EngineHandle;
 use leasehold_backend::Clock;
 use leasehold_contract::{EngineError, EngineResult, Leases, Work};
@@ -107,13 +107,13 @@ type Unclaimed = Option<(Vec<(u64, u64)>, Instant)>;
 pub(super) struct Skipper {
     engine: EngineHandle,
     clock: Arc<SkippingClock>,
-    /// Is locked from a look to its jump.
+    /// Is locked from a snapshot to its jump.
     unclaimed: Mutex<Unclaimed>,
     endings: Endings,
 }
 
 /// The progress of one skip.
-struct Course<'a> {
+struct Progress<'a> {
     skip: &'a Skip,
     to: Option<TimestampMs>,
     jumps: u32,
@@ -121,10 +121,10 @@ struct Course<'a> {
     declines: Declines,
 }
 
-/// The result of one look.
-enum SkipOutcome {
+/// The result of one snapshot.
+enum Next {
     Wait,
-    Again,
+    Continue,
     Stop(Stop),
 }
 
@@ -142,25 +142,25 @@ impl Skipper {
             return Err(EngineError::invalid_input(detail));
         }
         if let Some(id) = skip.until {
-            // This takes the execution in from the inbox, which must precede the first look.
+            // This takes the execution in from the inbox, which must precede the first snapshot.
             self.engine.wait_terminal(id, Duration::ZERO).await?;
         }
-        let mut course = Course { skip, to: skip.to, jumps: 0, timers: 0, declines: Declines::default() };
+        let mut progress = Progress { skip, to: skip.to, jumps: 0, timers: 0, declines: Declines::default() };
         let began = Instant::now();
         let mut moved = began;
         loop {
             let mut unclaimed = self.unclaimed.lock().await;
-            let look = self.look(skip).await?;
-            let is_settled = self.is_settled(skip, &look, &mut unclaimed);
-            match self.turn(&mut course, &look, is_settled).await? {
-                SkipOutcome::Stop(stop) => {
+            let snapshot = self.snapshot(skip).await?;
+            let is_quiescent = self.is_quiescent(skip, &snapshot, &mut unclaimed);
+            match self.next_move(&mut progress, &snapshot, is_quiescent).await? {
+                Next::Stop(stop) => {
                     // A worker that starts before the next call may be able to take the work.
                     *unclaimed = None;
-                    return Ok(course.stopped(stop, look));
+                    return Ok(progress.stopped(stop, snapshot));
                 }
-                _ if began.elapsed() >= skip.wait => return Ok(course.stopped(Stop::Busy, look)),
-                SkipOutcome::Again => moved = Instant::now(),
-                SkipOutcome::Wait => {
+                _ if began.elapsed() >= skip.wait => return Ok(progress.stopped(Stop::Busy, snapshot)),
+                Next::Continue => moved = Instant::now(),
+                Next::Wait => {
                     drop(unclaimed);
                     tokio::time::sleep_until(Instant::now() + (moved.elapsed() / 8).clamp(PAUSES.0, PAUSES.1)).await;
                 }
@@ -172,28 +172,29 @@ impl Skipper {
         self.clock.now().plus(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
     }
 
-    fn to_alarm(&self, look: &Look) -> Duration {
-        look.alarm.map_or(Duration::MAX, |at| at.saturating_sub(self.clock.monotonic()))
+    fn time_to_alarm(&self, snapshot: &NodeSnapshot) -> Duration {
+        snapshot.alarm.map_or(Duration::MAX, |at| at.saturating_sub(self.clock.monotonic()))
     }
 
     /// Looks twice, because an effect may pass from a partition that is asked later to one that was asked earlier.
-    async fn look(&self, skip: &Skip) -> EngineResult<Look> {
+    async fn snapshot(&self, skip: &Skip) -> EngineResult<NodeSnapshot> {
         // The inbox comes first, because an entry leaves it in the commit that creates its execution.
         let is_inbox_empty = self.is_inbox_empty().await?;
-        let first = Look::at(&self.engine).await;
-        let mut look = Look::at(&self.engine).await;
-        look.is_idle &= is_inbox_empty && first.is_idle && first.versions == look.versions;
+        let first = NodeSnapshot::take(&self.engine).await;
+        let mut snapshot = NodeSnapshot::take(&self.engine).await;
+        snapshot.is_idle &= is_inbox_empty && first.is_idle && first.versions == snapshot.versions;
         // A wait for an execution passes over live actors, because one may itself be waiting for that execution.
         if skip.until.is_none() {
             let actors = leasehold_actors::live::outlook(&self.engine);
-            look.is_idle &= actors.busy.is_none();
-            look.alarm = look.alarm.into_iter().chain(actors.next_timer).min();
-            look.busy_actor = actors.busy;
+            snapshot.is_idle &= actors.busy.is_none();
+            snapshot.alarm = snapshot.alarm.into_iter().chain(actors.next_timer).min();
+            snapshot.busy_actor = actors.busy;
             // An actor that has just finished may have submitted a task.
-            look.is_idle &= actors.is_unused || Look::at(&self.engine).await.versions == look.versions;
+            snapshot.is_idle &=
+                actors.is_unused || NodeSnapshot::take(&self.engine).await.versions == snapshot.versions;
         }
-        look.ready.retain(|lane| skip.lanes.as_ref().is_none_or(|lanes| lanes.contains(lane)));
-        Ok(look)
+        snapshot.ready.retain(|lane| skip.lanes.as_ref().is_none_or(|lanes| lanes.contains(lane)));
+        Ok(snapshot)
     }
 
     /// Waits until every committed transactional submit has become an execution.
@@ -217,66 +218,76 @@ impl Skipper {
         Ok(entries.is_empty())
     }
 
-    fn is_settled(&self, skip: &Skip, look: &Look, unclaimed: &mut Unclaimed) -> bool {
-        let is_due = look.timer.is_some_and(|at| at <= self.clock.now())
-            || look.alarm.is_some_and(|at| at <= self.clock.monotonic());
-        if !look.is_idle || is_due || look.leases.iter().any(|held| skip.waits_for(held)) {
+    fn is_quiescent(&self, skip: &Skip, snapshot: &NodeSnapshot, unclaimed: &mut Unclaimed) -> bool {
+        let is_due = snapshot.timer.is_some_and(|at| at <= self.clock.now())
+            || snapshot.alarm.is_some_and(|at| at <= self.clock.monotonic());
+        if !snapshot.is_idle || is_due || snapshot.leases.iter().any(|held| skip.waits_for(held)) {
             return false;
         }
-        if look.ready.is_empty() {
+        if snapshot.ready.is_empty() {
             return true;
         }
         let free = self.engine.dispatcher().get().free_slots();
-        if !look.ready.iter().all(|lane| free.get(lane).is_some_and(|slots| *slots > 0)) {
+        if !snapshot.ready.iter().all(|lane| free.get(lane).is_some_and(|slots| *slots > 0)) {
             return false;
         }
-        unclaimed.take_if(|(versions, _)| *versions != look.versions);
-        unclaimed.get_or_insert_with(|| (look.versions.clone(), Instant::now())).1.elapsed() >= UNCLAIMABLE_AFTER
+        unclaimed.take_if(|(versions, _)| *versions != snapshot.versions);
+        unclaimed.get_or_insert_with(|| (snapshot.versions.clone(), Instant::now())).1.elapsed() >= UNCLAIMABLE_AFTER
     }
 
     /// Stops at the end of the awaited execution, once it has unwound or the skip can go no further.
-    async fn turn(&self, course: &mut Course<'_>, look: &Look, is_settled: bool) -> EngineResult<SkipOutcome> {
-        let Some(id) = course.skip.until else { return self.advance(course, look, is_settled).await };
+    async fn next_move(
+        &self,
+        progress: &mut Progress<'_>,
+        snapshot: &NodeSnapshot,
+        is_quiescent: bool,
+    ) -> EngineResult<Next> {
+        let Some(id) = progress.skip.until else { return self.advance(progress, snapshot, is_quiescent).await };
         if self.engine.wait_terminal(id, Duration::ZERO).await?.is_none() {
-            return self.advance(course, look, is_settled).await;
+            return self.advance(progress, snapshot, is_quiescent).await;
         }
         match self.endings.of(&self.engine, id).await? {
-            Ending::Over => Ok(SkipOutcome::Stop(Stop::Ended)),
-            Ending::HandlerStops => Ok(SkipOutcome::Wait),
-            Ending::Unwinds if is_settled && course.declines.undo_has_no_handler(&self.engine, id).await? => {
-                Ok(SkipOutcome::Stop(Stop::Ended))
+            Ending::Over => Ok(Next::Stop(Stop::Ended)),
+            Ending::HandlerStops => Ok(Next::Wait),
+            Ending::Unwinds if is_quiescent && progress.declines.undo_has_no_handler(&self.engine, id).await? => {
+                Ok(Next::Stop(Stop::Ended))
             }
-            Ending::Unwinds => Ok(match self.advance(course, look, is_settled).await? {
-                SkipOutcome::Stop(_) => SkipOutcome::Stop(Stop::Ended),
+            Ending::Unwinds => Ok(match self.advance(progress, snapshot, is_quiescent).await? {
+                Next::Stop(_) => Next::Stop(Stop::Ended),
                 further => further,
             }),
         }
     }
 
     /// Stops, renews or jumps.
-    async fn advance(&self, course: &mut Course<'_>, look: &Look, is_settled: bool) -> EngineResult<SkipOutcome> {
-        let skip = course.skip;
-        if !is_settled {
-            if look.is_idle && look.timer.is_some_and(|at| at <= self.clock.now()) {
+    async fn advance(
+        &self,
+        progress: &mut Progress<'_>,
+        snapshot: &NodeSnapshot,
+        is_quiescent: bool,
+    ) -> EngineResult<Next> {
+        let skip = progress.skip;
+        if !is_quiescent {
+            if snapshot.is_idle && snapshot.timer.is_some_and(|at| at <= self.clock.now()) {
                 // An alarm rings in the next millisecond at the earliest, which a standing clock never reaches.
-                self.clock.skip(self.to_alarm(look).min(Duration::from_millis(1)));
+                self.clock.skip(self.time_to_alarm(snapshot).min(Duration::from_millis(1)));
             }
-            return Ok(SkipOutcome::Wait);
+            return Ok(Next::Wait);
         }
-        course.to = course.to.or_else(|| Some(self.after(skip.by?)));
+        progress.to = progress.to.or_else(|| Some(self.after(skip.by?)));
         let (kept, lapsing): (Vec<_>, Vec<_>) =
-            look.leases.iter().partition(|held| skip.keep.contains(&held.lease.lease_id));
-        let timer = look.timer_of_work.into_iter().chain(lapsing.iter().map(|held| held.promised_until)).min();
+            snapshot.leases.iter().partition(|held| skip.keep.contains(&held.lease.lease_id));
+        let timer = snapshot.timer_of_work.into_iter().chain(lapsing.iter().map(|held| held.promised_until)).min();
         let now = self.clock.now();
-        let mut next = match (course.to, timer) {
-            (Some(to), _) if to <= now => return Ok(SkipOutcome::Stop(Stop::Reached)),
+        let mut next = match (progress.to, timer) {
+            (Some(to), _) if to <= now => return Ok(Next::Stop(Stop::Reached)),
             (Some(to), _) => to,
-            _ if skip.until.is_none() => return Ok(SkipOutcome::Stop(Stop::Reached)),
-            (None, None) => return Ok(SkipOutcome::Stop(Stop::Stuck)),
+            _ if skip.until.is_none() => return Ok(Next::Stop(Stop::Reached)),
+            (None, None) => return Ok(Next::Stop(Stop::Stuck)),
             (None, Some(timer)) => timer,
         };
-        if skip.timers_max.or(course.to.is_none().then_some(TIMERS_MAX)).is_some_and(|most| course.timers >= most) {
-            return Ok(SkipOutcome::Stop(Stop::Limit));
+        if skip.timers_max.or(progress.to.is_none().then_some(TIMERS_MAX)).is_some_and(|most| progress.timers >= most) {
+            return Ok(Next::Stop(Stop::Limit));
         }
         for held in kept {
             // A kept lease always has half of its length left, so its worker's own renewals do no harm.
@@ -285,19 +296,19 @@ impl Skipper {
                 return self.renew(held).await;
             }
         }
-        self.clock.skip(Duration::from_millis(next.since(now)).min(self.to_alarm(look)));
-        course.jumps += 1;
-        course.timers += u32::from(timer.is_some_and(|at| at <= self.clock.now()));
-        Ok(SkipOutcome::Again)
+        self.clock.skip(Duration::from_millis(next.since(now)).min(self.time_to_alarm(snapshot)));
+        progress.jumps += 1;
+        progress.timers += u32::from(timer.is_some_and(|at| at <= self.clock.now()));
+        Ok(Next::Continue)
     }
 
-    async fn renew(&self, held: &Held) -> EngineResult<SkipOutcome> {
+    async fn renew(&self, held: &Held) -> EngineResult<Next> {
         let Held { execution_id, attempt_index, ref lease, .. } = *held;
         let renew = RenewLease { execution_id, attempt_index, fence: lease.fence().into(), lease_ttl_ms: lease.ttl_ms };
         match self.engine.renew_lease(renew).await {
-            Ok(_) => Ok(SkipOutcome::Again),
-            // The lease has ended since the look.
-            Err(EngineError::State { .. } | EngineError::Contention { .. }) => Ok(SkipOutcome::Wait),
+            Ok(_) => Ok(Next::Continue),
+            // The lease has ended since the snapshot.
+            Err(EngineError::State { .. } | EngineError::Contention { .. }) => Ok(Next::Wait),
             Err(error) => Err(error),
         }
     }
@@ -309,10 +320,10 @@ impl Skip {
     }
 }
 
-impl Course<'_> {
-    fn stopped(self, stop: Stop, look: Look) -> Skipped {
-        let ready = if stop == Stop::Busy { look.ready } else { BTreeSet::new() };
-        let running = look.leases.iter().find(|held| self.skip.waits_for(held));
+impl Progress<'_> {
+    fn stopped(self, stop: Stop, snapshot: NodeSnapshot) -> Skipped {
+        let ready = if stop == Stop::Busy { snapshot.ready } else { BTreeSet::new() };
+        let running = snapshot.leases.iter().find(|held| self.skip.waits_for(held));
         let message = match (stop, running, ready.first()) {
             (Stop::Reached, ..) => "everything that was due has run".to_owned(),
             (Stop::Ended, ..) => "the execution has finished".to_owned(),
@@ -331,7 +342,7 @@ impl Course<'_> {
                 held.lease.worker_id, held.execution_id
             ),
             (Stop::Busy, None, Some(lane)) => format!("no worker has claimed the work in lane {lane}; start one"),
-            (Stop::Busy, None, None) => match &look.busy_actor {
+            (Stop::Busy, None, None) => match &snapshot.busy_actor {
                 Some(actor) => format!(
                     "the live actor {actor} is still busy, and the clock stops at each of its timers; let its method \
                      return, or skip less"
@@ -339,6 +350,6 @@ impl Course<'_> {
                 None => "timed out in real time while skipping; allow more time, or skip less".to_owned(),
             },
         };
-        Skipped { stop, to: self.to, jumps: self.jumps, leases: look.leases, ready, message }
+        Skipped { stop, to: self.to, jumps: self.jumps, leases: snapshot.leases, ready, message }
     }
 }

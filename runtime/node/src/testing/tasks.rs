@@ -93,7 +93,7 @@ impl TestNode {
 
     /// Skips time as [`Self::outcome`] does, and returns the task's output or its failure.
     pub async fn output<O: DeserializeOwned>(&self, task: &TaskHandle<O>) -> Result<O, TaskError> {
-        self.insist(Skip { until: Some(task.id()), ..Skip::default() }).await;
+        self.skip_or_panic(Skip { until: Some(task.id()), ..Skip::default() }).await;
         task.result(self.patience).await
     }
 }

@@ -24,24 +24,24 @@ pub struct Held {
 }
 
 /// Returns the outlook of each partition, or `None` while one is not served.
-async fn outlooks(engine: &EngineHandle) -> Option<Vec<PartitionSnapshot>> {
+async fn partition_snapshots(engine: &EngineHandle) -> Option<Vec<PartitionSnapshot>> {
     let routes = engine.router().routes();
     let mut answers = Vec::new();
     for partition in routes.partitions() {
-        let (port, answer) = oneshot::channel();
-        routes.get(*partition)?.send(PartitionMsg::Snapshot(port)).ok()?;
+        let (reply, answer) = oneshot::channel();
+        routes.get(*partition)?.send(PartitionMsg::Snapshot(reply)).ok()?;
         answers.push(answer);
     }
-    let mut outlooks = Vec::new();
+    let mut snapshots = Vec::new();
     for answer in answers {
-        outlooks.push(answer.await.ok()?);
+        snapshots.push(answer.await.ok()?);
     }
-    Some(outlooks)
+    Some(snapshots)
 }
 
-/// The outlooks of all partitions together.
+/// The snapshots of all partitions together.
 #[derive(Default)]
-pub(super) struct Look {
+pub(super) struct NodeSnapshot {
     pub is_idle: bool,
     pub versions: Vec<(u64, u64)>,
     pub timer: Option<TimestampMs>,
@@ -54,25 +54,25 @@ pub(super) struct Look {
     pub busy_actor: Option<String>,
 }
 
-impl Look {
-    pub async fn at(engine: &EngineHandle) -> Self {
-        let Some(outlooks) = outlooks(engine).await else { return Self::default() };
-        let leased = outlooks.iter().flat_map(|one| &one.leased);
+impl NodeSnapshot {
+    pub async fn take(engine: &EngineHandle) -> Self {
+        let Some(snapshots) = partition_snapshots(engine).await else { return Self::default() };
+        let leased = snapshots.iter().flat_map(|one| &one.leased);
         let leases = leased.filter_map(|(execution, promised_until)| {
             let (lease, attempt_index) = (execution.lease.clone()?, execution.current_attempt_index());
             Some(Held { execution_id: execution.id, lease, attempt_index, promised_until: *promised_until })
         });
-        let partitions = engine.router().routes().partitions().iter().zip(&outlooks);
+        let partitions = engine.router().routes().partitions().iter().zip(&snapshots);
         let of_work = partitions.filter(|(partition, _)| **partition != Partition::SYSTEM);
         Self {
-            is_idle: outlooks.iter().all(|one| !one.is_busy),
-            versions: outlooks.iter().map(|one| one.version).collect(),
-            timer: outlooks.iter().filter_map(|one| one.timer).min(),
+            is_idle: snapshots.iter().all(|one| !one.is_busy),
+            versions: snapshots.iter().map(|one| one.version).collect(),
+            timer: snapshots.iter().filter_map(|one| one.timer).min(),
             // A park without a time has a timer that never comes.
             timer_of_work: of_work.filter_map(|(_, one)| one.timer).min().filter(|at| *at < NEVER),
-            alarm: outlooks.iter().filter_map(|one| one.alarm).min(),
+            alarm: snapshots.iter().filter_map(|one| one.alarm).min(),
             leases: leases.collect(),
-            ready: outlooks.iter().flat_map(|one| &one.ready).cloned().collect(),
+            ready: snapshots.iter().flat_map(|one| &one.ready).cloned().collect(),
             busy_actor: None,
         }
     }
@@ -80,6 +80,6 @@ impl Look {
 
 /// Returns the leases that a node's partitions hold, or `None` while one is at work and may know of more.
 pub async fn held_leases(engine: &EngineHandle) -> Option<Vec<Held>> {
-    let look = Look::at(engine).await;
-    look.is_idle.then_some(look.leases)
+    let snapshot = NodeSnapshot::take(engine).await;
+    snapshot.is_idle.then_some(snapshot.leases)
 }
