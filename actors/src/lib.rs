@@ -10,9 +10,9 @@
 //!  │    ├── reconcilers          delivery, upkeep of limits, stored timers
 //!  │    ├╌╌ scanners             recovery, scans of queues and timers
 //!  │    └╌╌ workers              attempts under leases, live actors under the ownership term
-//!  ├── duties × 10               cluster, census, retention and others; they survive a new incarnation
+//!  ├── duties                    cluster, census, retention and others; they survive a new incarnation
 //!  ├── DispatcherActor           matches ready work with workers' credits
-//!  ├── InboxActor                takes in what outside writers left
+//!  ├── InboxActor                turns the rows of outside writers into executions
 //!  ├╌╌ tasks                     committers, heartbeat, joint reads, feeds
 //!  └╌╌ fleets                    run the application's handlers
 //!
@@ -22,6 +22,8 @@
 //! ```
 //!
 //! An *incarnation* is the period in which a node has one identity and one lease.
+//!
+//! A *duty* is a background loop of the node, which reads the store and sends commands like any other caller.
 //!
 //! # Authority
 //!

@@ -1,6 +1,9 @@
 //! Hosts fleets in the engine's process.
 //!
-//! Their credits stand at the dispatcher, so the commit of a completion can also claim the next task.
+//! `leasehold_fleet` has the worker loop, and reaches its surroundings through the traits `Host` and `Intake`, which
+//! this module implements. A remote fleet polls for tasks. An embedded fleet instead registers its *credits*, one for
+//! each task that it can accept, directly with the dispatcher. So the commit of a completion can also claim the next
+//! task.
 
 pub use leasehold_fleet::{
     Asking, CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, DrainReport, FleetHandle, FleetHealth, FleetOptions,

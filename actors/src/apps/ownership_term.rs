@@ -1,6 +1,7 @@
 //! Tracks the time for which this node is the only owner of a partition.
 //!
-//! Live actors and single fleets run inside such an *ownership term*. The partition's actor issues it.
+//! Live actors and single fleets run inside such an *ownership term*. The partition's actor *issues* it, which begins
+//! or resumes the term, and keeps an [`Issued`] guard for as long as it serves.
 //!
 //! ```text
 //!            the partition reloads, or the node loses its lease
@@ -59,7 +60,7 @@ impl Deref for OwnershipTerm {
 #[derive(Default)]
 pub(crate) struct Predecessors {
     nodes: Mutex<Option<Vec<NodeId>>>,
-    /// True once none is left on any node.
+    /// True once no such actor is left on any node.
     pub are_gone: AtomicBool,
 }
 
@@ -115,7 +116,9 @@ pub(crate) struct Departure {
 
 #[derive(Default)]
 pub(crate) struct DepartureTimes {
+    /// The monotonic time until which the previous owner counts as still forwarding messages here.
     pub forwarding_until: Duration,
+    /// The time at which a move that does more than balance was first considered.
     pub needed_since: Option<Duration>,
 }
 
@@ -124,7 +127,8 @@ impl Departure {
         lock(&self.times)
     }
 
-    /// Keeps the partition here for a moment. The previous owner has checked only that this node can read its messages.
+    /// Postpones any further move of the partition, because the previous owner has checked only that this node can
+    /// decode its messages.
     pub fn note_forwarding(&self, now: Duration) {
         self.times().forwarding_until = now + FORWARDING_GAP;
     }
@@ -218,6 +222,7 @@ impl OwnershipTerms {
         self.end_if(partition, |_| true);
     }
 
+    /// Ends the term of a partition if `is_over` returns true. `is_over` may also update a term that continues.
     fn end_if(&self, partition: Partition, is_over: impl FnOnce(&mut Entry) -> bool) {
         let mut entries = lock(&self.entries);
         if entries.get_mut(&partition).is_some_and(is_over)

@@ -159,8 +159,8 @@ async fn give(
     let offer = Offer { partitions: planned_move.partitions, is_needed: planned_move.is_needed };
     #[cfg(any(test, feature = "chaos"))]
     {
-        member.env().sight(|| Observation::Planned(offer.partitions.clone(), !offer.is_needed));
-        member.env().sight_move(
+        member.env().observe(|| Observation::Planned(offer.partitions.clone(), !offer.is_needed));
+        member.env().observe_move(
             MoveStep::Offering,
             [member.incarnation.node, peer.node],
             offer.partitions.iter().copied(),
@@ -170,7 +170,7 @@ async fn give(
     accepted.retain(|at| offer.partitions.contains(at));
     let began = member.now();
     #[cfg(any(test, feature = "chaos"))]
-    member.env().sight_move(MoveStep::Accepted, [member.incarnation.node, peer.node], accepted.iter().copied());
+    member.env().observe_move(MoveStep::Accepted, [member.incarnation.node, peer.node], accepted.iter().copied());
 
     let release_when_ready = |partition| async move {
         if live::postpones_move(&member.engine, partition, planned_move.is_needed) {
@@ -205,9 +205,9 @@ async fn give(
 async fn hand_over(member: &Member, peer: &Peer, go: Go, began: Duration) -> EngineResult<usize> {
     #[cfg(any(test, feature = "chaos"))]
     {
-        go.given.iter().for_each(|held| member.env().sight(|| Observation::GaveUp(held.partition, held.epoch)));
+        go.given.iter().for_each(|held| member.env().observe(|| Observation::GaveUp(held.partition, held.epoch)));
         let partitions = go.given.iter().map(|held| held.partition);
-        member.env().sight_move(MoveStep::Released, [member.incarnation.node, peer.node], partitions);
+        member.env().observe_move(MoveStep::Released, [member.incarnation.node, peer.node], partitions);
     }
 
     let timeout = STEP.current(member.env());
@@ -283,7 +283,7 @@ pub(super) async fn receive(member: Arc<Member>, previous_owner: NodeId, go: Go)
         let loaded = join_all(taken.iter().map(|held| owned.engine.router.loaded(held.partition))).shared();
         owned.within(LOAD_MAX, loaded.clone()).await;
         #[cfg(any(test, feature = "chaos"))]
-        owned.env().sight_move(
+        owned.env().observe_move(
             MoveStep::Loaded,
             [previous_owner, owned.incarnation.node],
             taken.iter().map(|held| held.partition),
@@ -302,7 +302,7 @@ async fn take(member: &Member, previous_owner: NodeId, go: Go) -> EngineResult<V
     let incarnation = &member.incarnation;
     let given: Vec<_> = go.given.iter().map(|held| held.by(previous_owner)).collect();
     #[cfg(any(test, feature = "chaos"))]
-    env.sight_move(MoveStep::Consented, [previous_owner, incarnation.node], given.iter().map(|one| one.partition));
+    env.observe_move(MoveStep::Consented, [previous_owner, incarnation.node], given.iter().map(|one| one.partition));
     let floor = u64::try_from(env.time.now().0).unwrap_or(0);
     let failed = |error| {
         env.store_health.note(&error);
@@ -314,7 +314,7 @@ async fn take(member: &Member, previous_owner: NodeId, go: Go) -> EngineResult<V
     let take = member.store().take_given(incarnation.node, incarnation.nonce, &given, floor);
     let taken = incarnation.tasks.guard(Role::Peer, take).await.map_err(failed)?;
     #[cfg(any(test, feature = "chaos"))]
-    env.sight_move(MoveStep::Taken, [previous_owner, incarnation.node], taken.iter().map(|one| one.partition));
+    env.observe_move(MoveStep::Taken, [previous_owner, incarnation.node], taken.iter().map(|one| one.partition));
 
     member.note_taken(&taken).await.map_err(failed)?;
     member.serve(&taken, "given").await;

@@ -1,9 +1,11 @@
-//! Sizes the calls to a store by what it has lately done in about a second.
+//! Limits the size of one commit or load to what the store has recently handled in about a second.
 //! See `docs/design/storage.md#slow-stores`.
 //!
-//! A size is in bytes, and a row counts as [`ROW`] bytes. Small calls show the store's distance, which shrinks nothing.
+//! That limit is the *allowance*. It is in bytes, and a row counts as [`ROW`] bytes. It shrinks after a slow call or a
+//! timeout, and grows again after quick calls. Small calls measure the round trip to the store, so that a distant store
+//! is not mistaken for a slow one.
 
-use super::store_error::may_pass;
+use super::store_error::is_transient;
 use crate::shared::meters::lock;
 use leasehold_backend::StoreError;
 use std::sync::Mutex;
@@ -19,23 +21,23 @@ pub(crate) const CHANGE: usize = 3 * ROW;
 /// The allowance while the store keeps up.
 const FULL: usize = 16 << 20;
 
-/// The time of a call up to this size is taken for the store's distance.
+/// The duration of a call up to this size counts as the round-trip time.
 const SMALL: usize = 16 * ROW;
 
-/// No quicker call is slow.
+/// A call that takes less than this never counts as slow.
 const SLOW_MIN: Duration = Duration::from_secs(1);
 
-/// The most time that its size may add to a distant call. More would come near the stores' timeouts.
+/// The most time that a call may take beyond the round trip. More would come close to the stores' timeouts.
 const SPARE_MAX: Duration = Duration::from_millis(1500);
 
-/// A reduction ends after so many heartbeats in which it has bounded nothing.
+/// A reduced allowance is reset after this many heartbeats in which it has limited nothing.
 const UNUSED_BEATS_MAX: usize = 12;
 
-/// The size of one call. A single change that is larger goes alone.
+/// The size limit of one call. A single change that is larger is sent alone.
 pub(crate) struct Allowance {
     size: AtomicUsize,
     unused_beats: AtomicUsize,
-    /// The time of recent small calls.
+    /// The round-trip time, as recent small calls have measured it.
     trip: Mutex<Duration>,
 }
 
@@ -47,9 +49,10 @@ impl Default for Allowance {
 
 /// Returns true for a call that has reached the store and run out of time.
 pub(crate) fn is_timeout(error: &StoreError, took: Duration) -> bool {
-    may_pass(error) && !error.is_unsent() && took >= SLOW_MIN
+    is_transient(error) && !error.is_unsent() && took >= SLOW_MIN
 }
 
+/// Returns the duration from which a call counts as slow: twice the round trip, within the two bounds above.
 fn slow_after(trip: Duration) -> Duration {
     (trip + trip.min(SPARE_MAX)).max(SLOW_MIN)
 }
@@ -74,14 +77,14 @@ impl Allowance {
         self.unused_beats.store(0, Ordering::Relaxed);
     }
 
-    /// Takes in a heartbeat. Without it a light load would never end a reduction.
+    /// Counts a heartbeat, and resets an unused reduction. Under a light load, no call is large enough to do that.
     pub fn beat(&self) {
         if self.unused_beats.fetch_add(1, Ordering::Relaxed) >= UNUSED_BEATS_MAX {
             self.size.store(FULL, Ordering::Relaxed);
         }
     }
 
-    /// Takes in a call that has ended.
+    /// Adjusts the allowance after a call of `size` bytes that has taken `took`.
     pub fn note(&self, size: usize, took: Duration, failure: Option<&StoreError>) {
         let mut trip = lock(&self.trip);
         let before = self.size();
@@ -93,15 +96,19 @@ impl Allowance {
             None if size <= SMALL => {
                 // One call that has waited behind large ones must not make those look quick.
                 *trip = took.min((*trip + took) / 2);
+                // Grow by at least a sixteenth, and at most double.
                 scaled(size, slow, took).max(2 * SMALL).clamp(before + before / 16, 2 * before)
             }
             None if took > slow => before.min(size / 2),
             None if before == FULL => FULL,
             None => {
+                // Aim at three quarters of the time that a call may take, but change gradually.
                 let fitting = scaled(size, slow.saturating_sub(*trip) * 3 / 4, took.saturating_sub(*trip));
                 fitting.clamp(before * 3 / 4, 2 * before)
             }
         };
+
+        // A call that uses a good part of the allowance shows that the reduction still matters.
         if size >= after / 4 {
             self.confirm();
         }
@@ -109,7 +116,7 @@ impl Allowance {
     }
 }
 
-/// Returns the size that fits into `time`, at the speed of a call.
+/// Returns the size that fits into `time`, if `size` took `took`.
 fn scaled(size: usize, time: Duration, took: Duration) -> usize {
     (size as u128 * time.as_micros() / took.as_micros().max(1)).try_into().unwrap_or(FULL)
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::Notify;
 
-/// The smallest limit that is kept. Below it each partition may hold [`PART_MIN`].
+/// The smallest limit on the sum. With a lower setting, each partition may hold [`PART_MIN`] instead.
 const LIMIT_MIN: usize = 1 << 20;
 const PART_MIN: usize = 64 << 10;
 
@@ -26,7 +26,7 @@ pub struct Cache {
 }
 
 impl Cache {
-    /// A cache of so many bytes. The partitions that hold anything share it, whatever their stated number.
+    /// Creates a cache of `bytes_max` bytes. The partitions that hold anything share it, so their number is unused.
     pub fn new(bytes_max: usize, _partitions: u16) -> Self {
         Self {
             bytes_max: if bytes_max < LIMIT_MIN { usize::MAX } else { bytes_max },
@@ -42,7 +42,7 @@ impl Cache {
         self.bytes.load(Ordering::Relaxed) > self.bytes_max
     }
 
-    /// Returns the bytes that each of so many partitions may read ahead.
+    /// Returns the bytes that each of `partitions` may use for reading ahead: three quarters of an equal share.
     pub(crate) fn backlog_share(&self, partitions: u16) -> usize {
         let share = if self.bytes_max == usize::MAX { PART_MIN } else { self.bytes_max / usize::from(partitions) };
         share / 4 * 3
@@ -65,12 +65,12 @@ pub struct CachePart {
 }
 
 impl CachePart {
-    /// Nothing yet.
+    /// Creates a part that uses no bytes yet.
     pub fn new(cache: Arc<Cache>) -> Self {
         Self { cache, bytes: 0 }
     }
 
-    /// So many bytes more.
+    /// Adds bytes, and wakes the eviction duty if the sum passes the limit.
     pub fn grow(&mut self, bytes: usize) {
         if self.bytes == 0 && bytes > 0 {
             self.cache.holders.fetch_add(1, Ordering::Relaxed);
@@ -82,7 +82,7 @@ impl CachePart {
         }
     }
 
-    /// So many bytes less.
+    /// Subtracts bytes.
     pub fn shrink(&mut self, bytes: usize) {
         self.bytes -= bytes;
         if self.bytes == 0 && bytes > 0 {
@@ -91,7 +91,7 @@ impl CachePart {
         self.cache.bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Changes an amount that is counted here to so many bytes.
+    /// Sets `counted`, an amount that this part already includes, to `bytes`, and applies the difference.
     pub fn recount(&mut self, counted: &mut usize, bytes: usize) {
         let before = std::mem::replace(counted, bytes);
         if bytes > before {

@@ -6,15 +6,16 @@ use leasehold_core::state::{OwnershipState, TerminalOutcome};
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Final failures that get a line of their own between two heartbeats.
+/// The most permanent failures that are logged individually between two heartbeats.
 const FAILURES_NAMED: u64 = 20;
 
-/// Workers that the line about lapsed leases names.
+/// The most workers that the line about expired leases names.
 const WORKERS_NAMED: usize = 5;
 
-/// Characters of a failure's reason in the log.
+/// The most characters of a failure's reason that are logged.
 const REASON_CHARS: usize = 200;
 
+/// The counts since the last heartbeat.
 #[derive(Default)]
 struct Sums {
     failed: u64,
@@ -35,7 +36,7 @@ pub(crate) fn has_lapsed(execution: &Execution) -> bool {
     execution.vector().ownership_state() == OwnershipState::LeaseExpiredReclaimable
 }
 
-/// Returns true when a change is a final failure or the lapse of a lease.
+/// Returns true when a change is a permanent failure or the expiry of a lease.
 pub(crate) fn is_failure(old: &Execution, new: &Execution) -> bool {
     let is_final = has_failed(new) && !has_failed(old) && new.has_ended_for_good();
     is_final || (has_lapsed(new) && !has_lapsed(old) && !new.withdraws_attempt_of(old))
@@ -46,7 +47,7 @@ impl FailureLog {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes a failure that is durable.
+    /// Counts a change that [`is_failure`] has selected, once it is durable.
     pub(crate) fn note(&self, execution: &Execution) {
         let mut sums = self.sums();
         if has_lapsed(execution) {
@@ -56,6 +57,7 @@ impl FailureLog {
             }
             return;
         }
+
         sums.failed += 1;
         if sums.failed <= FAILURES_NAMED {
             let reason: String =

@@ -3,6 +3,8 @@
 //!
 //! A node that serves beside older programs must write only what they know. It reads the store's format after each
 //! heartbeat and after each takeover, until that is the newest.
+//!
+//! The code calls the upgrade of a store's format a *switch*. A *member* is a node in a cluster.
 
 use super::Env;
 use leasehold_backend::upgrade::{self, FORMAT, OLDEST_SERVED_FORMAT};

@@ -1,6 +1,7 @@
-//! Stores what failovers have done, so that every node lists the same findings, also after a restart.
+//! Stores the damage that failovers have caused, so that every node lists the same findings, even after a restart.
 //!
-//! It is a setting of the store. So a node can write it without owning a partition, and older releases never read it.
+//! The list is a setting of the store. So a node can write it without owning a partition, and older releases never read
+//! it.
 
 use leasehold_backend::{Backend, Setting, StoreError, StoreResult};
 use leasehold_core::error::EngineError;
@@ -37,20 +38,20 @@ pub(crate) struct ReplicaLag {
 pub(crate) struct Incidents {
     pub losses: Vec<LostCommits>,
     pub replica_lag: Option<ReplicaLag>,
-    /// Parents that wait for a lost child, each with the `seq` of one such spawn.
+    /// Parents that wait for a lost child, each with the journal position of one such spawn.
     pub stranded: Vec<(ExecutionId, u64)>,
     /// True if the last search for such parents could not read everything.
     pub is_sweep_incomplete: bool,
 }
 
 impl Incidents {
-    /// Reads them. A store without settings has no replicas, and so no incidents.
+    /// Reads the incidents. A store without settings has no replicas, and so no incidents.
     pub async fn read(backend: &dyn Backend) -> StoreResult<Self> {
         let Some(store) = backend.membership() else { return Ok(Self::default()) };
         Self::decode(store.read_setting(Setting::Incidents).await?.as_deref())
     }
 
-    /// Changes them atomically.
+    /// Changes the incidents by compare-and-set. `change` runs again if another node writes first.
     pub async fn update(backend: &dyn Backend, change: impl Fn(&mut Self)) -> StoreResult<()> {
         let Some(store) = backend.membership() else { return Ok(()) };
         let mut stored = store.read_setting(Setting::Incidents).await?;
@@ -71,6 +72,7 @@ impl Incidents {
         Err(StoreError::busy("other nodes keep changing the list of incidents"))
     }
 
+    /// Adds a loss, or merges it into the last one if they are the same incident.
     pub fn add_loss(&mut self, mut loss: LostCommits) {
         let is_same =
             |last: &mut LostCommits| loss.from.since(last.until).max(last.from.since(loss.until)) < SAME_LOSS_MS;

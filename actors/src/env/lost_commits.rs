@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// The age up to which commits are checked. A store can tell for a week.
+/// Commits are checked for six days, because a store can tell whether it has a commit only for a week.
 const CHECKED_MS: u64 = 6 * 86_400_000;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ pub(super) struct LossCheck {
 }
 
 impl Env {
-    /// Notes a part that the store has applied.
+    /// Records a partition's part of a commit that the store has applied. A new epoch triggers a check.
     pub(crate) fn note_acknowledged(self: &Arc<Self>, part: Acknowledged, at: TimestampMs) {
         if self.commit_history.of(part.expected.partition).add(part, at) {
             self.schedule_loss_check(Duration::ZERO);
@@ -55,6 +55,7 @@ impl Env {
         });
     }
 
+    /// Looks for a loss, and stores all losses that are not stored yet.
     async fn report_losses(&self, unstored: &mut Vec<LostCommits>) -> StoreResult<()> {
         unstored.extend(self.find_loss().await?);
         while let Some(&loss) = unstored.first() {

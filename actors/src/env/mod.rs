@@ -1,4 +1,14 @@
-//! Defines the environment that all actors share: store, clock, randomness and options.
+//! Defines [`Env`], which all actors of a node share: the store, the clock, randomness, the options and in-memory
+//! state.
+//!
+//! | Modules | Job |
+//! |---|---|
+//! | `time`, `format` | The node's time, and the store's format as the node knows it |
+//! | `cache` | One memory limit for the records of all partitions |
+//! | `pace`, `allowance`, `throttle` | Adapt timeouts, the size of calls and the rate of new work to a slow store |
+//! | `store_error`, `store_health`, `stalls` | Classify the store's errors, and track its outages |
+//! | `lost_commits`, `incidents` | Detect and record the commits that a failover has lost |
+//! | `failure_log` | Logs failed executions and expired leases at a bounded rate |
 
 pub(crate) mod allowance;
 pub(crate) mod cache;
@@ -48,20 +58,19 @@ use std::time::Duration;
 use store_health::StoreHealth;
 use time::PartitionClock;
 
-/// The first key of a partition's key ring. Once there is one, only a rotation
-/// changes it.
+/// The first key with which a partition signs waitpoint tokens. Once a partition has a key, only a rotation changes it.
 #[derive(Clone, Debug)]
 pub enum WaitpointKey {
-    /// A random one, made and stored when the first token is minted.
+    /// A random key, which is generated and stored when the first token is issued.
     Generated,
-    /// This one.
+    /// A key from the configuration.
     Configured {
-        /// Its id.
+        /// The key's id.
         kid: String,
         /// 64 hexadecimal digits.
         secret_hex: SecretHex,
     },
-    /// None: tokens are minted once somebody has installed a key.
+    /// No key. Tokens can be issued only after somebody has installed one.
     Absent,
 }
 
@@ -69,7 +78,7 @@ pub enum WaitpointKey {
 pub const GENERATED_KID: &str = "k1";
 
 impl WaitpointKey {
-    /// The command that installs it.
+    /// Returns the command that installs the key in a partition, or `None` for [`Self::Absent`].
     pub fn seed(&self, partition: u16, entropy: &dyn Entropy) -> Option<SeedWaitpointHmacSecret> {
         match self {
             Self::Generated => {
@@ -79,7 +88,8 @@ impl WaitpointKey {
                     // Writing to a string cannot fail.
                     let _ = write!(digits, "{byte:02x}");
                 }
-                let (kid, secret_hex) = (GENERATED_KID.to_owned(), SecretHex::new(digits));
+                let kid = GENERATED_KID.to_owned();
+                let secret_hex = SecretHex::new(digits);
                 Some(SeedWaitpointHmacSecret { partition, kid, secret_hex })
             }
             Self::Configured { kid, secret_hex } => {
@@ -107,30 +117,29 @@ pub struct EngineOptions {
     pub ready_window: usize,
     /// Timers kept in memory per partition.
     pub due_window: usize,
-    /// Due executions settled in one turn of a partition.
+    /// The most executions whose due timers a partition applies at once.
     pub due_turn: usize,
-    /// Commands a partition holds at once, of callers without a lease.
+    /// The most pending commands in one partition from callers without a lease.
     pub permits_partition: usize,
-    /// Commands a partition holds at once, of lease holders.
+    /// The most pending commands in one partition from lease holders.
     pub permits_holders: usize,
-    /// Commands a node holds at once, of callers without a lease.
+    /// The most pending commands on the node from callers without a lease.
     pub permits_node: usize,
-    /// Creates of one namespace a node holds at once.
+    /// The most pending creates on the node in one namespace.
     pub permits_namespace: usize,
     /// Maximum time that a caller waits for a permit.
     pub permit_wait: Duration,
     /// After this long an undecided command is dropped.
     pub command_deadline: Duration,
-    /// Executions one claim takes from one partition at most.
+    /// The most executions that one claim takes from one partition.
     pub claim_batch: u32,
-    /// Rows one commit writes for one partition at most.
+    /// The most rows that one commit writes for one partition.
     pub commit_rows: usize,
-    /// Limits on one step of a flow. Remaining work moves to the next step.
+    /// Limits on the size of one decision, such as a cascade in a flow. Remaining work moves to a later decision.
     pub step_limits: Limits,
-    /// The key that tokens of waitpoints are minted with where a partition has
-    /// none.
+    /// The key that signs waitpoint tokens in a partition that has no key yet.
     pub waitpoint_key: WaitpointKey,
-    /// Partitions merged into one commit at most.
+    /// The most partitions that are merged into one commit.
     pub commit_parts: usize,
     /// Interval between inbox sweeps without a hint, on stores with outside writers.
     pub inbox_sweep_every: Duration,
@@ -166,12 +175,12 @@ impl Default for EngineOptions {
     }
 }
 
-/// Is shown each decision before it is staged, with the command and the time it
-/// was made at.
+/// A callback that receives each decision before it is staged, with its command and its time.
 #[cfg(any(test, feature = "chaos"))]
 pub type Auditor = Arc<dyn Fn(&Command, &Decision, TimestampMs) + Send + Sync>;
 
-/// Is shown the changes as a partition stages them under an epoch, with all that it has added to their decision.
+/// A callback that receives a partition, its epoch and the changes that it stages, including those that the partition
+/// has added to the decision.
 #[cfg(any(test, feature = "chaos"))]
 pub type StageAuditor = Arc<dyn Fn(Partition, u64, &leasehold_core::decision::ChangeSet) + Send + Sync>;
 
@@ -189,9 +198,9 @@ pub struct Env {
     pub format: NodeFormat,
     /// Sizes, times and switches.
     pub options: EngineOptions,
-    /// Places flows whose caller gives no id.
+    /// Chooses the partitions of flows whose caller gives no id.
     pub new_flows: Runs,
-    /// The same of executions outside of flows.
+    /// Chooses the partitions of executions outside flows whose caller gives no id.
     pub new_executions: Runs,
     /// True if the store has an inbox for outside writers.
     pub outside_writers: bool,
@@ -199,7 +208,7 @@ pub struct Env {
     pub announcements: Hinter,
     /// The runtime of the heartbeats. Without one they share the engine's, whose load may delay them.
     pub heartbeat_runtime: Option<tokio::runtime::Handle>,
-    /// True if retention removes nothing. A test that skips time still reads what has ended.
+    /// True if retention removes nothing, so that a test that skips time can still read finished executions.
     pub keeps_all: bool,
     /// The node's part in a cluster.
     pub(crate) cluster: Option<Arc<Cluster>>,
@@ -216,31 +225,31 @@ pub struct Env {
     pub(crate) read_order: ReadOrder,
     /// The loads that wait for a joint call.
     pub(crate) loads: LoadQueue,
-    /// Has a receiver for each partition with a request to another under way.
+    /// Has a receiver for each partition whose reconcilers are busy, so `closed()` waits until none is.
     pub(crate) outbound: tokio::sync::watch::Sender<()>,
-    /// The cause while the store fails.
+    /// The cause of an ongoing store failure.
     pub(crate) store_health: StoreHealth,
-    /// The present speed of commits.
+    /// The duration of recent commits.
     pub(crate) pace: pace::Pace,
-    /// The size of a commit.
+    /// The size limit of one commit.
     pub(crate) commit_allowance: allowance::Allowance,
     /// Holds new work back on a slow store.
     throttle: throttle::Throttle,
-    /// Has one further reference for each timer that has fired and is not durable yet.
+    /// Its reference count counts the timers that have fired and whose commit is not durable yet.
     pub(crate) fired_timers: Arc<()>,
-    /// The times in which no report could be stored.
+    /// The periods in which the workers' reports could not be stored.
     pub(crate) stalls: stalls::Stalls,
     /// The ids under which this engine has owned partitions. Its fleets outlast each of them.
     pub(crate) incarnations: dashmap::DashSet<NodeId>,
-    /// The times for which this node is the only owner of its partitions.
+    /// The ownership terms of this node's partitions, under which live actors run.
     pub(crate) terms: Arc<crate::apps::ownership_term::OwnershipTerms>,
     /// The commits that the store has acknowledged.
     pub(crate) commit_history: CommitHistory,
-    /// Finds those that it has lost since.
+    /// Finds the acknowledged commits that the store has since lost.
     loss_check: lost_commits::LossCheck,
     /// The monotonic time at which a lagging replica was last reported.
     pub(crate) lag_reported_at: tokio::sync::Mutex<Option<Duration>>,
-    /// About the last time at which a caller of this node used each API key's secret from before a rotation.
+    /// For each rotated API key, roughly the last time at which a caller of this node used its old secret.
     pub(crate) old_secret_uses: dashmap::DashMap<ApiKeyId, TimestampMs>,
     /// Sums up failures for the log.
     pub(crate) failure_log: FailureLog,
@@ -273,7 +282,7 @@ pub struct Env {
 }
 
 impl Env {
-    /// An environment whose partition time starts at the clock's.
+    /// Creates an environment whose partition time starts at the clock's current time.
     pub fn new(
         backend: Arc<dyn Backend>,
         clock: Arc<dyn Clock>,
@@ -282,11 +291,13 @@ impl Env {
     ) -> Self {
         let time = PartitionClock::new(clock.clone());
         let outside_writers = backend.watch().is_some();
-        let [new_flows, new_executions] = [Runs::new(options.partitions), Runs::new(options.partitions)];
+        let new_flows = Runs::new(options.partitions);
+        let new_executions = Runs::new(options.partitions);
         let cache = Arc::new(Cache::new(options.cache_bytes, options.partitions.num_flow_partitions));
         let tree = Tree::new(clock.clone());
+
         Self {
-            // Each of them answers its waiters itself.
+            // A panic needs no handler here, because each of these tasks responds to its own waiters.
             tasks: Scope::new(&tree, None, drop),
             tree,
             retention: Retention::default(),
@@ -344,8 +355,8 @@ impl Env {
     #[must_use]
     pub fn clustered(mut self, options: ClusterOptions) -> Self {
         let cluster = Cluster::new(options, self.entropy.uuid());
-        [self.new_flows, self.new_executions] =
-            [(); 2].map(|()| Runs::near(self.options.partitions, cluster.homes.clone()));
+        self.new_flows = Runs::near(self.options.partitions, cluster.homes.clone());
+        self.new_executions = Runs::near(self.options.partitions, cluster.homes.clone());
         self.meters.count_only_own();
         self.cluster = Some(Arc::new(cluster));
         self
@@ -354,7 +365,7 @@ impl Env {
 
 #[cfg(any(test, feature = "chaos"))]
 impl Env {
-    /// Makes so many next tasks of a kind panic at their start. `describe_supervision` lists the kinds.
+    /// Makes the next `count` tasks of a kind panic when they start. `describe_supervision` lists the kinds.
     ///
     /// # Panics
     ///
@@ -364,19 +375,24 @@ impl Env {
         self.tree.plant_panics(*role.expect("a kind of the tree"), count);
     }
 
-    pub(crate) fn sight(&self, sighting: impl FnOnce() -> Observation) {
+    pub(crate) fn observe(&self, observation: impl FnOnce() -> Observation) {
         if let Some(observer) = &self.observer {
-            observer(sighting());
+            observer(observation());
         }
     }
 
-    pub(crate) fn sight_move(
+    pub(crate) fn observe_move(
         &self,
         step: MoveStep,
         [previous_owner, receiver]: [NodeId; 2],
         partitions: impl Iterator<Item = Partition>,
     ) {
-        self.sight(|| Observation::Moving { step, giver: previous_owner, receiver, partitions: partitions.collect() });
+        self.observe(|| Observation::Moving {
+            step,
+            giver: previous_owner,
+            receiver,
+            partitions: partitions.collect(),
+        });
     }
 }
 

@@ -24,16 +24,16 @@ pub enum MoveStep {
     Loaded,
 }
 
-/// An act of a node.
+/// Something that a node has done.
 #[derive(Clone, Debug)]
 pub enum Observation {
-    /// It has decided a command in a partition, under an epoch. The auditor gets the decision next.
+    /// The node has decided a command in a partition, under an epoch. The auditor gets the decision next.
     Decided(NodeId, Partition, u64),
-    /// It has given up an epoch of a partition.
+    /// The node has given up an epoch of a partition.
     GaveUp(Partition, u64),
-    /// It plans to give partitions away. True if that only balances.
+    /// The node plans to move partitions away. The flag is true if the move only serves balancing.
     Planned(Vec<Partition>, bool),
-    /// It has reached a step of a move.
+    /// The node has reached a step of a move.
     Moving {
         /// The step.
         step: MoveStep,
@@ -41,7 +41,7 @@ pub enum Observation {
         giver: NodeId,
         /// The owner after the move.
         receiver: NodeId,
-        /// The partitions that have come so far.
+        /// The partitions that have reached this step.
         partitions: Vec<Partition>,
     },
 }

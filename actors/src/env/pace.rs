@@ -10,7 +10,7 @@ pub(crate) struct Pace {
 }
 
 impl Pace {
-    /// Notes a call that has succeeded. Of two at the same moment one may be lost, which an estimate can bear.
+    /// Records a successful call. A concurrent update may be lost, which is harmless for an estimate.
     pub fn note(&self, took: Duration) {
         let faded = self.ms.load(Ordering::Relaxed) * 3 / 4;
         self.ms.store(faded.max(took.as_millis() as u64), Ordering::Relaxed);

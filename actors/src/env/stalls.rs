@@ -1,4 +1,5 @@
-//! Notices the times in which the node cannot store its workers' reports.
+//! Detects *stalls*, the periods in which the node cannot store its workers' reports. A lease that becomes overdue in a
+//! stall gets a grace period.
 //!
 //! A stall counts for all partitions, because a worker's batch waits for the slowest of them.
 
@@ -10,7 +11,8 @@ use std::time::Duration;
 /// A commit stalls once it takes this long, and twice as long as recent ones.
 const STALL_MIN: Duration = Duration::from_secs(2);
 
-/// The node has answered the requests of a stall by its end, so their repeats come within this time.
+/// A stall counts as recent for this long. By its end the node has responded to the delayed requests, so the
+/// workers' retries arrive within this time.
 const AFTERMATH: Duration = Duration::from_secs(10);
 
 /// The commits in flight, and the last stall. All times are monotonic.
@@ -21,6 +23,7 @@ pub(crate) struct Stalls(Mutex<Known>);
 struct Known {
     /// For each commit in flight, the time from its start until it stalls.
     commits: Vec<Range<Duration>>,
+    /// The end of the last stall.
     last: Option<Duration>,
 }
 
@@ -31,7 +34,7 @@ pub(crate) struct InFlight<'s> {
 }
 
 impl Stalls {
-    /// Begins a commit on a store whose recent ones took `usual`.
+    /// Starts tracking a commit. `usual` is the duration of recent commits.
     pub fn begin(&self, now: Duration, usual: Duration) -> InFlight<'_> {
         let expected = now..now + STALL_MIN.max(2 * usual);
         lock(&self.0).commits.push(expected.clone());
@@ -62,6 +65,7 @@ impl Stalls {
 }
 
 impl InFlight<'_> {
+    /// Ends the commit, and records a stall if it took too long.
     pub fn end(self, now: Duration) {
         if now >= self.expected.end {
             self.stalls.note(now);

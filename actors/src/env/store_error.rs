@@ -5,14 +5,14 @@ use leasehold_core::error::{BackendErrorKind, ContentionKind, EngineError};
 use leasehold_core::handle::BackendTag;
 
 /// Returns true for a failure after which the same read may succeed.
-pub(crate) fn may_pass(error: &StoreError) -> bool {
+pub(crate) fn is_transient(error: &StoreError) -> bool {
     matches!(error, StoreError::Busy { .. } | StoreError::Unknown { .. })
 }
 
-/// When to ask a full store again.
+/// The time after which a caller should retry if the store is full.
 const FULL_RETRY_MS: u64 = 1000;
 
-/// The pause of a caller whose read was surplus.
+/// The time after which a caller should retry a *surplus* read, one that was rejected because too many are queued.
 const SURPLUS_RETRY_MS: u64 = 1000;
 
 /// Returns the error for a create while the store is full.
@@ -20,10 +20,9 @@ pub(crate) const fn full() -> EngineError {
     EngineError::ResourceExhausted { pool: "store", max: 0, retry_after_ms: Some(FULL_RETRY_MS) }
 }
 
-/// Names the operation and the store in a failed store call.
+/// Converts the error of a store call, and adds the names of the operation and the store.
 ///
-/// A busy store has already been asked again by the time this is called, so
-/// the caller is told to come back later.
+/// The engine has already retried a busy store by now, so the caller is told to retry later.
 pub(crate) fn engine_error(op: &'static str, backend: BackendTag, error: StoreError) -> EngineError {
     match error {
         StoreError::Busy { .. } if error.is_surplus() => {

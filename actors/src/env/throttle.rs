@@ -1,7 +1,10 @@
-//! Admits new work at the rate of a slow store, and leaves room for the work that runs.
+//! Admits new work at the rate of a slow store, and leaves capacity for the work that is running.
 //! See `docs/design/storage.md#slow-stores`.
 //!
-//! It is a leaky bucket, and acts only while the allowance of commits is reduced.
+//! The throttle is a leaky bucket, and acts only while the [allowance](super::allowance) of commits is reduced. New
+//! work adds its size in bytes, and the bucket drains at the store's commit rate. Callers queue in order, and the first
+//! one waits until the bucket is nearly empty. Each claim makes some of the following new work count twice, because the
+//! claimed task will need commits too.
 
 use super::Env;
 use super::allowance::CHANGE;
@@ -14,19 +17,19 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// New work may be so far ahead of the rate, so that it shares commits.
+/// New work may be this far ahead of the rate, so that several callers share a commit.
 const BURST: Duration = Duration::from_millis(50);
 
-/// A caller is refused at once if those before it need more than this time.
+/// The longest wait that a persistent queue may promise. Further callers are rejected immediately.
 const QUEUE_MAX: Duration = Duration::from_secs(2);
 
-/// Each claim makes so much new work count twice. Busy workers thus keep half of the store.
+/// Each claim makes this much new work count twice. Busy workers thus keep half of the store's capacity.
 const CLAIM_SHARE: usize = 8 * CHANGE;
 
 #[derive(Default)]
 pub(crate) struct Throttle {
     bucket: Mutex<Bucket>,
-    /// Is held by the first caller in the queue.
+    /// Locked by the first caller in the queue.
     turn: tokio::sync::Mutex<()>,
     /// The size of the work in the queue.
     queued: AtomicUsize,
@@ -38,21 +41,25 @@ struct Bucket {
     /// The admitted size that had not drained at the monotonic time `at`.
     level: f64,
     at: Duration,
-    /// The size that counts twice.
+    /// The size of the coming new work that counts twice, because of earlier claims.
     owed: usize,
     /// The time at which the first caller in the queue came.
     first_came: Duration,
 }
 
-struct Queued<'t>(&'t AtomicUsize, usize);
+/// Counts a caller's work as queued until it is dropped.
+struct Queued<'t> {
+    total: &'t AtomicUsize,
+    size: usize,
+}
 
 impl Drop for Queued<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(self.1, Ordering::Relaxed);
+        self.total.fetch_sub(self.size, Ordering::Relaxed);
     }
 }
 
-/// Returns about the size of the new work in a caller's command.
+/// Estimates the size of the new work in a caller's command.
 pub(crate) fn new_work(command: &Command) -> usize {
     let size = |create: &CreateExecution| CHANGE + create.input_payload.len();
     match command {
@@ -65,11 +72,13 @@ pub(crate) fn new_work(command: &Command) -> usize {
 }
 
 impl Env {
-    /// Returns the number of executions that may change at once. Further committers would share one disk, and do not count.
+    /// Returns the number of executions that may change at once. Committers beyond `committers()` would share
+    /// one disk, and do not count.
     pub(crate) fn changes_max(&self) -> usize {
         (self.commit_allowance.size() * self.backend.committers() / CHANGE).max(1)
     }
 
+    /// Returns the bytes that all committers together can write in a second.
     fn commit_rate(&self) -> f64 {
         self.commit_allowance.per_second() * self.backend.committers().max(1) as f64
     }
@@ -92,24 +101,28 @@ impl Env {
 
     /// Waits until the store has room for new work of this size.
     ///
-    /// A burst waits its turn. Only a queue that has stood for `permit_wait` refuses further callers.
+    /// A short burst only waits. A caller is rejected if the queue is long and its first caller came more than
+    /// `permit_wait` ago, or after waiting for half of the command deadline.
     pub(crate) async fn admit_new_work(&self, size: usize) -> Result<(), EngineError> {
         let Throttle { bucket, queued, .. } = &self.throttle;
         let came = self.clock.monotonic();
         let ahead = queued.fetch_add(size, Ordering::Relaxed);
-        let _queued = Queued(queued, size);
-        let is_standing = came > lock(bucket).first_came + self.options.permit_wait;
-        if !is_standing || ahead as f64 <= self.commit_rate() * QUEUE_MAX.as_secs_f64() {
+        let _queued = Queued { total: queued, size };
+
+        let is_persistent = came > lock(bucket).first_came + self.options.permit_wait;
+        if !is_persistent || ahead as f64 <= self.commit_rate() * QUEUE_MAX.as_secs_f64() {
             tokio::select! {
                 biased;
                 () = self.take_turn(size, came) => return Ok(()),
                 () = self.clock.sleep(self.options.command_deadline / 2) => {}
             }
         }
+
         let retry_after_ms = Some(QUEUE_MAX.as_millis() as u64);
         Err(EngineError::ResourceExhausted { pool: "write queue", max: self.changes_max() as u64, retry_after_ms })
     }
 
+    /// Waits until the caller is first in the queue, and then until the bucket takes its work.
     async fn take_turn(&self, size: usize, came: Duration) {
         let Throttle { bucket, turn, committed, .. } = &self.throttle;
         let _turn = turn.lock().await;
@@ -136,6 +149,7 @@ impl Bucket {
         if wait > BURST {
             return Some(wait);
         }
+
         let paid = self.owed.min(size);
         self.owed -= paid;
         self.level += (size + paid) as f64;

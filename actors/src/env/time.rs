@@ -1,27 +1,28 @@
-//! Provides partition time: the store's date, advanced between heartbeats by the monotonic clock.
-//!
-//! Each heartbeat compares it with the store's clock. A small lead is corrected gradually. Any other
-//! difference is a *step*, which begins a new *era*.
-//!
-//! Dates follow a step at once. Leases, backoffs and attempt timeouts must keep their length. A partition
-//! shifts them by the offset between the eras.
+//! Provides *partition time*: the store's date, advanced between heartbeats by the monotonic clock.
 //! See `docs/design/write-path.md#clocks`.
+//!
+//! Each heartbeat compares partition time with the store's clock. A lag of up to 100 ms is ignored. A *lead* of up to 1
+//! s is absorbed by running 10% slower. Any other difference is a *step*, a jump of the clock, which is unrelated to
+//! the steps of workflows. The period between two steps is an *era*.
+//!
+//! Dates follow a step at once. Leases, backoffs and attempt timeouts must keep their duration, so a partition shifts
+//! them by the steps since their execution last changed (`Moment::stepped_since`).
 
 use leasehold_backend::Clock;
 use leasehold_core::time::TimestampMs;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// A smaller difference from the store's clock counts as none.
+/// A lag behind the store's clock of up to this much is ignored.
 const NOISE_MS: i64 = 100;
 
-/// The largest lead over the store's clock that is worked off without a step.
+/// The largest lead over the store's clock that is absorbed without a step.
 const LEAD_MAX_MS: i64 = 1000;
 
-/// A lead shrinks by one millisecond in so many.
+/// A lead shrinks by one millisecond in this many.
 const SLEW_PART: i64 = 10;
 
-/// Past eras that are remembered. The oldest one stands for all before it.
+/// The most past eras that are remembered. The oldest one stands for all before it.
 const ERAS_MAX: usize = 1024;
 
 /// A stretch of partition time that a step has ended.
@@ -68,8 +69,8 @@ impl Moment {
 
     /// Returns the sum of the steps since partition time showed `stamp`.
     ///
-    /// After a step back, two eras may have shown it. The later one is
-    /// assumed, which can make a timer late and never early.
+    /// After a step back, two eras may contain `stamp`. This assumes the later one, which can make a timer late but
+    /// never early.
     pub(crate) fn stepped_since(&self, stamp: TimestampMs) -> i64 {
         match &self.steps {
             Some(steps) if !(steps.first_ms..=self.now.0).contains(&stamp.0) => self.stepped_since_past(stamp),
@@ -77,9 +78,9 @@ impl Moment {
         }
     }
 
-    /// Returns the same for a stamp that is known to precede the last step.
+    /// Returns the sum of the steps since `stamp`, which is known to precede the last step.
     ///
-    /// A future stamp of no era comes from another process and counts as made now.
+    /// A future stamp that lies in no era comes from another process, and is shifted to the present.
     pub(crate) fn stepped_since_past(&self, stamp: TimestampMs) -> i64 {
         let Some(steps) = &self.steps else { return 0 };
         let era = steps.past.iter().rev().find(|era| (era.first_ms..=era.last_ms).contains(&stamp.0));
@@ -92,8 +93,9 @@ impl Moment {
     }
 }
 
+/// The mapping from monotonic time to partition time.
 #[derive(Debug, Default)]
-struct Course {
+struct Timeline {
     /// Partition time was `time_ms` at this monotonic time.
     monotonic_ms: i64,
     time_ms: i64,
@@ -110,7 +112,7 @@ struct Course {
     steps: Option<Arc<Steps>>,
 }
 
-impl Course {
+impl Timeline {
     /// Returns partition time and the remaining lead at a monotonic time.
     fn at(&self, monotonic_ms: i64) -> (i64, i64) {
         let elapsed = (monotonic_ms - self.monotonic_ms).max(0);
@@ -128,6 +130,7 @@ impl Course {
         Arc::make_mut(self.steps.get_or_insert_with(none))
     }
 
+    /// Moves partition time by `by_ms`, and starts a new era if any partition may have used the old time.
     fn step(&mut self, by_ms: i64) {
         let last_ms = self.time_ms;
         self.time_ms += by_ms;
@@ -152,7 +155,7 @@ impl Course {
 /// The time of all partitions of one node.
 pub struct PartitionClock {
     clock: Arc<dyn Clock>,
-    course: Mutex<Course>,
+    timeline: Mutex<Timeline>,
 }
 
 fn ms(duration: Duration) -> i64 {
@@ -162,26 +165,26 @@ fn ms(duration: Duration) -> i64 {
 impl PartitionClock {
     /// Starts at wall time, until the store's clock is measured.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
-        let course = Course { time_ms: clock.now().0, monotonic_ms: ms(clock.monotonic()), ..Course::default() };
-        Self { clock, course: Mutex::new(course) }
+        let timeline = Timeline { time_ms: clock.now().0, monotonic_ms: ms(clock.monotonic()), ..Timeline::default() };
+        Self { clock, timeline: Mutex::new(timeline) }
     }
 
-    fn course(&self) -> MutexGuard<'_, Course> {
-        self.course.lock().unwrap_or_else(PoisonError::into_inner)
+    fn timeline(&self) -> MutexGuard<'_, Timeline> {
+        self.timeline.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns partition time. It goes back only when the store's clock does.
     pub fn now(&self) -> TimestampMs {
-        TimestampMs(self.course().at(ms(self.clock.monotonic())).0)
+        TimestampMs(self.timeline().at(ms(self.clock.monotonic())).0)
     }
 
     /// Returns partition time with its steps.
     pub(crate) fn moment(&self) -> Moment {
-        let course = self.course();
-        Moment { now: TimestampMs(course.at(ms(self.clock.monotonic())).0), steps: course.steps.clone() }
+        let timeline = self.timeline();
+        Moment { now: TimestampMs(timeline.at(ms(self.clock.monotonic())).0), steps: timeline.steps.clone() }
     }
 
-    /// Takes in that the store's clock showed `store` between `sent` (monotonic) and now.
+    /// Corrects partition time after the store's clock showed `store` at some point between `sent` (monotonic) and now.
     ///
     /// Only a difference that the round trip cannot explain counts.
     pub fn measured(&self, sent: Duration, store: TimestampMs) {
@@ -190,61 +193,64 @@ impl PartitionClock {
             return;
         }
 
-        let mut course = self.course();
-        course.advance(ms(self.clock.monotonic()));
-        let latest = store.0 + (course.monotonic_ms - ms(sent)).max(0);
+        let mut timeline = self.timeline();
+        timeline.advance(ms(self.clock.monotonic()));
+
+        // The store's clock now shows between `store` and `latest`. `behind` is the distance to that range.
+        let latest = store.0 + (timeline.monotonic_ms - ms(sent)).max(0);
         let behind = |time_ms: i64| time_ms.clamp(store.0, latest) - time_ms;
-        course.offset_ms = behind(self.clock.now().0);
-        let by_ms = behind(course.time_ms);
-        course.lead_ms = 0;
-        if course.in_use && (-LEAD_MAX_MS..=NOISE_MS).contains(&by_ms) {
-            course.lead_ms = (-by_ms).max(0);
+        timeline.offset_ms = behind(self.clock.now().0);
+        let by_ms = behind(timeline.time_ms);
+
+        timeline.lead_ms = 0;
+        if timeline.in_use && (-LEAD_MAX_MS..=NOISE_MS).contains(&by_ms) {
+            timeline.lead_ms = (-by_ms).max(0);
         } else {
-            if course.in_use && by_ms.abs() > LEAD_MAX_MS {
+            if timeline.in_use && by_ms.abs() > LEAD_MAX_MS {
                 tracing::warn!(
                     by_ms,
                     "the store's clock has jumped; absolute times follow it, while leases and backoffs keep \
                      their duration"
                 );
             }
-            course.step(by_ms);
+            timeline.step(by_ms);
         }
-        course.measured_ms = ms(sent);
+        timeline.measured_ms = ms(sent);
     }
 
     /// Returns the lead of the store's clock over this machine's, in milliseconds.
     pub fn offset_ms(&self) -> i64 {
-        self.course().offset_ms
+        self.timeline().offset_ms
     }
 
     /// Moves ahead to a time that a partition has reached under another owner.
     ///
     /// A time more than a second ahead of the store's clock is logged once and ignored.
     pub fn not_before(&self, time: TimestampMs) {
-        let mut course = self.course();
-        course.advance(ms(self.clock.monotonic()));
-        let ahead_ms = time.0.saturating_sub(course.time_ms);
-        if ahead_ms > LEAD_MAX_MS - course.lead_ms {
-            if !std::mem::replace(&mut course.met_future, true) {
+        let mut timeline = self.timeline();
+        timeline.advance(ms(self.clock.monotonic()));
+        let ahead_ms = time.0.saturating_sub(timeline.time_ms);
+        if ahead_ms > LEAD_MAX_MS - timeline.lead_ms {
+            if !std::mem::replace(&mut timeline.met_future, true) {
                 tracing::warn!(
                     ahead_ms,
                     "the store has timestamps from a clock that was ahead; continuing with the store's current time"
                 );
-                course.steps_mut().count.back += 1;
+                timeline.steps_mut().count.back += 1;
             }
         } else if ahead_ms > 0 {
-            course.step(ahead_ms);
-            course.lead_ms += ahead_ms;
+            timeline.step(ahead_ms);
+            timeline.lead_ms += ahead_ms;
         }
-        course.in_use = true;
+        timeline.in_use = true;
     }
 
-    /// Returns the monotonic time at which partition time reaches `at`, in the
-    /// next millisecond at the earliest. A slewed clock is later, so a waiter
-    /// looks again.
+    /// Returns the monotonic time at which partition time reaches `at`, in the next millisecond at the earliest.
+    ///
+    /// While a lead is being absorbed, partition time gets there later, so the caller must check again.
     pub fn reaches(&self, at: TimestampMs) -> Duration {
         let wait = at.since(self.now()).max(1);
-        // It advances where a millisecond of monotonic time begins.
+        // Partition time advances at the start of each monotonic millisecond, so round down.
         let now_ms = u64::try_from(ms(self.clock.monotonic())).unwrap_or(0);
         Duration::from_millis(now_ms.saturating_add(wait))
     }

@@ -1,7 +1,8 @@
 //! Restarts the children of the node.
 //!
-//! A duty or a partition restarts alone. The end of the dispatcher, the inbox or a committer ends the incarnation.
-//! Nothing supervises the node, so past the bound it goes on restarting them, after the longest pause.
+//! A duty or a partition restarts alone. If the dispatcher, the inbox or a committer stops, the incarnation ends.
+//! Nothing supervises the node, so it never gives up: after too many failures it keeps restarting, with the longest
+//! pause.
 
 use super::{NodeMsg, NodeState};
 use crate::supervision::{Child, Job, Restarts, Role};
@@ -28,6 +29,7 @@ pub(super) struct Children {
 }
 
 impl NodeState {
+    /// Starts the duties as linked children.
     pub(super) fn supervise(&mut self, myself: &ActorRef<NodeMsg>, duties: Vec<Duty>) {
         for duty in duties {
             let mut child = Child::new(duty.role, myself.get_cell(), &self.args.env.tree, None);
@@ -36,11 +38,13 @@ impl NodeState {
         }
     }
 
+    /// Handles the end of a linked actor: a duty, the dispatcher, the inbox or a partition.
     pub(super) fn child_ended(&mut self, myself: &ActorRef<NodeMsg>, id: ActorId, cause: &str) {
         if let Some((duty, child)) = self.children.duties.iter_mut().find(|(_, child)| child.is(id)) {
             child.fail();
             return child.run(|_| (duty.start)());
         }
+
         let Some(incarnation) = self.incarnation.as_mut() else { return };
         if let Some(role) = incarnation.role_of(id) {
             self.args.env.tree.fail(role, None, cause);
@@ -52,7 +56,8 @@ impl NodeState {
         }
     }
 
-    /// Takes the partition again after its pause. A heartbeat may do so sooner.
+    /// Schedules taking the partition again after a backoff. The next heartbeat does so too, which is the only retry
+    /// after too many failures.
     fn partition_ended(&mut self, myself: &ActorRef<NodeMsg>, partition: Partition, cause: &str) {
         let env = &self.args.env;
         tracing::debug!(%partition, cause, "a partition's actor has stopped");
@@ -60,6 +65,7 @@ impl NodeState {
         if cause != TAKEN_BY_ANOTHER {
             env.tree.fail(Role::Partition, Some(partition), cause);
         }
+
         let restarts = self.children.partitions.entry(partition).or_default();
         let pause = restarts.fail(env.clock.monotonic());
         if restarts.is_over_limit() {
@@ -74,6 +80,7 @@ impl NodeState {
         }
     }
 
+    /// Ends the incarnation, and begins another after a backoff.
     pub(super) fn incarnation_failed(&mut self, myself: &ActorRef<NodeMsg>) {
         tracing::error!("an essential component failed; restarting the node's engine");
         self.end_incarnation();

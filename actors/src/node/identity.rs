@@ -10,12 +10,12 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// The present incarnation; none before the first.
+    /// Returns the id of the latest incarnation, or `None` before the first.
     pub fn get(&self) -> Option<NodeId> {
         *self.node.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A new incarnation.
+    /// Sets the id of a new incarnation.
     pub fn set(&self, node: NodeId) {
         *self.node.write().unwrap_or_else(PoisonError::into_inner) = Some(node);
     }

@@ -33,7 +33,8 @@ pub(super) async fn register(env: &Arc<Env>, node: NodeId) -> StoreResult<()> {
     env.backend.register_node(node, ttl_ms).await
 }
 
-/// Buries nodes that are gone and takes what is free.
+/// Marks the nodes that are gone as dead, and takes those of `partitions` that are free. A cluster has its rebalancer
+/// for this instead.
 pub(super) async fn take(
     env: &Arc<Env>,
     stretched_leases: &StretchedLeases,
@@ -44,15 +45,18 @@ pub(super) async fn take(
     let sent = env.clock.monotonic();
     let now = env.backend.now().await?;
     env.time.measured(sent, now);
+
     let rows = env.backend.nodes().await?;
-    let silent = stretched_leases.dead(&rows, now, sent, env.options.node_lease);
+    let stretched = stretched_leases.dead(&rows, now, sent, env.options.node_lease);
     let last_lease = rows.iter().filter(|row| row.node != node).map(|row| row.expires_at).max();
     for row in rows {
-        let gone = env.backend.exclusive() || silent.contains(&row.node);
+        // On an exclusive store, no other node can be running, whatever its lease says.
+        let gone = env.backend.exclusive() || stretched.contains(&row.node);
         if row.node != node && !row.dead && (gone || row.expires_at <= now) {
             env.backend.bury_node(row.node, gone).await?;
         }
     }
+
     let floor = u64::try_from(env.time.now().0).unwrap_or(0);
     let taken = env.backend.take_partitions(node, nonce, partitions, floor).await?;
     note_taken(env, &taken, now, last_lease);
@@ -69,7 +73,7 @@ pub(crate) fn note_taken(env: &Env, taken: &[Taken], now: TimestampMs, last_leas
     }
 }
 
-/// Makes partitions repeat their offers, and evict what the cache has no room for.
+/// Makes all partitions do their housekeeping: they repeat their offers to the dispatcher, and evict cached records.
 pub(crate) fn advertise(routes: &Routes) {
     for &partition in routes.partitions() {
         if let Some(handle) = routes.get(partition)
@@ -98,7 +102,7 @@ pub(super) struct Incarnation {
 }
 
 impl Incarnation {
-    /// Starts what partitions need.
+    /// Starts the dispatcher, the inbox, the committers and the heartbeat.
     pub(super) async fn start(
         args: &NodeArgs,
         supervisor: &ActorRef<NodeMsg>,
@@ -109,6 +113,7 @@ impl Incarnation {
         let dispatcher = DispatcherHandle::gathering(args.routes.clone(), args.env.options.claim_batch, gather.clone());
         dispatcher.read_lanes_by(args.router.clone());
         let (actor, _) = Actor::spawn_linked(None, DispatcherActor, dispatcher.clone(), supervisor.get_cell()).await?;
+
         let essential = |role, cell| (role, cell, args.env.tree.enter(role, 1));
         let mut essentials = vec![essential(Role::Dispatcher, actor.get_cell())];
         if let Some(hints) = args.env.backend.watch() {
@@ -116,6 +121,7 @@ impl Incarnation {
             let (inbox, _) = Actor::spawn_linked(None, InboxActor, inbox_args, supervisor.get_cell()).await?;
             essentials.push(essential(Role::Inbox, inbox.get_cell()));
         }
+
         let count = args.env.backend.committers_max().max(1);
         let (queue, committers) = CommitQueue::new(count);
         let watcher = supervisor.clone();
@@ -124,6 +130,7 @@ impl Incarnation {
             let committer = Committer::new(args.env.clone(), node, nonce, index);
             tasks.spawn(Role::Committer, committer.run(queue.clone(), gather.clone()));
         }
+
         let heartbeat = Heartbeat::start(&tasks, args.env.clone(), args.lease.clone(), supervisor.clone(), node);
         args.dispatcher.set(dispatcher.clone());
         Ok(Self {
@@ -150,10 +157,11 @@ impl Incarnation {
         let partition = taken.partition;
         args.env.terms.note_taken(&taken, self.node);
         if args.routes.get(partition).is_some() {
-            // Taken twice by overlapping attempts: the actor that runs finds
-            // its epoch refused, ends, and the partition is taken once more.
+            // Overlapping attempts have taken the partition twice. The store will reject the running actor's epoch, so
+            // that actor stops, and the partition is taken once more.
             return Ok(());
         }
+
         let options = &args.env.options;
         let arguments = PartitionArgs {
             router: args.router.clone(),
@@ -167,6 +175,7 @@ impl Incarnation {
             events: args.events.clone(),
         };
         let (actor, _) = Actor::spawn_linked(None, PartitionActor, arguments, supervisor.get_cell()).await?;
+
         let permits = Permits::new(
             options.permits_partition,
             options.permits_holders,
@@ -176,7 +185,7 @@ impl Incarnation {
         self.partitions.insert(partition, actor.get_cell());
         let handle = PartitionHandle::new(partition, actor, Arc::new(permits));
         args.routes.set(partition, Some(handle.clone()));
-        // The supervisor hears of an actor that has ended already.
+        // If the actor has already stopped, its supervisor handles that.
         drop(handle.send(PartitionMsg::Routed));
         Ok(())
     }
@@ -191,7 +200,7 @@ impl Incarnation {
         self.essentials.iter().find(|(_, cell, _)| cell.get_id() == id).map(|(role, ..)| *role)
     }
 
-    /// Forgets an actor that has ended; which partition it served.
+    /// Forgets an actor that has stopped, and returns the partition that it served.
     pub(super) fn forget(&mut self, id: ActorId) -> Option<Partition> {
         let partition =
             self.partitions.iter().find(|(_, cell)| cell.get_id() == id).map(|(partition, _)| *partition)?;
@@ -199,8 +208,7 @@ impl Incarnation {
         Some(partition)
     }
 
-    /// Ends everything at once. Partitions stop between two messages, so that
-    /// their callers are told.
+    /// Stops all actors and tasks. A partition stops between two messages, so that it can fail its waiting callers.
     pub(super) fn end(self, routes: &Routes) {
         self.ended.cancel();
         for (partition, cell) in &self.partitions {
@@ -210,8 +218,7 @@ impl Incarnation {
         for (_, cell, _) in &self.essentials {
             cell.stop(None);
         }
-        // A commit under way is let go: its outcome is unknown to those who
-        // wait, and the next epoch shuts it out.
+        // This abandons any commit in flight. Its callers get an unknown outcome, and the next epoch fences it off.
         drop(self.tasks);
     }
 }

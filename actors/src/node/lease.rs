@@ -1,4 +1,10 @@
 //! Tracks the node's own lease. It is measured in uptime, so it also expires while the machine sleeps.
+//!
+//! Two cases change that rule:
+//!
+//! * On a store that no other node can open, the lease is *unrivalled*: it does not expire while the store works.
+//! * Uptime may stand still while a virtual machine is paused, but the wall clock then leaps ahead. In a cluster, the
+//!   lease counts as invalid from such a leap until the next heartbeat succeeds.
 
 use leasehold_backend::Clock;
 use std::sync::Arc;
@@ -6,16 +12,15 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// A wall clock that gains more on uptime may belong to a virtual machine that was paused.
+/// If the wall clock gains more than this on uptime, the machine may have been paused.
 const LEAP_MS: i64 = 1000;
 
-/// The time that is always left of a lease without rivals.
+/// The least remaining time that an unrivalled lease reports.
 const UNRIVALLED_MS: u64 = 1000;
 
-/// Until when this node may answer without asking the store.
+/// The time until which this node may respond without a commit.
 ///
-/// It counts from before the last successful heartbeat was sent, so it ends
-/// no later than the store's own count does.
+/// It counts from before the last successful heartbeat was sent, so it ends no later than the lease in the store.
 pub struct NodeLease {
     clock: Arc<dyn Clock>,
     valid_until_ms: AtomicU64,
@@ -23,9 +28,9 @@ pub struct NodeLease {
     losses: AtomicU64,
     /// In a cluster, the lead of the wall clock over uptime when the last answered heartbeat was sent.
     trusted_lead_ms: Option<AtomicI64>,
-    /// The same of the last heartbeat sent.
+    /// The lead of the wall clock over uptime when the latest heartbeat was sent.
     sent_lead_ms: AtomicI64,
-    /// Asks for a heartbeat ahead of its time.
+    /// Notified to request an early heartbeat.
     pub(crate) doubted: Notify,
 }
 
@@ -34,7 +39,7 @@ fn ms(duration: Duration) -> u64 {
 }
 
 impl NodeLease {
-    /// A lease that does not hold yet.
+    /// Creates a lease that is not valid yet.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
             clock,
@@ -62,7 +67,7 @@ impl NodeLease {
         self.clock.uptime()
     }
 
-    /// A heartbeat sent at `sent` ([`Clock::uptime`]) was answered.
+    /// Extends the lease after a successful heartbeat that was sent at `sent` ([`Clock::uptime`]).
     pub fn extend(&self, sent: Duration, ttl: Duration) {
         self.valid_until_ms.fetch_max(ms(sent + ttl), Ordering::AcqRel);
         if let Some(trusted) = &self.trusted_lead_ms {
@@ -75,7 +80,7 @@ impl NodeLease {
         self.is_unrivalled.store(is_unrivalled, Ordering::Release);
     }
 
-    /// The lease is lost.
+    /// Records that the lease is lost.
     pub fn end(&self) {
         self.set_unrivalled(false);
         self.valid_until_ms.store(0, Ordering::Release);

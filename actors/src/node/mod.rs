@@ -5,6 +5,9 @@
 //! An *incarnation* is the period in which the node has one identity and one lease. Heartbeats renew that lease.
 //! The partitions, the dispatcher, the inbox, the committers and the heartbeat end with it. The duties outlast it.
 //!
+//! The actor never awaits the store. A task makes each call and sends the result back as a message: `Begin` leads to
+//! `Begun`, and `Retake` to `Retaken`. Results name their incarnation, so that late ones can be ignored.
+//!
 //! # Authority
 //!
 //! The store decides whether the lease is valid and which node owns a partition.
@@ -43,11 +46,11 @@ const BEGIN_PAUSE: Duration = Duration::from_millis(200);
 /// A snapshot of a node's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeStatus {
-    /// Its identity, while it lives.
+    /// The id of the current incarnation, if there is one.
     pub node: Option<NodeId>,
-    /// Flow partitions it serves.
+    /// The number of flow partitions that the node serves.
     pub served: u16,
-    /// Flow partitions there are.
+    /// The total number of flow partitions.
     pub partitions: u16,
     /// True if the node's lease is valid.
     pub lease_holds: bool,
@@ -57,7 +60,7 @@ pub struct NodeStatus {
 
 /// A message to the node actor.
 pub enum NodeMsg {
-    /// Begin an incarnation; whoever asked is told when it serves.
+    /// Begins an incarnation. The reply channel is notified when the node serves.
     Begin(Option<oneshot::Sender<StoreResult<()>>>),
     /// An incarnation was registered.
     Begun {
@@ -68,23 +71,23 @@ pub enum NodeMsg {
     },
     /// A heartbeat was answered.
     Beat {
-        /// Of which incarnation.
+        /// The incarnation that the message belongs to.
         node: NodeId,
         /// The uptime at which it was sent.
         sent: Duration,
-        /// The answer.
+        /// True if the lease was renewed, and false if it is lost.
         result: StoreResult<bool>,
     },
     /// Partitions were taken again.
     Retaken {
-        /// Of which incarnation.
+        /// The incarnation that the message belongs to.
         node: NodeId,
         /// The partitions that it got.
         result: StoreResult<Vec<Taken>>,
     },
     /// The cluster's rebalancer has taken partitions.
     Serve {
-        /// Of which incarnation.
+        /// The incarnation that the message belongs to.
         node: NodeId,
         /// The partitions to serve.
         taken: Vec<Taken>,
@@ -95,30 +98,30 @@ pub enum NodeMsg {
     TaskFailed(NodeId),
     /// The pause after the failure of a partition is over.
     Retake,
-    /// Start these duties.
+    /// Starts these duties.
     Supervise(Vec<Duty>),
     /// Requests the node's status.
     Status(oneshot::Sender<NodeStatus>),
-    /// End this incarnation, bury the node and stop.
+    /// Ends the incarnation, marks the node as dead in the store, and stops the actor.
     Shutdown(oneshot::Sender<()>),
 }
 
-/// The actor.
+/// The root of a node's supervision tree.
 pub struct NodeActor;
 
 /// The start arguments of the node actor.
 pub struct NodeArgs {
     /// The store, time and options.
     pub env: Arc<Env>,
-    /// The way to the partitions.
+    /// Sends commands to the partitions.
     pub router: Router,
-    /// The routes to fill.
+    /// The table in which the node registers its partition actors.
     pub routes: Arc<Routes>,
     /// Receives durable events.
     pub events: EventHub,
     /// The dispatcher of the current incarnation, for workers.
     pub dispatcher: Arc<crate::write::dispatcher::CurrentDispatcher>,
-    /// The lease to keep.
+    /// The node's lease, which the heartbeat renews.
     pub lease: Arc<NodeLease>,
     /// The identity of the present incarnation.
     pub identity: Arc<crate::node::identity::Identity>,
@@ -132,6 +135,7 @@ pub struct NodeState {
     /// Ends the tasks of the environment with this actor.
     tasks: Tasks,
     retaking: Retaking,
+    /// Recognises dead nodes whose leases lie far in the future, because the clock was set back.
     stretched_leases: Arc<StretchedLeases>,
     /// The caller of [`start`], until the node serves for the first time.
     starter: Option<oneshot::Sender<StoreResult<()>>>,
@@ -141,12 +145,12 @@ pub struct NodeState {
 /// partitions under another epoch and fence out the actors of the first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Retaking {
-    /// No.
-    No,
-    /// An attempt is under way.
-    Once,
-    /// And it was asked for again meanwhile.
-    Again,
+    /// No call is running.
+    Idle,
+    /// A call is running.
+    Running,
+    /// A call is running, and another must follow it.
+    RunningAndRequested,
 }
 
 impl Actor for NodeActor {
@@ -164,7 +168,7 @@ impl Actor for NodeActor {
             args,
             incarnation: None,
             children: Children::default(),
-            retaking: Retaking::No,
+            retaking: Retaking::Idle,
             stretched_leases: Arc::default(),
             starter: None,
         })
@@ -216,45 +220,54 @@ impl NodeState {
             NodeMsg::Beat { node, sent, result } => self.beat(myself, node, sent, result),
             NodeMsg::Retaken { node, result } => self.retaken(myself, node, result).await,
             NodeMsg::Serve { node, taken, port: reply_to } => {
-                if self.incarnation.as_ref().is_some_and(|incarnation| incarnation.node == node) {
+                if self.node_id() == Some(node) {
                     self.serve(myself, taken).await;
                     reply_to.send(()).unwrap_or(());
                 }
             }
             NodeMsg::TaskFailed(node) => {
-                if self.incarnation.as_ref().is_some_and(|incarnation| incarnation.node == node) {
+                if self.node_id() == Some(node) {
                     self.incarnation_failed(myself);
                 }
             }
             NodeMsg::Retake => {
-                if let Some(node) = self.incarnation.as_ref().map(|incarnation| incarnation.node) {
+                if let Some(node) = self.node_id() {
                     self.retake(myself, node);
                 }
             }
             NodeMsg::Supervise(duties) => self.supervise(myself, duties),
             NodeMsg::Status(reply_to) => drop(reply_to.send(self.status())),
-            NodeMsg::Shutdown(reply_to) => {
-                let node = self.incarnation.as_ref().map(|incarnation| incarnation.node);
-                self.children = Children::default();
-                self.end_incarnation();
-                let env = self.args.env.clone();
-                let myself = myself.clone();
-                self.tasks.spawn(Role::Ownership, async move {
-                    if let Some(node) = node
-                        && let Err(error) = env.tasks.guard(Role::Ownership, env.backend.bury_node(node, true)).await
-                    {
-                        tracing::warn!(
-                            %error,
-                            "could not release the node's lease; other nodes can take over this node's partitions \
-                             only after the lease expires"
-                        );
-                    }
-                    // Whoever asked may have gone.
-                    reply_to.send(()).unwrap_or(());
-                    myself.stop(None);
-                });
-            }
+            NodeMsg::Shutdown(reply_to) => self.shut_down(myself, reply_to),
         }
+    }
+
+    /// Returns the id of the current incarnation.
+    fn node_id(&self) -> Option<NodeId> {
+        self.incarnation.as_ref().map(|incarnation| incarnation.node)
+    }
+
+    /// Stops the duties and the incarnation. Then marks the node as dead, so that others need not wait for its lease.
+    fn shut_down(&mut self, myself: &ActorRef<NodeMsg>, reply_to: oneshot::Sender<()>) {
+        let node = self.node_id();
+        self.children = Children::default();
+        self.end_incarnation();
+
+        let env = self.args.env.clone();
+        let myself = myself.clone();
+        self.tasks.spawn(Role::Ownership, async move {
+            if let Some(node) = node
+                && let Err(error) = env.tasks.guard(Role::Ownership, env.backend.bury_node(node, true)).await
+            {
+                tracing::warn!(
+                    %error,
+                    "could not release the node's lease; other nodes can take over this node's partitions \
+                     only after the lease expires"
+                );
+            }
+            // The caller may have stopped waiting.
+            reply_to.send(()).unwrap_or(());
+            myself.stop(None);
+        });
     }
 
     fn status(&self) -> NodeStatus {
@@ -262,7 +275,7 @@ impl NodeState {
         let unserved =
             self.args.routes.unserved().iter().filter(|partition| partition.holds_executions()).count() as u16;
         NodeStatus {
-            node: self.incarnation.as_ref().map(|incarnation| incarnation.node),
+            node: self.node_id(),
             served: partitions.saturating_sub(unserved),
             partitions,
             lease_holds: self.args.lease.holds(),
@@ -278,7 +291,7 @@ impl NodeState {
         self.tasks.spawn(Role::Ownership, async move {
             let node = NodeId::from_uuid(env.entropy.uuid());
             let nonce = env.entropy.next_u64();
-            // A takeover may overwrite the heads that show a loss.
+            // Check first, because taking the partitions may overwrite the stored commit counts that reveal a loss.
             env.check_for_lost_commits().await;
             let sent = lease.sending();
             let result = env.tasks.guard(Role::Ownership, Box::pin(incarnation::register(&env, node))).await;
@@ -286,6 +299,7 @@ impl NodeState {
         });
     }
 
+    /// Starts the incarnation once its registration has succeeded.
     async fn begun(&mut self, myself: &ActorRef<NodeMsg>, result: StoreResult<(NodeId, u64)>, sent: Duration) {
         let (node, nonce) = match result {
             Ok(registered) => registered,
@@ -339,7 +353,8 @@ impl NodeState {
     }
 
     fn send_after(&self, pause: Duration, myself: &ActorRef<NodeMsg>, message: NodeMsg) {
-        let (pause, myself) = (self.args.env.clock.sleep(pause), myself.clone());
+        let pause = self.args.env.clock.sleep(pause);
+        let myself = myself.clone();
         self.tasks.spawn(Role::Ownership, async move {
             pause.await;
             drop(myself.cast(message));
@@ -350,7 +365,12 @@ impl NodeState {
     async fn serve(&mut self, myself: &ActorRef<NodeMsg>, taken: Vec<Taken>) {
         let Some(incarnation) = self.incarnation.as_mut() else { return };
         if !taken.is_empty() {
-            tracing::info!(count = taken.len(), of = self.args.routes.count(), node = %incarnation.node, "partitions gained");
+            tracing::info!(
+                count = taken.len(),
+                of = self.args.routes.count(),
+                node = %incarnation.node,
+                "partitions gained"
+            );
         }
         for taken in taken {
             if let Err(error) = incarnation.serve(&self.args, myself, taken).await {
@@ -361,16 +381,18 @@ impl NodeState {
                 );
             }
         }
-        // What waited in the inbox for these partitions can be taken in now.
+        // The inbox rows that waited for these partitions can be processed now.
         self.args.env.announcements.hint();
     }
 
+    /// Handles the result of a heartbeat, which also drives the periodic housekeeping.
     fn beat(&mut self, myself: &ActorRef<NodeMsg>, node: NodeId, sent: Duration, result: StoreResult<bool>) {
         let Some(incarnation) = self.incarnation.as_ref().filter(|incarnation| incarnation.node == node) else {
             return;
         };
-        incarnation.heartbeat.heard();
+        incarnation.heartbeat.note_handled();
         self.args.env.failure_log.flush();
+
         match result {
             Ok(true) => {
                 if !self.args.env.backend.is_full() {
@@ -395,24 +417,28 @@ impl NodeState {
         }
     }
 
+    /// Extends the lease after a successful registration or heartbeat that was sent at the uptime `sent`.
     fn renewed(&self, sent: Duration) {
         self.args.lease.extend(sent, self.args.env.options.node_lease);
         self.args.lease.set_unrivalled(self.args.env.backend.exclusive());
     }
 
-    /// Takes partitions that nobody serves, where that is possible.
+    /// Takes the partitions that have no actor on this node. In a cluster, the rebalancer decides that instead.
     fn retake(&mut self, myself: &ActorRef<NodeMsg>, node: NodeId) {
         if let Some(cluster) = &self.args.env.cluster {
             return cluster.wake();
         }
         let unserved = self.args.routes.unserved();
         let Some(incarnation) = self.incarnation.as_ref().filter(|_| !unserved.is_empty()) else { return };
-        if self.retaking != Retaking::No {
-            self.retaking = Retaking::Again;
+        if self.retaking != Retaking::Idle {
+            self.retaking = Retaking::RunningAndRequested;
             return;
         }
-        self.retaking = Retaking::Once;
-        let (env, myself, nonce) = (self.args.env.clone(), myself.clone(), incarnation.nonce);
+        self.retaking = Retaking::Running;
+
+        let env = self.args.env.clone();
+        let myself = myself.clone();
+        let nonce = incarnation.nonce;
         let stretched_leases = self.stretched_leases.clone();
         self.tasks.spawn(Role::Ownership, async move {
             let take = incarnation::take(&env, &stretched_leases, node, nonce, &unserved);
@@ -421,11 +447,12 @@ impl NodeState {
         });
     }
 
+    /// Serves the partitions that [`Self::retake`] has taken, and repeats the call if that was requested meanwhile.
     async fn retaken(&mut self, myself: &ActorRef<NodeMsg>, node: NodeId, result: StoreResult<Vec<Taken>>) {
-        if self.incarnation.as_ref().is_none_or(|incarnation| incarnation.node != node) {
+        if self.node_id() != Some(node) {
             return;
         }
-        let again = std::mem::replace(&mut self.retaking, Retaking::No) == Retaking::Again;
+        let again = std::mem::replace(&mut self.retaking, Retaking::Idle) == Retaking::RunningAndRequested;
         match result {
             Ok(taken) => {
                 self.serve(myself, taken).await;
@@ -444,7 +471,7 @@ impl NodeState {
     fn end_incarnation(&mut self) {
         self.args.env.failure_log.flush();
         self.args.lease.end();
-        self.retaking = Retaking::No;
+        self.retaking = Retaking::Idle;
         if let Some(incarnation) = self.incarnation.take() {
             incarnation.end(&self.args.routes);
         }

@@ -8,7 +8,7 @@
 
 use super::load_queue::{Done, Queue, weight};
 use crate::env::Env;
-use crate::env::store_error::may_pass;
+use crate::env::store_error::is_transient;
 use crate::shared::meters::lock;
 use crate::supervision::Role;
 use futures::future::join_all;
@@ -86,7 +86,7 @@ impl Env {
             }
             Err(error) => error,
         };
-        if may_pass(&error) || loads.len() == 1 {
+        if is_transient(&error) || loads.len() == 1 {
             loads.for_each(|(wanted, done)| done(wanted, Err(error.clone())));
         } else {
             // A damaged record must fail only its own partition.

@@ -1,4 +1,7 @@
 //! Remembers which commits the store has acknowledged to this process, across the incarnations of its node.
+//!
+//! After a failover, `env/lost_commits.rs` asks the store which of these commits it still has. To bound the memory, a
+//! partition remembers only the last commit of each period, called a [`Span`].
 
 use leasehold_backend::Acknowledged;
 use leasehold_core::partition::{Partition, PartitionConfig};
@@ -27,7 +30,7 @@ struct Commits {
 }
 
 impl Commits {
-    /// Merges the two neighbours that cover the least time for their age.
+    /// Merges the two adjacent spans that cover the least time relative to their age, so recent spans stay short.
     fn make_room(&mut self, now: TimestampMs) {
         let spans = &mut self.spans;
         let loss_of_precision = |at: &usize| {

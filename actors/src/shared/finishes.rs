@@ -1,7 +1,8 @@
 //! Lets a poll claim an actor's next message in the commit of a finish from the same batch.
 //!
-//! A poll in a batch does not wait for work, so it would close before the finish is decided. A busy actor would then
-//! cost one more request and one more commit for each message.
+//! A *finish* is a call of `finish_messages`, which reports the outcome of a durable actor's message. A poll in a batch
+//! does not wait for work, so it would close before the finish is decided. A busy actor would then cost one more request and
+//! one more commit for each message.
 
 use super::watched::Watched;
 use leasehold_backend::Clock;
@@ -17,6 +18,7 @@ const WAIT_MAX: Duration = Duration::from_millis(100);
 #[derive(Clone, Default)]
 pub(crate) struct Finishes(Watched<Numbers>);
 
+/// Numbers the finishes, so that a poll can ignore those that begin after it.
 #[derive(Default)]
 struct Numbers {
     last: u64,
@@ -24,12 +26,15 @@ struct Numbers {
 }
 
 /// Counts a finish as under way while it lives.
-pub(crate) struct InFlightGuard<'a>(&'a Finishes, u64);
+pub(crate) struct InFlightGuard<'a> {
+    finishes: &'a Finishes,
+    number: u64,
+}
 
 impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
-        self.0.0.change(|numbers| {
-            numbers.open.remove(&self.1);
+        self.finishes.0.change(|numbers| {
+            numbers.open.remove(&self.number);
         });
     }
 }
@@ -42,7 +47,7 @@ impl Finishes {
             number = numbers.last;
             numbers.open.insert(number);
         });
-        InFlightGuard(self, number)
+        InFlightGuard { finishes: self, number }
     }
 
     /// Waits for the finishes that have begun by now, if a worker with these capabilities runs actors.
@@ -51,7 +56,8 @@ impl Finishes {
         if !offered.iter().any(|capability| capability.starts_with(&of_actors)) {
             return;
         }
-        // The other calls of the poll's batch begin in this turn.
+
+        // Let the other calls of the poll's batch begin first.
         tokio::task::yield_now().await;
         let last = self.0.until(|numbers| Some(numbers.last)).await;
         tokio::select! {

@@ -15,7 +15,7 @@ pub struct EventHub {
 pub enum Received {
     /// An event.
     Event(Arc<Event>),
-    /// So many were lost, because the subscriber was slower than the bound.
+    /// This many events were dropped, because the subscriber fell too far behind.
     Lagged(u64),
     /// The node is gone.
     Closed,
@@ -25,12 +25,12 @@ pub enum Received {
 #[derive(Debug)]
 pub struct Subscription {
     receiver: broadcast::Receiver<Arc<Event>>,
-    /// Has the events of other nodes relayed.
+    /// While this guard lives, the other nodes relay their events to this node.
     pub(crate) attending: Option<super::logs::SubscriberGuard>,
 }
 
 impl EventHub {
-    /// A hub whose subscribers may lag `capacity` events behind.
+    /// Creates a hub whose subscribers may lag `capacity` events behind.
     pub fn new(capacity: usize) -> Self {
         Self { sender: broadcast::channel(capacity.max(1)).0 }
     }
@@ -40,20 +40,20 @@ impl EventHub {
         self.sender.receiver_count() > 0
     }
 
-    /// Listens from now on.
+    /// Subscribes to the events from now on.
     pub fn subscribe(&self) -> Subscription {
         Subscription { receiver: self.sender.subscribe(), attending: None }
     }
 
-    /// Tells everybody who listens.
+    /// Sends an event to all subscribers.
     pub fn publish(&self, event: Arc<Event>) {
-        // Nobody listening is no failure.
+        // The send fails only if there is no subscriber.
         drop(self.sender.send(event));
     }
 }
 
 impl Subscription {
-    /// The next event.
+    /// Waits for the next event.
     pub async fn next(&mut self) -> Received {
         match self.receiver.recv().await {
             Ok(event) => Received::Event(event),

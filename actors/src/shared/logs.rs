@@ -1,4 +1,9 @@
-//! Tracks the durable end of each partition's log, and pushes new entries to subscribers.
+//! Tracks the durable end of each partition's event log, and pushes new entries to subscribers.
+//!
+//! An entry's id is an epoch and a number, which starts at 1 in each epoch. The *head* of a log is its latest position:
+//! the id of its last entry, or number 0 of an epoch that has no entries yet. Committers advance the heads of this
+//! node's partitions, and `cluster/relay.rs` those of other nodes. A subscriber that has missed pushes compares its
+//! position with the heads, and reads the missing entries from the store.
 
 use crate::shared::watched::Watched;
 use leasehold_backend::{LoggedEvent, Part, Taken};
@@ -23,25 +28,25 @@ pub(crate) struct Pushed {
 }
 
 impl Pushed {
-    /// Returns true if no entry lies between a place and this one. Across epochs only the store knows that.
+    /// Returns true if no entry lies between `place` and this entry. Across epochs, only the store can tell.
     pub fn continues(&self, place: Option<EventId>) -> bool {
         place >= Some(EventId { number: self.logged.id.number - 1, ..self.logged.id })
     }
 }
 
-/// An entry, or `None` when the owner of a partition has changed.
+/// An entry, or `None` if a head or an owner has changed without an entry.
 pub(crate) type Push = Option<Arc<Pushed>>;
 
-/// The new end of one log.
+/// What this node knows about the end of one log.
 #[derive(Clone, Copy)]
 pub(crate) struct Tip {
     /// The last durable entry, or number 0 of an epoch that has none.
     pub head: EventId,
     /// The first epoch of the partition and its time, if this node was the first owner.
     pub born: Option<(u64, TimestampMs)>,
-    /// A head without entries, and the last entry before it, once a subscriber has read that.
+    /// Caches a head with the number 0, and the id of the last entry before it, which was read from the store.
     pub before: Option<(EventId, EventId)>,
-    /// The actors of the partition on this node. One may start before its predecessor is dropped.
+    /// The number of actors for the partition on this node. One may start before its predecessor is dropped.
     pub owners: u32,
 }
 
@@ -51,7 +56,9 @@ pub(crate) struct Logs {
     pub pushes: broadcast::Sender<Push>,
     /// The identity of the store, which cursors carry.
     pub store: OnceLock<Uuid>,
+    /// Limits the number of subscriptions.
     pub permits: Arc<Semaphore>,
+    /// Limits their concurrent reads of the store.
     pub reads: Semaphore,
     /// The subscribers for whom the logs of other nodes are followed.
     pub audience: SubscriberCount,
@@ -107,12 +114,13 @@ impl Logs {
             .collect()
     }
 
-    /// Takes in the heads of another node's logs.
+    /// Advances the known heads to those that another node has reported.
     pub fn raise(&self, heads: Vec<(Partition, EventId)>) {
         let mut has_risen = false;
         for (partition, head) in heads {
             if let Some(mut tip) = self.tips.get(&partition).map(lock).filter(|tip| tip.head < head) {
-                (tip.head, has_risen) = (head, true);
+                tip.head = head;
+                has_risen = true;
             }
         }
         if has_risen {
@@ -120,7 +128,7 @@ impl Logs {
         }
     }
 
-    /// Takes in an entry that another node has committed.
+    /// Pushes an entry that another node has committed.
     pub fn relayed(&self, partition: Partition, logged: LoggedEvent) {
         if let Some(mut tip) = self.tips.get(&partition).map(lock) {
             tip.head = tip.head.max(logged.id);
@@ -135,7 +143,7 @@ impl Logs {
             tip.head = tip.head.max(EventId { epoch: taken.epoch, number: 0 });
             tip.born = taken.previous_owner.is_none().then_some((taken.epoch, now));
         });
-        Owned(self.clone(), taken.partition)
+        Owned { logs: self.clone(), partition: taken.partition }
     }
 
     fn change(&self, partition: Partition, change: impl FnOnce(&mut Tip)) {
@@ -146,18 +154,21 @@ impl Logs {
         }
     }
 
-    /// Records a durable part. This precedes its answers, so that a subscription from "now" starts behind it.
+    /// Records the events of a commit. Call this before any response is sent, so that a later subscription from "now"
+    /// starts after these events.
     pub fn committed(&self, part: &Part) {
-        let (partition, entries) = (part.expected.partition, &part.changes.events);
+        let partition = part.expected.partition;
+        let entries = &part.changes.events;
         if entries.is_empty() {
             return;
         }
+
         let Some(mut tip) = self.tips.get(&partition).map(lock) else { return };
-        let is_heard = self.subscribers() > 0 || self.relays.receiver_count() > 0;
+        let has_listeners = self.subscribers() > 0 || self.relays.receiver_count() > 0;
         for (number, entry) in (part.first_event..).zip(entries) {
             let id = EventId { epoch: part.expected.epoch, number };
             tip.head = tip.head.max(id);
-            if is_heard {
+            if has_listeners {
                 let logged = LoggedEvent { id, event: entry.clone() };
                 drop(self.pushes.send(Some(Arc::new(Pushed { partition, logged, is_own: true }))));
             }
@@ -178,6 +189,7 @@ pub(crate) struct SubscriberCount(Watched<usize>);
 pub(crate) struct SubscriberGuard(Watched<usize>);
 
 impl SubscriberCount {
+    /// Adds a subscriber, until the guard is dropped.
     pub fn attend(&self) -> SubscriberGuard {
         self.0.change(|count| *count += 1);
         SubscriberGuard(self.0.clone())
@@ -188,7 +200,7 @@ impl SubscriberCount {
         self.0.until(|count| (*count > 0).then_some(())).await;
     }
 
-    /// Waits until there is none.
+    /// Waits until there is no subscriber.
     pub async fn absent(&self) {
         self.0.until(|count| (*count == 0).then_some(())).await;
     }
@@ -200,11 +212,14 @@ impl Drop for SubscriberGuard {
     }
 }
 
-/// Held by the actor of a partition.
-pub(crate) struct Owned(Arc<Logs>, Partition);
+/// Marks a log as written by this node, for as long as the partition's actor holds it.
+pub(crate) struct Owned {
+    logs: Arc<Logs>,
+    partition: Partition,
+}
 
 impl Drop for Owned {
     fn drop(&mut self) {
-        self.0.change(self.1, |tip| tip.owners -= 1);
+        self.logs.change(self.partition, |tip| tip.owners -= 1);
     }
 }

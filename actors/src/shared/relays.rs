@@ -1,4 +1,6 @@
-//! Shares one reader of an actor's state among all who watch it on a node.
+//! Shares one reader of a durable actor's state among all callers that watch that actor on a node.
+//!
+//! A *relay* is the reader's task together with its latest result. It runs for as long as a watcher holds it.
 
 use super::watched::{Changes, Watched};
 use leasehold_contract::{ActorSnapshot, EngineResult, MailboxAddress};
@@ -23,7 +25,7 @@ pub(crate) struct Relay {
 pub(crate) struct Reads {
     /// Counts the watchers that have joined. Each begins with a read that started after it came.
     pub joins: Changes,
-    /// The last read with the joins before it, or the error that has ended the relay.
+    /// The number of joins before the latest read, and the result of that read. An error ends the relay.
     pub latest: Watched<Option<(u64, EngineResult<ActorSnapshot>)>>,
 }
 
@@ -39,11 +41,13 @@ impl Relays {
         if let Some(relay) = known.as_ref().filter(|relay| !relay.task.is_finished()) {
             return Arc::clone(relay);
         }
+
         let reads = Reads::default();
         let relay =
             Arc::new(Relay { task: start(reads.clone()), reads, relays: self.clone(), address: address.clone() });
         relays.insert(address, Arc::downgrade(&relay));
-        // Dropping the relay that has ended takes this lock.
+
+        // Unlock before `known` is dropped, because dropping a relay takes this lock.
         drop(relays);
         relay
     }

@@ -8,7 +8,7 @@ use leasehold_core::record::Record;
 use std::sync::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
-/// The reads that searches have under way at once: half the readers of a default store.
+/// The most concurrent reads of all searches: half the readers of a default store.
 const READERS: usize = 2;
 
 pub(crate) struct SearchState {
@@ -34,13 +34,13 @@ impl Default for SearchState {
 }
 
 impl SearchState {
-    /// Runs a read in its turn, so that searches leave readers to the partitions.
+    /// Runs a read once a permit is free, so that searches leave some of the store's readers to the partitions.
     pub(crate) async fn read<T>(&self, read: impl Future<Output = T>) -> T {
-        let _place = self.readers.acquire().await;
+        let _permit = self.readers.acquire().await;
         read.await
     }
 
-    /// Notices a new job among the changes of a partition.
+    /// Wakes the duty if a partition's changes add a bulk job.
     pub(crate) fn follow(&self, partition: Partition, set: &ChangeSet) {
         if partition == Partition::SYSTEM {
             self.notice(set.changes.iter().filter_map(|change| change.new.as_ref()));

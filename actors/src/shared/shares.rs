@@ -1,6 +1,11 @@
-//! Gives old waiters of a low priority a share of a quota policy's room.
+//! Keeps the low-priority waiters of a quota policy from starving.
 //!
-//! Urgent waiters that wake earn the share. The lower priorities take turns at it.
+//! A *waiter* is an execution that a quota has blocked, and waiters wake in the order of their rank. After more than
+//! [`URGENT_TURNS`] waiters with a priority above 0 have woken, one waiter of a lower priority gets a *turn*. The lower
+//! priorities get these turns in rotation, from the highest down.
+//!
+//! The caller counts each wake-up with [`Shares::earn`]. If a turn is due, it looks up the waiter after the returned
+//! rank, and passes that waiter to [`Shares::serve`].
 
 use crate::shared::workers::{URGENT_TURNS, rank_below};
 use leasehold_core::command::Age;
@@ -25,7 +30,7 @@ struct Share {
 #[derive(Default)]
 pub(crate) struct Shares(Mutex<BTreeMap<LimitId, Share>>);
 
-/// Returns the priority that a waiter's rank stands for.
+/// Recovers the priority from a rank, which is a time minus `RANK_PER_PRIORITY` for each level of priority.
 fn priority(rank: i64, now: TimestampMs) -> i32 {
     ((now.0 - rank + RANK_PER_PRIORITY / 2) / RANK_PER_PRIORITY) as i32
 }
@@ -35,7 +40,9 @@ impl Shares {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts the waiters that are about to wake. If a turn is due, returns the rank behind which its waiter is sought.
+    /// Counts `count` waiters that are about to wake, of which the last has the rank `last`.
+    ///
+    /// If a turn is due, returns the rank after which to look for the waiter that gets it.
     pub fn earn(&self, limit: LimitId, last: i64, count: usize, now: TimestampMs) -> Option<i64> {
         let urgent = Some(priority(last, now)).filter(|priority| *priority > 0)?;
         let mut shares = self.lock();
@@ -47,6 +54,8 @@ impl Shares {
         if share.earned <= URGENT_TURNS {
             return None;
         }
+
+        // Continue below the priority that had the last turn. After the lowest one, start again from the top.
         share.earned = 0;
         let below = share.served.take().filter(|served| (1..urgent).contains(served)).unwrap_or(urgent);
         Some(rank_below(now, below))

@@ -1,7 +1,12 @@
-//! Pushes durable frames to the tails that wait on this node, and bounds the readers of streams.
+//! Pushes committed frames to the tails on this node, and limits the readers of streams.
 //!
-//! All tails of an execution share one small buffer. A partition never waits for a tail: one that falls behind
-//! the buffer reads the store. The tail of a durable actor gets no frames, only a new version with each state.
+//! A *frame* is one piece of an attempt's output stream. A *tail* is a reader that waits for new frames.
+//!
+//! All tails of an execution share one small buffer. A partition never waits for a tail: a tail that falls behind the
+//! buffer *catches up* by reading the store. The buffer's *version* grows with each change that frames do not show,
+//! such as a closed stream, and that also sends the tails to the store.
+//!
+//! A watcher of a durable actor's state is a tail too. It gets no frames, only a new version for each new state.
 
 use leasehold_backend::Clock;
 use leasehold_core::decision::Change;
@@ -20,14 +25,14 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 /// The most tails of a node.
 const TAILS_MAX: usize = 10_000;
 
-/// The most reads at once. One more is refused.
+/// The most concurrent reads of streams. Further ones are rejected.
 const READS_MAX: usize = 64;
 
 /// The most tails that read the store at once. The others wait.
 const CATCH_UPS_MAX: usize = 16;
 const CATCH_UP_WAIT: Duration = Duration::from_secs(10);
 
-/// The bytes of the buffer of an execution, beside its newest frame.
+/// The size of an execution's buffer, excluding its newest frame.
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// A change that tails learn of once it is durable.
@@ -38,7 +43,7 @@ pub enum Notice {
     Closed(ExecutionId),
 }
 
-/// Returns the id under which the tails of an actor wait. No execution has its partition.
+/// Returns the key of an actor's buffer. It cannot equal an execution's id, because no partition has this index.
 fn id_of(address: &MailboxAddress) -> ExecutionId {
     ExecutionId::from_parts(u16::MAX, MailboxAddress::group_of(&address.namespace, &address.to_string()))
 }
@@ -70,10 +75,12 @@ struct Buffer {
     version: u64,
     frames: VecDeque<Arc<StoredFrame>>,
     bytes: usize,
+    /// The tails by number. A tail has a waker while it is waiting.
     tails: BTreeMap<u64, Option<Waker>>,
 }
 
 impl Buffer {
+    /// Adds a frame. If it does not directly follow the last one, the tails must read the store first.
     fn push(&mut self, frame: Arc<StoredFrame>) {
         if self.frames.back().is_some_and(|last| (last.stream, last.id.seq + 1) != (frame.stream, frame.id.seq)) {
             self.reset();
@@ -88,10 +95,16 @@ impl Buffer {
         self.wake();
     }
 
+    /// Starts a new version, which makes all tails read the store.
     fn reset(&mut self) {
         self.version += 1;
-        (self.frames, self.bytes) = (VecDeque::new(), 0);
+        self.drop_frames();
         self.wake();
+    }
+
+    fn drop_frames(&mut self) {
+        self.frames = VecDeque::new();
+        self.bytes = 0;
     }
 
     fn wake(&mut self) {
@@ -102,15 +115,19 @@ impl Buffer {
 /// The tails and stream readers of a node.
 pub(crate) struct Tails {
     buffers: Mutex<BTreeMap<ExecutionId, Buffer>>,
-    places: Semaphore,
+    tail_permits: Semaphore,
     reads: Semaphore,
     catch_ups: Semaphore,
 }
 
 impl Default for Tails {
     fn default() -> Self {
-        let [places, reads, catch_ups] = [TAILS_MAX, READS_MAX, CATCH_UPS_MAX].map(Semaphore::new);
-        Self { buffers: Mutex::default(), places, reads, catch_ups }
+        Self {
+            buffers: Mutex::default(),
+            tail_permits: Semaphore::new(TAILS_MAX),
+            reads: Semaphore::new(READS_MAX),
+            catch_ups: Semaphore::new(CATCH_UPS_MAX),
+        }
     }
 }
 
@@ -125,7 +142,7 @@ impl Tails {
 
     /// Returns the number of open tails.
     pub(crate) fn count(&self) -> usize {
-        TAILS_MAX - self.places.available_permits()
+        TAILS_MAX - self.tail_permits.available_permits()
     }
 
     /// Admits a read, or refuses it at once.
@@ -162,7 +179,8 @@ impl Tails {
         home: Option<Partition>,
         execution_id: ExecutionId,
     ) -> Result<TailPermit, EngineError> {
-        self.places.try_acquire().map_err(|_| exhausted("stream_tails", TAILS_MAX))?.forget();
+        // The `TailPermit` adds the permit back when it is dropped.
+        self.tail_permits.try_acquire().map_err(|_| exhausted("stream_tails", TAILS_MAX))?.forget();
         let mut buffers = self.lock();
         let buffer = buffers.entry(execution_id).or_default();
         buffer.home = home.or(buffer.home);
@@ -188,7 +206,7 @@ impl Tails {
         }
     }
 
-    /// Sends the tails of a partition to the store, because its actor has started or ended.
+    /// Makes the tails of a partition read the store, because its actor has started or stopped.
     pub(crate) fn reload(&self, partition: Partition) {
         for (id, buffer) in self.lock().iter_mut() {
             if buffer.home.unwrap_or(id.home()) == partition {
@@ -198,7 +216,7 @@ impl Tails {
     }
 }
 
-/// The registration of one tail. Dropping it frees its place.
+/// The registration of one tail. Dropping it returns its permit.
 pub(crate) struct TailPermit {
     tails: Arc<Tails>,
     execution_id: ExecutionId,
@@ -230,15 +248,18 @@ impl TailPermit {
             let Some(buffer) = buffers.get_mut(&self.execution_id).filter(|buffer| buffer.version == version) else {
                 return Poll::Ready(None);
             };
+
             let newest = buffer.frames.back().filter(|frame| frame.stream == stream).map_or(0, |frame| frame.id.seq);
             if newest <= seen {
                 buffer.tails.insert(self.number, Some(context.waker().clone()));
-                // Tails wake in order, so the last is the likeliest to need the frames still.
+                // Once all tails are waiting, none needs the frames any more. Tails wake in order, so checking from the
+                // back finds a busy one soonest.
                 if !buffer.frames.is_empty() && buffer.tails.values().rev().all(Option::is_some) {
-                    (buffer.frames, buffer.bytes) = (VecDeque::new(), 0);
+                    buffer.drop_frames();
                 }
                 return Poll::Pending;
             }
+
             let first = buffer.frames.len().checked_sub((newest - seen) as usize);
             Poll::Ready(first.map(|first| buffer.frames.range(first..).cloned().collect()))
         })
@@ -255,7 +276,7 @@ impl Drop for TailPermit {
                 buffers.remove(&self.execution_id);
             }
         }
-        self.tails.places.add_permits(1);
+        self.tails.tail_permits.add_permits(1);
     }
 }
 

@@ -1,4 +1,6 @@
-//! Tracks the polls that get no work, and the lanes that hand none out on purpose.
+//! Tracks the polls that get no work, and the lanes that deliberately hand out none, for the finding `work_stalled`.
+//!
+//! A *streak* is a series of polls with the same capabilities, during which no poll of their lane has got a task.
 
 use super::meters::lock;
 use leasehold_core::capability::CapabilitySet;
@@ -12,25 +14,30 @@ use std::time::Duration;
 const LANES_MAX: usize = 1024;
 const OFFERS_MAX: usize = 16;
 
-/// A longer gap between two polls ends their row. It exceeds the longest poll with its waits for claims.
+/// A longer gap between two polls ends their streak. It exceeds the longest poll with its waits for claims.
 const GAP_MAX: Duration = Duration::from_secs(90);
 
-/// A row of polls with equal capabilities, during which no poll of their lane got a task.
+/// A streak, as it is reported to other nodes.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct EmptyPolls {
     pub offered: CapabilitySet,
-    /// The ages of the first and the last one.
+    /// The ages of the first and the last poll.
     pub first_ms: u64,
     pub last_ms: u64,
 }
 
-/// The monotonic starts of the first and the last poll of each row.
-type Rows = BTreeMap<CapabilitySet, (Duration, Duration)>;
+/// The monotonic times at which the first and the last poll of a streak began.
+struct Streak {
+    first: Duration,
+    last: Duration,
+}
 
-/// The knowledge of one node.
+type Streaks = BTreeMap<CapabilitySet, Streak>;
+
+/// The streaks and the stopped lanes of one node.
 #[derive(Default)]
 pub(crate) struct Unserved {
-    lanes: Mutex<BTreeMap<LaneId, Rows>>,
+    lanes: Mutex<BTreeMap<LaneId, Streaks>>,
     stopped: Mutex<BTreeSet<LaneId>>,
 }
 
@@ -42,17 +49,17 @@ impl Unserved {
             lanes.clear();
         }
         for lane in polled {
-            let rows = lanes.entry(lane.clone()).or_default();
-            rows.retain(|_, (_, last)| now < *last + GAP_MAX);
-            if let Some((_, last)) = rows.get_mut(offered) {
-                *last = now;
-            } else if rows.len() < OFFERS_MAX {
-                rows.insert(offered.clone(), (now, now));
+            let streaks = lanes.entry(lane.clone()).or_default();
+            streaks.retain(|_, streak| now < streak.last + GAP_MAX);
+            if let Some(streak) = streaks.get_mut(offered) {
+                streak.last = now;
+            } else if streaks.len() < OFFERS_MAX {
+                streaks.insert(offered.clone(), Streak { first: now, last: now });
             }
         }
     }
 
-    /// Notes that a poll got a task. That ends the rows of all its lanes, since they share its slots.
+    /// Notes that a poll got a task. That ends the streaks of all its lanes, since they share its slots.
     pub fn served(&self, polled: &[LaneId]) {
         let mut lanes = lock(&self.lanes);
         for lane in polled {
@@ -60,19 +67,19 @@ impl Unserved {
         }
     }
 
-    /// Returns the rows that go on.
+    /// Returns the streaks that are still going on.
     pub fn polls(&self, now: Duration) -> BTreeMap<LaneId, Vec<EmptyPolls>> {
         let age = |at: Duration| now.saturating_sub(at).as_millis() as u64;
-        let list = |rows: &Rows| {
-            let live = rows.iter().filter(|(_, (_, last))| now < *last + GAP_MAX);
-            live.map(|(set, (first, last))| EmptyPolls {
+        let list = |streaks: &Streaks| {
+            let live = streaks.iter().filter(|(_, streak)| now < streak.last + GAP_MAX);
+            live.map(|(set, streak)| EmptyPolls {
                 offered: set.clone(),
-                first_ms: age(*first),
-                last_ms: age(*last),
+                first_ms: age(streak.first),
+                last_ms: age(streak.last),
             })
             .collect()
         };
-        lock(&self.lanes).iter().map(|(lane, rows)| (lane.clone(), list(rows))).collect()
+        lock(&self.lanes).iter().map(|(lane, streaks)| (lane.clone(), list(streaks))).collect()
     }
 
     /// Notes the state of a lane whose record a partition has loaded or changed.
@@ -80,6 +87,7 @@ impl Unserved {
         if !hands_out {
             lock(&self.stopped).insert(lane.clone());
         } else if lock(&self.stopped).remove(lane) {
+            // The polls during the pause were empty on purpose.
             self.served(std::slice::from_ref(lane));
         }
     }

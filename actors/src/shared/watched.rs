@@ -37,7 +37,7 @@ impl<T> Watched<T> {
     }
 }
 
-/// Counts the changes of something else.
+/// A counter that tasks can wait on to learn that something has changed.
 pub(crate) type Changes = Watched<u64>;
 
 impl Changes {

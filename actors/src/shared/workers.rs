@@ -1,4 +1,8 @@
-//! Holds a node's unstored knowledge of workers and lanes, and wakes the duties that tend them.
+//! Holds what a node knows about workers and lanes only in memory, and wakes the duties that maintain them.
+//!
+//! A *poller* is a worker that has recently asked for work. A lane's *order* is a change of its state, such as a pause,
+//! that must be copied to every partition. *Ageing* gives old work of a low priority a turn after [`URGENT_TURNS`]
+//! claims have overtaken it.
 
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, WorkerInstanceId};
@@ -31,18 +35,19 @@ pub(crate) struct Overtaking {
     pub(crate) priority: i32,
 }
 
+/// For each lane and worker, the monotonic time until which the poller counts, and its capabilities.
 type Pollers = BTreeMap<(LaneId, WorkerInstanceId), (Duration, CapabilitySet)>;
 
 /// The tables and signals of one node.
 #[derive(Default)]
 pub(crate) struct WorkerState {
-    /// The registry may hold a worker that can expire.
+    /// Notified when the registry may hold a worker that can expire.
     pub(crate) registry: Notify,
-    /// An order of a lane may be missing in some partitions.
+    /// Notified when an order of a lane may be missing in some partitions.
     pub(crate) orders: Notify,
-    /// A lane owes its old work a turn.
+    /// Notified when a lane owes its old work a turn.
     pub(crate) ageing: Notify,
-    /// A lane has got its first fair key.
+    /// Notified when a lane gets its first fair key.
     pub(crate) fair: Notify,
     pub(crate) unserved: super::unserved::Unserved,
     newly_fair: Mutex<BTreeSet<LaneId>>,
@@ -56,7 +61,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl WorkerState {
-    /// Locks the lanes whose last staged order is not settled. The store may not show those orders yet.
+    /// Locks the lanes whose last staged order has not reached every partition.
+    ///
+    /// The store may not show those orders yet.
     pub(crate) fn unsettled(&self) -> MutexGuard<'_, BTreeSet<LaneId>> {
         lock(&self.unsettled)
     }
@@ -72,12 +79,12 @@ impl WorkerState {
         std::mem::take(&mut lock(&self.newly_fair))
     }
 
-    /// Notes a request for work.
+    /// Records a worker's poll.
     pub(crate) fn saw(&self, instance: &WorkerInstanceId, lanes: &[LaneId], offered: &CapabilitySet, now: Duration) {
         let mut pollers = lock(&self.pollers);
         if pollers.len() >= ENTRIES_MAX {
             pollers.retain(|_, (until, _)| now < *until);
-            // Those that still poll are back with their next call.
+            // Dropping active pollers is harmless, because their next call adds them again.
             while pollers.len() > ENTRIES_MAX / 2 {
                 pollers.pop_last();
             }

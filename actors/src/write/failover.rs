@@ -7,6 +7,14 @@
 //! | The target's shard loses the effect | The intent is deleted only once the target's replicas have it |
 //! | The sender remembers an intent that the store has lost | The target's commit requires the sender's last commit |
 //! | The target remembers an effect that the store has lost | The target commits even for a duplicate |
+//!
+//! The first two apply to a Valkey Cluster, where a failover takes only one shard back. The store waits for every
+//! replica that is not marked as failed, since any of them may be promoted. On other stores, the target checks for the
+//! sender's commit in the same statement or function as its write, so no failover can come between them.
+//!
+//! In a Valkey Cluster, a slow replica therefore delays work that crosses partitions. After 60 s the nodes stop
+//! waiting, and report `replica_lagging`. A failover to that replica can leave workflows stuck. A scan after each start
+//! or failover repairs them where it can, but it cannot detect a lost `tell`, because nothing waits for that message.
 
 use super::deferred;
 use super::router::{Router, unserved};

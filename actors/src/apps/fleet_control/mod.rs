@@ -1,4 +1,6 @@
 //! Lists and controls the fleets in the processes of all nodes, and moves single fleets with their partition.
+//!
+//! Each call becomes an *order*, which this node applies to its own fleets and sends to every other node.
 
 mod report;
 
@@ -62,6 +64,7 @@ impl FleetControl {
         self.order(Some(worker), FleetOrder::Drain { grace_ms: grace.min(GRACE_MAX).as_millis() as u64 }).await
     }
 
+    /// Applies an order on all nodes concurrently, and merges their responses.
     async fn order(&self, worker: Option<&str>, order: FleetOrder) -> EngineResult<FleetReport> {
         let request = &OrderFleets { worker_id: worker.map(WorkerId::try_new).transpose()?, order };
         let others = self.engine.env.cluster.as_ref().map(|cluster| cluster.others()).transpose()?;
@@ -70,6 +73,7 @@ impl FleetControl {
             answer.await.map_err(|error| SilentNode { node, address, error })
         });
         let (here, elsewhere) = join(obey(&self.engine, request), join_all(elsewhere)).await;
+
         let mut report = FleetReport { fleets: here?, silent: Vec::new() };
         for answer in elsewhere {
             match answer {
@@ -103,7 +107,8 @@ pub(crate) async fn obey(engine: &EngineHandle, request: &OrderFleets) -> Engine
 }
 
 fn view(engine: &EngineHandle, fleet: &FleetHandle, given_back: u64) -> FleetView {
-    let (options, status) = (fleet.options(), fleet.status());
+    let options = fleet.options();
+    let status = fleet.status();
     FleetView {
         node: engine.identity(),
         worker_id: options.worker_id.clone(),
@@ -123,7 +128,7 @@ fn view(engine: &EngineHandle, fleet: &FleetHandle, given_back: u64) -> FleetVie
     }
 }
 
-/// Lets a single fleet claim while this node holds the partition of its name. Ends with the fleet.
+/// Keeps a single fleet on standby, except while this node owns the partition of the fleet's name. Ends with the fleet.
 pub(crate) async fn follow_name(engine: EngineHandle, fleet: FleetHandle) {
     let name = fleet.options().worker_id.to_string();
     let partition = engine.env.options.partitions.partition_of(PartitionFamily::Flow, name.as_bytes());
@@ -131,6 +136,8 @@ pub(crate) async fn follow_name(engine: EngineHandle, fleet: FleetHandle) {
         loop {
             if let Ok(term) = engine.term(partition).await {
                 fleet.set_standby(false);
+
+                // Nothing announces that the lease has expired, so check again when it would.
                 while term.holds() {
                     tokio::select! {
                         biased;

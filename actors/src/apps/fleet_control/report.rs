@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum FleetState {
-    /// It claims.
+    /// The fleet is claiming tasks.
     Claiming,
-    /// It is paused.
+    /// The fleet is paused.
     Paused,
-    /// It is a single fleet, and its node does not own its name.
+    /// It is a single fleet, and its node does not own the partition of the fleet's name.
     Standby,
     /// Its handlers have panicked too often.
     Unhealthy,
@@ -39,11 +39,11 @@ pub struct FleetView {
     pub lanes: Vec<LaneId>,
     /// Its state.
     pub state: FleetState,
-    /// The executions that may run at once.
+    /// The number of executions that may run at once.
     pub slots: u32,
-    /// The handlers that have not ended.
+    /// The number of handlers that are running.
     pub running: u32,
-    /// The leases that a drain has given back.
+    /// The number of tasks that a drain has returned to their queue.
     pub given_back: u64,
 }
 

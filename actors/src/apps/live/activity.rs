@@ -53,10 +53,11 @@ pub(super) struct Progress {
     pub stopped: Flag,
 }
 
-/// The numbers of one kind on this node.
+/// The counters of one kind of actors on this node.
 #[derive(Default)]
 pub(super) struct Counters {
-    /// The pending messages in the low half, and the late replies in the high half, so that both are read together.
+    /// The pending messages in the low 32 bits and the late replies in the high 32 bits, so that one atomic operation
+    /// reads both.
     messages: AtomicU64,
     /// The pending tells that are being sent to the next owner. They do not count toward `messages_max`.
     pub forwarding: AtomicU64,
@@ -73,7 +74,7 @@ impl Counters {
     /// A message whose method has ended, and whose reply is still being computed.
     pub const LATE: u64 = 1 << 32;
 
-    /// Adds a weight, and returns the earlier number of messages of both sorts.
+    /// Adds [`Self::PENDING`] or [`Self::LATE`]. Returns the previous number of pending and late messages together.
     pub fn add(&self, weight: u64) -> u64 {
         let before = self.messages.fetch_add(weight, Ordering::SeqCst);
         before % Self::LATE + before / Self::LATE

@@ -10,7 +10,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 pub(super) struct Backoff(Duration);
 
 impl Backoff {
-    /// Returns the pause after an attempt that has lasted so long.
+    /// Returns the pause after an attempt that has run for `lasted`.
     pub fn after(&mut self, lasted: Duration) -> Duration {
         self.0 = if lasted >= PAUSE_MAX { Duration::ZERO } else { (self.0 * 2).clamp(LOOK_EVERY, PAUSE_MAX) };
         self.0

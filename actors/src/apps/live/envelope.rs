@@ -38,11 +38,11 @@ impl Envelope {
     }
 }
 
-/// The reply channel of a message, and its place among the messages of its kind.
+/// The reply channel of a message, and the permit that counts it among the messages of its kind.
 pub(super) struct Receipt {
-    /// A tell has none.
+    /// `None` for a tell.
     pub reply_to: Option<ReplyChannel>,
-    pub place: Place,
+    pub permit: MessagePermit,
 }
 
 impl Receipt {
@@ -53,22 +53,24 @@ impl Receipt {
 
     #[inline]
     pub fn respond(self, outcome: EngineResult<Delivery>) {
-        // The caller may need the place for its next message.
-        self.place.settle();
+        // Release the permit first, because the caller may need it for its next message.
+        self.permit.settle();
         drop(self.reply_to.map(|reply_to| reply_to.send(outcome)));
     }
 }
 
 /// Counts a message toward `messages_max`, and lets a shutdown wait for it.
-pub(super) struct Place {
+pub(super) struct MessagePermit {
     pub mailbox: Arc<Mailbox>,
+    /// The amount that this permit adds to the counters: `Counters::PENDING` or `Counters::LATE`.
     weight: u64,
-    /// True from the time that the mailbox accepts the message until it is settled. It then counts as dropped.
+    /// True from the time that the mailbox accepts the message until it is settled. If the permit is dropped in
+    /// between, the message counts as lost.
     is_owed: bool,
 }
 
-impl Place {
-    /// Takes a place, unless the kind is at its limit.
+impl MessagePermit {
+    /// Takes a permit, unless the kind is at its limit.
     #[inline]
     pub fn take(mailbox: Arc<Mailbox>) -> EngineResult<Self> {
         let kind = &mailbox.kind;
@@ -76,10 +78,11 @@ impl Place {
         let max = kind.options.messages_max;
         let is_full = taken >= max as u64 + kind.counters.forwarding.load(Ordering::Relaxed);
 
-        let place = Self { mailbox, weight: Counters::PENDING, is_owed: false };
-        if is_full { Err(full("actor_messages", max)) } else { Ok(place) }
+        let permit = Self { mailbox, weight: Counters::PENDING, is_owed: false };
+        if is_full { Err(full("actor_messages", max)) } else { Ok(permit) }
     }
 
+    /// Records that the mailbox has accepted the message.
     pub const fn accept(&mut self) {
         self.is_owed = true;
     }
@@ -89,7 +92,8 @@ impl Place {
         self.is_owed = false;
     }
 
-    /// Keeps the place for a late reply. A shutdown waits for that only after the stop hooks.
+    /// Keeps the permit for a reply that is computed after the method has returned. A shutdown waits for such replies
+    /// only after the stop hooks.
     pub fn make_late(&mut self) {
         let kind = &self.mailbox.kind;
         kind.counters.add(Counters::LATE - Counters::PENDING);
@@ -98,7 +102,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for MessagePermit {
     fn drop(&mut self) {
         let kind = &self.mailbox.kind;
         // A shutdown reads both numbers under this lock, and must count the message exactly once.

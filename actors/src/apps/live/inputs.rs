@@ -27,7 +27,9 @@ enum Action {
 #[derive(Default)]
 struct Sources {
     timers: BTreeMap<Slot, (Arc<str>, Action)>,
+    /// The key in `timers` of each name.
     slots: BTreeMap<Arc<str>, Slot>,
+    /// The number of timers set so far, which orders those with equal times.
     timers_set: u64,
     /// The number of timers that fire once.
     pending_once: usize,
@@ -42,11 +44,13 @@ pub(super) struct Input {
     pub is_activity: bool,
 }
 
-/// The surroundings of one instance.
+/// The timers, streams and topics of one instance, with its node and its context.
 pub struct Inputs {
     engine: Arc<EngineHandle>,
     context: ActorContext,
-    /// Most actors have none. The mutex is never locked, and only lets a method hold `&self` across an await.
+    /// Most actors have no timers or streams, and allocate nothing.
+    ///
+    /// The mutex is never locked, and only lets a method hold `&self` across an await.
     sources: Mutex<Option<Box<Sources>>>,
     pub(super) topics: Topics,
     /// False during the start hook, whose timers count from its end.

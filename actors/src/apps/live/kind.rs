@@ -104,7 +104,7 @@ pub(super) struct Kind {
     actors: Arc<Semaphore>,
 }
 
-/// A new mailbox's claim to run. Its supervisor takes it over.
+/// What the supervisor of a new mailbox needs to start.
 pub(super) struct Opened {
     pub registration: Registration,
     pub actor_permit: OwnedSemaphorePermit,
@@ -132,6 +132,8 @@ impl Kind {
     }
 
     /// Finds the mailbox of a key, or opens one. Returns `None` if the ownership term is over.
+    ///
+    /// A new mailbox comes with an [`Opened`], with which the caller must start its supervisor.
     pub fn mailbox(
         self: &Arc<Self>,
         key: &Arc<str>,

@@ -1,4 +1,8 @@
 //! The queue of one key, which its senders share with its task.
+//!
+//! A sender takes a permit from `room`, and pushes an envelope. The key's task pops it, and returns the permit. A
+//! closed mailbox accepts nothing, so its senders look for the key's owner again. Unlike the mailbox of a durable
+//! actor, this one exists only in memory.
 
 use super::activity::Progress;
 use super::delivery::Target;
@@ -25,7 +29,7 @@ pub(super) struct Mailbox {
     pub progress: Progress,
     /// True once the key's earlier owners have forwarded their messages, so that a sender need not wait for them.
     pub is_direct: AtomicBool,
-    /// One permit for each free place. Senders wait for it in their order.
+    /// One permit for each message that still fits into the queue. Senders wait for permits in order.
     pub room: Semaphore,
     queue: Mutex<Queue>,
 }
@@ -33,13 +37,13 @@ pub(super) struct Mailbox {
 #[derive(Default)]
 struct Queue {
     envelopes: VecDeque<Envelope>,
-    /// True if the first envelope has given its room back already.
-    is_head_free: bool,
+    /// True if the first envelope has already returned its permit to `room`.
+    has_first_returned_room: bool,
     is_closed: bool,
     waker: Option<Waker>,
-    /// The subscriptions and late replies, which prevent an idle stop.
+    /// The number of [`Keeper`]s: subscriptions and late replies, which prevent an idle stop.
     keepers: u32,
-    /// True if one of them has ended since the last pop.
+    /// True if a keeper has been dropped since `pop` last found the queue empty.
     was_released: bool,
     status: Status,
 }
@@ -47,6 +51,7 @@ struct Queue {
 /// The current activity of the actor.
 #[derive(Clone, Default)]
 pub(super) enum Status {
+    /// It is between two calls.
     #[default]
     Between,
     Running {
@@ -74,14 +79,16 @@ pub(super) enum Popped {
     Blocked,
     Empty {
         is_closed: bool,
+        /// True if a [`Keeper`] prevents an idle stop.
         is_kept: bool,
+        /// True if a keeper was dropped, which restarts the idle time.
         was_released: bool,
     },
 }
 
-/// The first message of a mailbox without an instance.
+/// The sort of the first message in a mailbox that has no instance yet.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Head {
+pub(super) enum FirstMessage {
     Ask,
     Tell,
 }
@@ -99,7 +106,7 @@ impl Mailbox {
         })
     }
 
-    /// Returns a closed mailbox with these tells, under an extension of this one's ownership term.
+    /// Returns a closed mailbox with these tells, so that this node can run them after the key has moved.
     pub fn extended(&self, tells: Vec<Envelope>) -> Arc<Self> {
         let mailbox = Self::new(self.kind.clone(), self.target.key.clone(), self.term.extended());
         *mailbox.queue() = Queue { envelopes: tells.into(), is_closed: true, ..Queue::default() };
@@ -124,7 +131,7 @@ impl Mailbox {
         room.forget();
         // A subscription is repeated until it succeeds, so it cannot be lost.
         if !matches!(envelope.message, Message::Subscribe(_)) {
-            envelope.receipt.place.accept();
+            envelope.receipt.permit.accept();
         }
         queue.envelopes.push_back(envelope);
         wake(queue);
@@ -153,25 +160,25 @@ impl Mailbox {
     #[inline]
     fn pop_if(&self, queue: &mut Queue, condition: impl FnOnce(&mut Envelope) -> bool) -> Option<Envelope> {
         let envelope = queue.envelopes.pop_front_if(condition)?;
-        if !std::mem::take(&mut queue.is_head_free) {
+        if !std::mem::take(&mut queue.has_first_returned_room) {
             self.room.add_permits(1);
         }
         Some(envelope)
     }
 
     /// Takes the first envelope, which fails because its actor cannot start.
-    pub fn take_head(&self) -> Option<Envelope> {
+    pub fn take_first(&self) -> Option<Envelope> {
         self.pop_if(&mut self.queue(), |_| true)
     }
 
     /// Returns the sort of the first message that somebody still wants. It stays queued, so that a handover can still
     /// forward it first, but it takes no room.
-    pub fn poll_head(&self, context: &Context<'_>) -> Poll<Head> {
+    pub fn poll_first(&self, context: &Context<'_>) -> Poll<FirstMessage> {
         loop {
             let mut queue = self.queue();
             if let Some(abandoned) = self.pop_if(&mut queue, |first| first.receipt.is_abandoned()) {
                 drop(queue);
-                abandoned.receipt.place.settle();
+                abandoned.receipt.permit.settle();
                 continue;
             }
 
@@ -179,15 +186,15 @@ impl Mailbox {
                 queue.waker.get_or_insert_with(|| context.waker().clone());
                 return Poll::Pending;
             };
-            let head = if first.receipt.reply_to.is_some() { Head::Ask } else { Head::Tell };
-            if !std::mem::replace(&mut queue.is_head_free, true) {
+            let first_message = if first.receipt.reply_to.is_some() { FirstMessage::Ask } else { FirstMessage::Tell };
+            if !std::mem::replace(&mut queue.has_first_returned_room, true) {
                 self.room.add_permits(1);
             }
-            return Poll::Ready(head);
+            return Poll::Ready(first_message);
         }
     }
 
-    /// Closes the mailbox if it is empty.
+    /// Closes the mailbox if it is empty, and returns true in that case.
     pub fn retire(&self) -> bool {
         let mut queue = self.queue();
         queue.is_closed |= queue.envelopes.is_empty();

@@ -9,6 +9,10 @@
 //!   └───── otherwise, through the key's owner ──┘                     timers, streams ──┘
 //! ```
 //!
+//! A *kind* is a registered type of actor, and an *instance* is the value for one key between its start hook and its
+//! stop hook. The sender of an *ask* waits for a reply, and the sender of a *tell* does not. A *late* reply is computed
+//! in its own task after the method has returned.
+//!
 //! The mailbox outlives each instance, so a panic loses only the message that caused it.
 //!
 //! # Authority

@@ -95,7 +95,7 @@ impl Message {
 
 /// Converts an argument to `T`, or leaves it unchanged if that fails.
 ///
-/// Another type goes through its encoded form, so the owner's place does not change the result.
+/// Another type goes through its encoded form, so the result is the same wherever the actor runs.
 pub fn convert<T: Serialize + DeserializeOwned + Send + 'static>(payload: &mut Payload) -> EngineResult<()> {
     if !(&**payload as &dyn Any).is::<T>() {
         *payload = Box::new(wire::decode_message::<T>(&payload.encode()?)?);

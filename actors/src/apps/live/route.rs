@@ -1,7 +1,7 @@
 //! Sends messages to one key. While the key's mailbox is on this node and has room, a message goes straight into it.
 
 use super::delivery::{ASK, Mode, TIMEOUT_MAX, Target, timed_out};
-use super::envelope::{Delivery, Envelope, Place, Receipt, ReplyChannel};
+use super::envelope::{Delivery, Envelope, MessagePermit, Receipt, ReplyChannel};
 use super::kind::shared;
 use super::mailbox::Mailbox;
 use super::payload::{Message, Payload};
@@ -92,7 +92,7 @@ impl Route {
         subscription::subscribe(&self.engine, &self.target, topic).await
     }
 
-    /// Takes the short way. Returns the message in every case that needs a wait or an error.
+    /// The fast path: queues the message in a local mailbox. Returns the message if it needs a wait or an error.
     #[inline]
     fn post(&self, mut message: Message, mode: Mode, reply_to: Option<ReplyChannel>) -> Result<(), Message> {
         let Some(mailbox) = self.direct_mailbox() else { return Err(message) };
@@ -103,11 +103,12 @@ impl Route {
         }
 
         let Ok(room) = mailbox.room.try_acquire() else { return Err(message) };
-        let Ok(place) = Place::take(mailbox.clone()) else { return Err(message) };
+        let Ok(permit) = MessagePermit::take(mailbox.clone()) else { return Err(message) };
         let span = self.target.message_span(mode);
-        mailbox.push(room, Envelope { message, span, receipt: Receipt { reply_to, place } })
+        mailbox.push(room, Envelope { message, span, receipt: Receipt { reply_to, permit } })
     }
 
+    /// Returns the key's mailbox if it is on this node, and a sender need not wait for earlier owners.
     #[inline]
     fn direct_mailbox(&self) -> Option<Arc<Mailbox>> {
         let mut last = lock(&self.last_mailbox);

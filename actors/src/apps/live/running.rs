@@ -1,8 +1,12 @@
 //! Runs the calls of one instance: its messages, ticks and stream items, one at a time.
+//!
+//! The instance's timers and streams are its *inputs*. [`Running::serve`] takes messages and inputs in turn, and runs
+//! them in *batches*, between which other tasks get the thread. Every message passes through this file, so it avoids
+//! locks, timers and clock reads where it can.
 
 use super::HookError;
 use super::delivery::{METHOD_FAILED, Upstream};
-use super::envelope::{Delivery, Envelope, Place, Receipt};
+use super::envelope::{Delivery, Envelope, MessagePermit, Receipt};
 use super::inputs::{Input, Inputs};
 use super::instance::{Instance, Reply, describe};
 use super::mailbox::{Mailbox, Popped, Status};
@@ -38,6 +42,7 @@ pub(super) enum Served {
     Panicked(String, Option<Receipt>),
 }
 
+/// The next thing for an instance to do.
 enum Work {
     Call(Message, Span, Option<Receipt>),
     End(Served),
@@ -56,9 +61,10 @@ pub(super) struct Running {
     pub instance: Box<dyn Instance>,
     /// The end of the last activity, or `None` while one is in progress.
     active_at: Option<Duration>,
+    /// True after a message, so that a timer or a stream goes next.
     is_inputs_turn: bool,
     batch: Option<Batch>,
-    /// One sleep for the next timer and the idle stop. It is replaced only by an earlier one, so it can ring too soon.
+    /// One sleep for the next timer and the idle stop. It is replaced only by an earlier one, so it can end too soon.
     alarm: Option<(Duration, Sleep)>,
 }
 
@@ -102,6 +108,7 @@ impl Running {
         }
     }
 
+    /// Returns the next call or the reason to stop. If there is neither, it arranges for the task to be woken.
     #[inline]
     fn poll_work(&mut self, context: &mut Context<'_>, engine: &EngineHandle, mailbox: &Mailbox) -> Poll<Work> {
         let clock = &*engine.env.clock;
@@ -186,12 +193,13 @@ impl Running {
     fn pop(&self, context: &Context<'_>, mailbox: &Mailbox, may_start: bool) -> Popped {
         loop {
             match mailbox.pop(context, may_start) {
-                Popped::Envelope(envelope) if envelope.receipt.is_abandoned() => envelope.receipt.place.settle(),
+                Popped::Envelope(envelope) if envelope.receipt.is_abandoned() => envelope.receipt.permit.settle(),
                 popped => return popped,
             }
         }
     }
 
+    /// Returns the call of a due timer or of a stream item, if there is one.
     fn poll_input(&mut self, context: &mut Context<'_>, mailbox: &Mailbox, now: Duration) -> Option<Work> {
         let inputs = self.instance.inputs()?;
         let Input { mut message, is_activity } = match catch_unwind(AssertUnwindSafe(|| inputs.poll(context, now))) {
@@ -256,10 +264,10 @@ fn reply_later(
     result: BoxFuture<'static, Result<Payload, HookError>>,
     mut receipt: Option<Receipt>,
 ) {
-    // A tick or a stream item has no place yet. At the limit, its task runs without one.
-    receipt = receipt.or_else(|| Some(Receipt { reply_to: None, place: Place::take(mailbox.clone()).ok()? }));
+    // A tick or a stream item has no permit yet. At the limit, its task runs without one.
+    receipt = receipt.or_else(|| Some(Receipt { reply_to: None, permit: MessagePermit::take(mailbox.clone()).ok()? }));
     if let Some(receipt) = &mut receipt {
-        receipt.place.make_late();
+        receipt.permit.make_late();
     }
 
     let (owner, mailbox, keeper) = (engine.clone(), mailbox.clone(), mailbox.keep());
@@ -276,7 +284,7 @@ fn reply_later(
         match result {
             Some(Ok(result)) => respond(&mailbox, &method, result, receipt),
             Some(Err(panic)) => report_panic(&owner, &mailbox, &panic, receipt),
-            None => drop(receipt.map(|receipt| receipt.place.settle())),
+            None => drop(receipt.map(|receipt| receipt.permit.settle())),
         }
     };
     engine.env.tasks.spawn_application(reply.boxed());

@@ -22,6 +22,7 @@ pub(crate) struct Losses {
 pub(crate) struct Shutdown<'a> {
     engine: &'a EngineHandle,
     activity: &'a Activity,
+    /// The losses before the shutdown began, which its report excludes.
     before: Losses,
 }
 
@@ -49,6 +50,7 @@ impl<'a> Shutdown<'a> {
         };
         within(self.engine, grace, in_time).await;
 
+        // The grace period is over, or all work is done. Only running calls and stop hooks may still finish.
         phases.closed.set();
         phases.expired.set();
         within(self.engine, OVERTIME, self.activity.until(State::is_empty)).await;

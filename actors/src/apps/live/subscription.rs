@@ -1,4 +1,11 @@
 //! Shares one subscription for each key and topic among a node's subscribers, and renews it whenever it ends.
+//!
+//! ```text
+//! actor's Topics ──▶ Upstream ──▶ Pump ──▶ one Buffer for each subscriber ──▶ Receiver
+//! ```
+//!
+//! A *feed* is that shared subscription, and its *pump* is the task that renews it and copies its items. A *gap* tells
+//! a subscriber that it may have missed items. Each renewal causes one.
 
 use super::backoff::Backoff;
 use super::delivery::{Mode, Target, Upstream, timed_out};

@@ -1,7 +1,9 @@
-//! Counts the failures of the last day in groups of equal ones.
+//! Counts the failures of the last day in groups of similar errors, for `leasehold errors`.
 //!
-//! A *cell* is a group in one lane. A new cell always gets room, because a new error matters most. It displaces the
-//! cell that has rested longest in the namespace with the most cells, so that no tenant pushes out another.
+//! A *cell* holds the counts of one error group in one lane, in intervals of five minutes. The number of cells is
+//! bounded, but a new cell always gets room, because a new error matters most. It displaces a cell whose failures are
+//! all older than a day. Failing that, it displaces the least recent cell of the namespace with the most cells, so that
+//! no tenant pushes out another. The counts of a displaced cell remain, as ungrouped failures.
 
 use super::lock;
 use leasehold_contract::{ERROR_STEP_MS, ErrorGroup, ErrorPage, LaneErrors, ListErrors};
@@ -17,12 +19,12 @@ use std::sync::Mutex;
 
 const CELLS_MAX: usize = 200;
 
-/// The steps of a day, and the present one.
-const STEPS_MAX: usize = 289;
+/// The 288 intervals of a day, and the current one.
+const INTERVALS_MAX: usize = 289;
 
 const SAMPLE_BYTES_MAX: usize = 1024;
 
-/// The executions that a group names.
+/// The most executions that a group lists as examples.
 pub(crate) const NAMED_MAX: usize = 5;
 
 /// The consequence of a failure.
@@ -39,7 +41,7 @@ pub(crate) enum FailureOutcome {
 /// One durable failure.
 pub(crate) struct Failure<'a> {
     pub execution: &'a Execution,
-    pub fate: FailureOutcome,
+    pub outcome: FailureOutcome,
     pub category: Option<&'a str>,
     pub reason: &'a str,
 }
@@ -47,24 +49,27 @@ pub(crate) struct Failure<'a> {
 type Key = (Group, LaneId);
 
 /// The failures of five minutes.
-struct Step {
-    /// By [`FailureOutcome`].
+struct Interval {
+    /// The counts, indexed by [`FailureOutcome`].
     counts: [u64; 3],
     first_at: TimestampMs,
 }
 
 #[derive(Default)]
 struct Cell {
-    steps: BTreeMap<u64, Step>,
+    /// The intervals by their number, from [`step_of`].
+    intervals: BTreeMap<u64, Interval>,
     last_at: TimestampMs,
+    /// The reason of the latest failure.
     sample: String,
+    /// The executions that failed last, newest first.
     named: Vec<ExecutionId>,
 }
 
 #[derive(Default)]
 struct Cells {
     cells: BTreeMap<Key, Cell>,
-    /// The counts of displaced cells by step. `None` stands for the namespaces past [`CELLS_MAX`].
+    /// The counts of displaced cells by namespace and interval. `None` stands for the namespaces past [`CELLS_MAX`].
     displaced: BTreeMap<Option<Namespace>, BTreeMap<u64, u64>>,
 }
 
@@ -72,46 +77,52 @@ struct Cells {
 #[derive(Default)]
 pub(crate) struct Failures(Mutex<Cells>);
 
-/// Returns the number of the step in which an instant lies.
+/// Returns the number of the interval in which an instant lies.
 pub(crate) const fn step_of(at: TimestampMs) -> u64 {
     at.since(TimestampMs(0)) / ERROR_STEP_MS
 }
 
 impl Failures {
-    /// Counts a failed try under the words that the SDKs give to the final failure of its step.
+    /// Counts a failed try of a workflow step. It gets the wording that the SDKs use for the step's final failure, so
+    /// that both fall into one group.
     pub fn count_try(&self, execution: &Execution, step: &StepEntry) {
         let reason = step.reason.as_deref().unwrap_or_default();
-        // The final failure has these words inside its envelope.
+        // An encoded reason stays as it is, because the final failure has this wording inside its envelope.
         let named = step.name.as_ref().filter(|_| readable(reason) == reason).map(|name| {
             let head = headline(reason);
             let rest = reason.strip_prefix(head).map_or_else(|| format!("\n{reason}"), str::to_owned);
             format!("step {name:?} failed: {head}{rest}")
         });
-        let (category, reason) = (step.category.as_deref(), named.as_deref().unwrap_or(reason));
-        self.count(&Failure { execution, fate: FailureOutcome::Try, category, reason }, step.at);
+        let category = step.category.as_deref();
+        let reason = named.as_deref().unwrap_or(reason);
+        self.count(&Failure { execution, outcome: FailureOutcome::Try, category, reason }, step.at);
     }
 
-    pub fn count(&self, Failure { execution, fate, category, reason }: &Failure<'_>, at: TimestampMs) {
+    pub fn count(&self, Failure { execution, outcome, category, reason }: &Failure<'_>, at: TimestampMs) {
         let key = (Group::new(execution, *category, reason), execution.lane_id.clone());
-        let (sample, mut all) = (fitted(readable(reason), SAMPLE_BYTES_MAX), lock(&self.0));
+        let sample = fitted(readable(reason), SAMPLE_BYTES_MAX);
+        let mut all = lock(&self.0);
         if all.cells.len() >= CELLS_MAX && !all.cells.contains_key(&key) {
             all.displace(at);
         }
+
         let cell = all.cells.entry(key).or_default();
-        let step = cell.steps.entry(step_of(at)).or_insert(Step { counts: [0; 3], first_at: at });
-        step.counts[*fate as usize] += 1;
-        step.first_at = step.first_at.min(at);
-        if cell.steps.len() > STEPS_MAX {
-            cell.steps.pop_first();
+        let interval = cell.intervals.entry(step_of(at)).or_insert(Interval { counts: [0; 3], first_at: at });
+        interval.counts[*outcome as usize] += 1;
+        interval.first_at = interval.first_at.min(at);
+        if cell.intervals.len() > INTERVALS_MAX {
+            cell.intervals.pop_first();
         }
-        (cell.last_at, cell.sample) = (cell.last_at.max(at), sample);
+
+        cell.last_at = cell.last_at.max(at);
+        cell.sample = sample;
         cell.named.retain(|id| *id != execution.id);
         cell.named.truncate(NAMED_MAX - 1);
         cell.named.insert(0, execution.id);
     }
 
-    /// Removes what the cells show of erased executions. A pattern has the words of a reason, so a cell stays only
-    /// while it names another execution that failed with them.
+    /// Removes the data of erased executions. A group's pattern contains words from the failure's reason, so a cell
+    /// stays only while it lists another execution that failed in the same way.
     pub fn forget(&self, ids: &[ExecutionId]) {
         let mut all = lock(&self.0);
         let mut emptied = Vec::new();
@@ -129,12 +140,14 @@ impl Failures {
         }
     }
 
-    /// Adds one group for each matching cell that has a failure in the `steps` from the page's start on.
+    /// Adds one group for each matching cell that has failed since the page's start. A trend has `steps` intervals.
     pub fn add_to(&self, page: &mut ErrorPage, args: &ListErrors, steps: usize) {
-        let (all, first) = (lock(&self.0), step_of(page.start_at.0));
+        let all = lock(&self.0);
+        let first = step_of(page.start_at.0);
         let is_own = |namespace: Option<&Namespace>| args.namespace.is_none() || args.namespace.as_ref() == namespace;
         let displaced = all.displaced.iter().filter(|(namespace, _)| is_own(namespace.as_ref()));
         page.ungrouped += displaced.flat_map(|(_, steps)| steps.range(first..)).map(|(_, count)| count).sum::<u64>();
+
         for (key, cell) in &all.cells {
             if is_own(Some(&key.0.namespace))
                 && args.lane_id.as_ref().is_none_or(|lane| *lane == key.1)
@@ -148,14 +161,15 @@ impl Failures {
 }
 
 impl Cells {
+    /// Makes room for a new cell, in the order that the module doc describes.
     fn displace(&mut self, now: TimestampMs) {
         let mut sizes = BTreeMap::<_, usize>::new();
         for key in self.cells.keys() {
             *sizes.entry(&key.0.namespace).or_default() += 1;
         }
         let rank = |(key, cell): &(&Key, &Cell)| {
-            let is_over = step_of(cell.last_at) + STEPS_MAX as u64 <= step_of(now);
-            (is_over, sizes[&key.0.namespace], now.since(cell.last_at))
+            let is_expired = step_of(cell.last_at) + INTERVALS_MAX as u64 <= step_of(now);
+            (is_expired, sizes[&key.0.namespace], now.since(cell.last_at))
         };
         let Some(key) = self.cells.iter().max_by_key(rank).map(|(key, _)| key.clone()) else { return };
         self.ungroup(key);
@@ -167,31 +181,37 @@ impl Cells {
         let own = Some(key.0.namespace);
         let has_room = self.displaced.len() < CELLS_MAX || self.displaced.contains_key(&own);
         let sums = self.displaced.entry(own.filter(|_| has_room)).or_default();
-        for (number, step) in cell.steps {
-            *sums.entry(number).or_default() += step.counts.iter().sum::<u64>();
+        for (number, interval) in cell.intervals {
+            *sums.entry(number).or_default() += interval.counts.iter().sum::<u64>();
         }
-        while sums.len() > STEPS_MAX {
+        while sums.len() > INTERVALS_MAX {
             sums.pop_first();
         }
     }
 }
 
+/// Builds the report of a cell from the interval `first` on, or returns `None` if it has no failures since then.
 fn group(key: &Key, cell: &Cell, first: u64, steps: usize) -> Option<ErrorGroup> {
-    let (_, earliest) = cell.steps.range(first..).next()?;
+    let (_, earliest) = cell.intervals.range(first..).next()?;
     let mut group = ErrorGroup::new(key.0.namespace.clone(), key.0.kind.to_string(), Rfc3339(earliest.first_at));
+
     group.trend = vec![0; steps];
-    for (number, Step { counts: [failed, retried, tries], .. }) in cell.steps.range(first..) {
-        // After a step of the clock backwards, some lie ahead.
+    for (number, Interval { counts: [failed, retried, tries], .. }) in cell.intervals.range(first..) {
+        // If the clock was set back, some intervals lie in the future. They count in the last one.
         group.trend[((number - first) as usize).min(steps - 1)] += failed + retried + tries;
         group.failed += failed;
         group.retried += retried + tries;
         group.step_tries += tries;
     }
+
     let (Group { category, pattern, is_undo, .. }, lane_id) = key.clone();
     group.id = key.0.id();
     group.lanes = vec![LaneErrors::new(lane_id, group.failed, group.retried)];
-    (group.category, group.pattern, group.is_undo) = (category, pattern, is_undo);
-    (group.last_at, group.sample, group.execution_ids) =
-        (Rfc3339(cell.last_at), cell.sample.clone(), cell.named.clone());
+    group.category = category;
+    group.pattern = pattern;
+    group.is_undo = is_undo;
+    group.last_at = Rfc3339(cell.last_at);
+    group.sample.clone_from(&cell.sample);
+    group.execution_ids.clone_from(&cell.named);
     Some(group)
 }

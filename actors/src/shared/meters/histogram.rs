@@ -1,8 +1,10 @@
 //! Counts values in fixed buckets, without a lock or an allocation.
 
-/// The upper bounds of buckets, and the number of their units in the metric's own.
+/// The buckets of a histogram.
 pub(crate) struct Scale {
+    /// The upper bound of each bucket. There are at most 13.
     pub bounds: &'static [u64],
+    /// The divisor that converts a value to the exported unit, such as milliseconds to seconds.
     pub per_unit: f64,
 }
 
@@ -53,7 +55,7 @@ impl Histogram {
     }
 }
 
-/// Adds counts place by place.
+/// Adds counts element by element.
 pub(super) fn add(sums: &mut [u64], counts: &[u64]) {
     for (sum, count) in sums.iter_mut().zip(counts) {
         *sum += count;

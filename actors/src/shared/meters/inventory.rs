@@ -1,8 +1,16 @@
 //! Counts the stored executions of one partition.
 //!
-//! The census walks the partition while it changes. A version up to the *edge* of the walk is counted, and a
-//! version beyond it is left to a later page. A page may show either side of a change that was under way, so the
-//! owner's own durable version overrules it.
+//! The partition reports each committed change to [`Inventory::change`]. After a takeover, the executions that were
+//! already stored are unknown, so the *census* scans them page by page while the partition keeps changing them. Two
+//! rules count each execution exactly once:
+//!
+//! * The *edge* is the position that the scan has reached. A change counts only for the versions of an execution that
+//!   lie at or before the edge. A version beyond it is left to a later page.
+//! * A page may show an execution before or after a concurrent change. So the inventory records the changes between
+//!   [`Inventory::begin_page`] and [`Inventory::finish_page`], and those versions replace the page's.
+//!
+//! The census scans in one of two orders, which [`CensusCursor`] describes. An *end* is the time at which an execution
+//! finished. An execution is *unreversed* if it keeps a step whose undo has failed.
 
 use super::histogram::add;
 use super::runs::OpenRuns;
@@ -25,7 +33,10 @@ use uuid::Uuid;
 /// Versions of executions by id; `None` for one that does not exist.
 type Versions = BTreeMap<Uuid, Option<Arc<Execution>>>;
 
-/// A place in the census. It walks a partition either by id, or by time from its stored counts.
+/// A position in the census, in scan order.
+///
+/// Without stored counts, the census walks all executions by id. With them, it walks by time, and skips the finished
+/// executions that those counts cover.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CensusCursor {
     /// Before the first page. The executions of the stored counts lie here, and those that ended since the takeover.
@@ -33,15 +44,15 @@ pub enum CensusCursor {
     Start,
     /// In the walk by id.
     Id(Uuid),
-    /// Among the executions that the stored counts name.
+    /// Among the unreversed executions, whose ids the stored counts list.
     Unreversed,
-    /// Among the later ends, by the time of the end.
+    /// Among the executions that finished after the stored counts, newest first.
     Ended(Reverse<(TimestampMs, ExecutionId)>),
-    /// Behind all ended executions.
+    /// After all finished executions.
     AllEnded,
-    /// Among the others, by the time of creation.
+    /// Among the unfinished executions, newest first.
     Open(Reverse<(TimestampMs, ExecutionId)>),
-    /// Behind all executions.
+    /// After all executions.
     End,
 }
 
@@ -74,6 +85,7 @@ impl Depth {
         [Completed, Failed, Cancelled, Expired, Skipped].into_iter().map(|state| self.of(state)).sum()
     }
 
+    /// Returns the number of unfinished executions.
     pub fn live(&self) -> u64 {
         self.states.iter().sum::<u64>() - self.ended()
     }
@@ -110,11 +122,20 @@ pub(super) fn runnable_since(execution: &Execution) -> Option<TimestampMs> {
     execution.vector().is_eligible().then_some(execution.last_transition_at)
 }
 
+/// The counts of one lane in one partition.
+#[derive(Default)]
+struct LaneCounts {
+    depth: Depth,
+    /// The times since which the runnable executions have waited.
+    runnable_since: Spans,
+    /// The creation times of the unfinished undos.
+    undos_since: Spans,
+}
+
 /// The durable counts of a partition.
 #[derive(Default)]
 pub(crate) struct Inventory {
-    /// The counts, with the times of the runnable executions and of the open undos.
-    lanes: BTreeMap<LaneId, (Depth, Spans, Spans)>,
+    lanes: BTreeMap<LaneId, LaneCounts>,
     /// The runnable executions that have limits, by their lane and limits.
     limited: BTreeMap<(LaneId, Vec<LimitId>), u64>,
     pub waits: Waits,
@@ -125,15 +146,15 @@ pub(crate) struct Inventory {
     pub timed: u64,
     /// All counted executions that have ended.
     pub ended: EndedCounts,
-    /// The ends that the node has not heard of yet.
+    /// The number of finished executions that have not been added to `Meters::ends` yet.
     pub new_ends: u64,
-    /// The last place that is counted.
+    /// The position up to which the census has counted.
     pub edge: CensusCursor,
     /// The time up to which stored counts stand in for ended executions, in a walk by time.
     stored_until: Option<TimestampMs>,
     /// The time after which each end was counted when it was made, in a walk by time.
     pub live_after: Option<TimestampMs>,
-    /// The changes since a page was asked for.
+    /// The changes since the census requested its current page.
     meanwhile: Option<Versions>,
 }
 
@@ -148,7 +169,7 @@ impl Inventory {
             Self { ended: stored.clone(), stored_until: Some(stored.until), live_after, ..Self::default() };
         inventory.ended.unreversed.clear();
         for ((lane, state), count) in &stored.counts {
-            inventory.lanes.entry(lane.clone()).or_default().0.states[*state as usize] = *count;
+            inventory.lanes.entry(lane.clone()).or_default().depth.states[*state as usize] = *count;
         }
         inventory
     }
@@ -167,7 +188,8 @@ impl Inventory {
         self.edge >= CensusCursor::AllEnded
     }
 
-    fn place(&self, execution: &Execution) -> CensusCursor {
+    /// Returns the position at which the census meets this version of an execution.
+    fn position(&self, execution: &Execution) -> CensusCursor {
         match (self.stored_until, execution.ended_at()) {
             (None, _) => CensusCursor::Id(execution.id.uuid()),
             (_, None) => CensusCursor::Open(Reverse((execution.spec.created_at, execution.id))),
@@ -180,9 +202,12 @@ impl Inventory {
 
     /// Adds the counts of all lanes, or of `only` one.
     pub fn add_to(&self, sums: &mut BTreeMap<LaneId, Depth>, only: Option<&LaneId>) {
-        for (lane, (depth, spans, undos)) in self.lanes.iter().filter(|(lane, _)| only.is_none_or(|only| only == *lane))
-        {
-            let depth = Depth { oldest_runnable: spans.earliest(), oldest_undo: undos.earliest(), ..*depth };
+        for (lane, counts) in self.lanes.iter().filter(|(lane, _)| only.is_none_or(|only| only == *lane)) {
+            let depth = Depth {
+                oldest_runnable: counts.runnable_since.earliest(),
+                oldest_undo: counts.undos_since.earliest(),
+                ..counts.depth
+            };
             sums.entry(lane.clone()).or_default().merge(&depth);
         }
     }
@@ -197,8 +222,10 @@ impl Inventory {
     pub fn change(&mut self, old: Option<&Arc<Execution>>, new: Option<&Arc<Execution>>) {
         let Some(id) = new.or(old).map(|execution| execution.id) else { return };
         self.runs.update(id, new);
+
+        // Remove the old version and add the new one, each only if the census has passed it.
         let counted = [(old, -1), (new, 1)].map(|(version, by)| {
-            version.filter(|execution| self.is_exact() || self.place(execution) <= self.edge).zip(Some(by))
+            version.filter(|execution| self.is_exact() || self.position(execution) <= self.edge).zip(Some(by))
         });
         for (execution, by) in counted.into_iter().flatten() {
             self.ended.count(execution, by);
@@ -207,33 +234,41 @@ impl Inventory {
         for (execution, by) in counted.into_iter().flatten().rev() {
             self.count(execution, by);
         }
+
         self.new_ends += u64::from(new.is_some_and(|new| new.vector().is_terminal()));
         if let Some(meanwhile) = &mut self.meanwhile {
             meanwhile.insert(id.uuid(), new.cloned());
         }
     }
 
+    /// Adds a version of an execution to the counts if `by` is 1, and removes it if `by` is -1.
     fn count(&mut self, execution: &Execution, by: i64) {
-        let step = |count: &mut u64, applies: bool| *count = count.saturating_add_signed(by * i64::from(applies));
-        let (depth, spans, undos) = match self.lanes.get_mut(&execution.lane_id) {
-            Some(lane) => lane,
-            None => self.lanes.entry(execution.lane_id.clone()).or_default(),
-        };
-        let (state, since) = (execution.vector().public_state(), runnable_since(execution));
-        step(&mut depth.states[state as usize], true);
-        step(&mut depth.runnable, since.is_some());
-        step(&mut depth.queued, is_queued(execution));
-        step(&mut depth.leased, is_leased(execution));
-        step(&mut depth.held, execution.vector().eligibility_state() == EligibilityState::BlockedByOperator);
+        let adjust = |count: &mut u64, applies: bool| *count = count.saturating_add_signed(by * i64::from(applies));
+        let LaneCounts { depth, runnable_since: runnable_spans, undos_since } =
+            match self.lanes.get_mut(&execution.lane_id) {
+                Some(lane) => lane,
+                None => self.lanes.entry(execution.lane_id.clone()).or_default(),
+            };
+
+        let state = execution.vector().public_state();
+        let since = runnable_since(execution);
+        adjust(&mut depth.states[state as usize], true);
+        adjust(&mut depth.runnable, since.is_some());
+        adjust(&mut depth.queued, is_queued(execution));
+        adjust(&mut depth.leased, is_leased(execution));
+        adjust(&mut depth.held, execution.vector().eligibility_state() == EligibilityState::BlockedByOperator);
+
         if since.is_some() && execution.limits().next().is_some() {
             let key = (execution.lane_id.clone(), execution.limits().collect());
             let count = self.limited.remove(&key).unwrap_or(0).saturating_add_signed(by);
             self.limited.extend((count > 0).then_some((key, count)));
         }
-        step(&mut self.timed, stored_due(execution).is_some());
-        step(&mut self.suspended[execution.vector().blocking_reason() as usize], state == PublicState::Suspended);
+
+        adjust(&mut self.timed, stored_due(execution).is_some());
+        adjust(&mut self.suspended[execution.vector().blocking_reason() as usize], state == PublicState::Suspended);
         let is_unreversed = execution.is_unreversed();
-        step(&mut depth.unreversed, is_unreversed);
+        adjust(&mut depth.unreversed, is_unreversed);
+
         let is_open_undo = !execution.vector().is_terminal() && is_undo(execution);
         let causes = [
             Cause::of(execution),
@@ -243,24 +278,28 @@ impl Inventory {
         for cause in causes.into_iter().flatten() {
             self.waits.count(execution, cause, since, by);
         }
-        for (spans, since) in [(spans, since), (undos, is_open_undo.then_some(execution.spec.created_at))] {
+
+        for (spans, since) in
+            [(runnable_spans, since), (undos_since, is_open_undo.then_some(execution.spec.created_at))]
+        {
             match since {
                 Some(since) if by > 0 => spans.insert(since),
                 Some(since) => spans.remove(since),
                 None => {}
             }
         }
+
         if by < 0 && depth.states.iter().all(|count| *count == 0) {
             self.lanes.remove(&execution.lane_id);
         }
     }
 
-    /// Notes the changes from now on, unless it does so already.
+    /// Starts recording changes, because the census is about to read a page.
     pub fn begin_page(&mut self) {
         self.meanwhile.get_or_insert_default();
     }
 
-    /// Gives a page up. A walk by time then starts over, because its partitions must advance together.
+    /// Abandons the current page. A walk by time then starts over, because its partitions must advance together.
     pub fn abandon_page(&mut self) {
         self.meanwhile = None;
         if self.stored_until.is_some() && !self.is_exact() {
@@ -268,16 +307,20 @@ impl Inventory {
         }
     }
 
-    /// Counts a page. `before_staged` has the durable versions of executions with a staged change.
+    /// Counts a page that reaches up to `edge`.
+    ///
+    /// `before_staged` has the durable versions of executions with a staged change.
     pub fn finish_page(&mut self, page: Vec<Arc<Execution>>, edge: CensusCursor, before_staged: Versions) {
-        // The page was read for an earlier actor.
+        // Without a recording, the page was requested from an earlier actor of the partition.
         let Some(meanwhile) = self.meanwhile.take() else { return };
+
+        // Later entries win, so the partition's own durable versions replace those of the page.
         let mut versions: Versions = page.into_iter().map(|execution| (execution.id.uuid(), Some(execution))).collect();
         versions.extend(meanwhile);
         versions.extend(before_staged);
         for execution in versions.into_values().flatten() {
-            let place = self.place(&execution);
-            if self.edge < place && place <= edge {
+            let position = self.position(&execution);
+            if self.edge < position && position <= edge {
                 self.count(&execution, 1);
                 self.runs.update(execution.id, Some(&execution));
                 self.ended.count(&execution, 1);

@@ -1,4 +1,4 @@
-//! Keeps the work of the last hour by namespace, kind and lane, in steps of five minutes.
+//! Keeps the statistics of the last hour by namespace, kind and lane. A *step* here is an interval of five minutes.
 
 use super::labels::Labels;
 use leasehold_contract::KindStats;
@@ -16,9 +16,9 @@ type Key = (Namespace, String, LaneId);
 /// The counts of five minutes.
 #[derive(Clone, Default)]
 pub(crate) struct Step {
-    places: Labels<Key, 500>,
+    admitted: Labels<Key, 500>,
     pub rows: BTreeMap<Key, KindStats>,
-    /// True if a row has found no place.
+    /// True if a row was dropped, because the step already had too many.
     pub is_partial: bool,
 }
 
@@ -30,7 +30,7 @@ impl Kinds {
     pub(super) fn add(&mut self, minute: u64, row: KindStats) {
         let step = Arc::make_mut(self.0.entry(minute / STEP_MINUTES).or_default());
         let key = (row.namespace.clone(), row.kind.clone(), row.lane_id.clone());
-        if step.places.admit(&key, row.namespace.as_str()) {
+        if step.admitted.admit(&key, row.namespace.as_str()) {
             step.rows.entry(key).and_modify(|sum| sum.merge(&row)).or_insert(row);
         } else {
             step.is_partial = true;

@@ -1,4 +1,4 @@
-//! Bounds a set of names, so that no namespace takes all places.
+//! Bounds the number of values of a metric label, without letting one namespace use them all.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone)]
 pub(super) struct Labels<T, const MAX: usize> {
     names: BTreeSet<T>,
+    /// The number of names that each namespace has added.
     taken: BTreeMap<String, usize>,
 }
 
@@ -18,13 +19,14 @@ impl<T, const MAX: usize> Default for Labels<T, MAX> {
 }
 
 impl<T: Ord + Clone, const MAX: usize> Labels<T, MAX> {
-    /// Returns true if the name has a place, or gets one now at the cost of a namespace.
+    /// Returns true if the name is in the set, or can be added now. A new name counts toward `namespace`.
     pub fn admit(&mut self, name: &T, namespace: &str) -> bool {
         if self.names.contains(name) {
             return true;
         }
-        let (all, own) = (self.names.len(), self.taken.get(namespace).copied().unwrap_or(0));
-        let has_room = all < MAX || own < MAX / 10 && all < 5 * MAX;
+        let all = self.names.len();
+        let own = self.taken.get(namespace).copied().unwrap_or(0);
+        let has_room = all < MAX || (own < MAX / 10 && all < 5 * MAX);
         if has_room {
             self.names.insert(name.clone());
             self.taken.insert(namespace.to_owned(), own + 1);
@@ -32,7 +34,7 @@ impl<T: Ord + Clone, const MAX: usize> Labels<T, MAX> {
         has_room
     }
 
-    /// Returns true if the name has a place, or would leave half of `MAX` free.
+    /// Returns true if the name is in the set, or if adding it would leave half of `MAX` free.
     pub fn can_spare(&self, name: &T) -> bool {
         self.names.len() < MAX / 2 || self.names.contains(name)
     }

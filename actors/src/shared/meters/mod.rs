@@ -6,15 +6,16 @@
 //!
 //! * The *inventory* counts stored executions. A reader sums the inventories of all partitions.
 //! * The *traffic* counts changes. It moves to the node's [`Totals`] for a reader, each minute and when it is large.
-//! * The places of the newest flows, for their list.
+//! * The partition's newest flows, for listing them.
 //!
-//! Failures go straight to the node's groups, and only they are masked.
-//! A tally is locked before the totals and the groups, never after.
+//! Failures go straight to the node's error groups ([`failures`]). To avoid deadlocks, lock a tally before the totals
+//! and the error groups, never after.
 //!
 //! # Failures
 //!
-//! A failed commit was never counted, so it needs no repair. A new actor starts with an unknown inventory, and a
-//! *census* finds it once a reader wants the counts. Only the counts of older ends are stored.
+//! A failed commit was never counted, so it needs no repair. A new actor starts with an unknown inventory. Once a
+//! reader wants the counts, the *census*, a duty that scans the partition's executions, rebuilds it. Only the counts of
+//! executions that finished some time ago are stored, so that the census can skip those.
 
 pub(crate) mod failures;
 mod histogram;
@@ -57,7 +58,7 @@ pub(crate) struct Tally {
     /// The durable counts of ended executions. They are known once the partition `is_loaded`.
     pub history: Option<Arc<EndedCounts>>,
     pub is_loaded: bool,
-    /// True once a census has counted it, or has given it up.
+    /// True once a census of the partition has succeeded, or has failed permanently.
     pub is_tried: bool,
     pub traffic: Traffic,
     pub flows: newest::NewestFlows,
@@ -77,7 +78,8 @@ pub(crate) struct Meters {
     tallies: Mutex<BTreeMap<Partition, SharedTally>>,
     totals: Mutex<Totals>,
     pub failures: failures::Failures,
-    /// The partitions that exact counts cover. `None` stands for those that have an actor.
+    /// The number of partitions that exact counts must cover. `None`, in a cluster, means those that have an actor
+    /// here.
     flow_partitions: Option<u16>,
     /// The start of the node, as monotonic time and as a date.
     pub started: (Duration, TimestampMs),
@@ -85,7 +87,8 @@ pub(crate) struct Meters {
     pub namespaces: OnceLock<Vec<Namespace>>,
     /// True once a reader has wanted the inventories.
     wanted: AtomicBool,
-    /// The ends that the inventories have seen. It paces the storing of their counts.
+    /// The number of finished executions that the inventories have seen. It determines how often their counts are
+    /// stored.
     pub ends: AtomicU64,
     /// Wakes the census.
     pub census: Notify,
@@ -93,7 +96,7 @@ pub(crate) struct Meters {
     pub progress: Notify,
     /// Wakes the duty that counts the findings.
     pub scraped: Notify,
-    /// Its last counts, by code, severity, lane and kind.
+    /// The latest counts of the findings, by code, severity, lane and kind.
     pub findings: Mutex<BTreeMap<[String; 4], u64>>,
     /// The time at which each listed loss of commits was noticed. Each has a series, and so an alert, of its own.
     pub commit_losses: Mutex<Vec<String>>,
@@ -133,6 +136,7 @@ impl Meters {
         self.flow_partitions = None;
     }
 
+    /// Returns the number of partitions that exact counts must cover.
     fn expected(&self) -> u16 {
         self.flow_partitions
             .unwrap_or_else(|| lock(&self.tallies).keys().filter(|at| at.holds_executions()).count() as u16)
@@ -161,7 +165,8 @@ impl Meters {
         if !tally.is_loaded && !tally.inventory.is_exact() {
             tally.inventory = Inventory::resume(&history.clone().unwrap_or_default(), Some(written_until));
         }
-        (tally.history, tally.is_loaded) = (history, true);
+        tally.history = history;
+        tally.is_loaded = true;
         if self.is_wanted() {
             self.census.notify_one();
         }
@@ -235,9 +240,10 @@ impl Meters {
         }
     }
 
-    /// Sums the inventories by lane, and returns true with them if they are exact. Otherwise starts the census.
+    /// Sums the inventories by lane, and also returns whether the sums are exact. If not, it starts the census.
     pub fn depths(&self, lane: Option<&LaneId>) -> (BTreeMap<LaneId, Depth>, bool) {
-        let (mut depths, mut counted) = (BTreeMap::new(), 0);
+        let mut depths = BTreeMap::new();
+        let mut counted = 0;
         for (_, tally) in self.tallies().into_iter().filter(|(partition, _)| partition.holds_executions()) {
             let tally = lock(&tally);
             tally.inventory.add_to(&mut depths, lane);

@@ -267,9 +267,12 @@ const PANEL_HEIGHT: usize = 8;
 fn panel(metric: usize, place: usize, top: usize) -> Value {
     let row = &TABLE[metric];
     let lane = if row.labels.contains(&"lane") { ", lane=~\"$lane\"" } else { "" };
-    let (name, only) = (name(row), format!("{{job=~\"$job\"{lane}}}"));
-    let (by, is_time) = (row.labels.join(", "), name.ends_with("_seconds"));
+    let name = name(row);
+    let only = format!("{{job=~\"$job\"{lane}}}");
+    let by = row.labels.join(", ");
+    let is_time = name.ends_with("_seconds");
     let unit = if is_time { "s" } else { "short" };
+
     let (title, unit, expression) = match row.kind {
         Kind::Gauge if name == "start_time_seconds" => ("uptime".to_owned(), unit, format!("time() - @{name}{only}")),
         Kind::Gauge if metric == Metric::LeaseLeft as usize => (name.clone(), unit, format!("min(@{name}{only})")),
@@ -283,6 +286,7 @@ fn panel(metric: usize, place: usize, top: usize) -> Value {
             (format!("{name}, p99"), unit, format!("histogram_quantile(0.99, {rates})"))
         }
     };
+
     let legend: Vec<_> = row.labels.iter().map(|label| format!("{{{{{label}}}}}")).collect();
     json!({
         "datasource": {"type": "prometheus", "uid": "${source}"},

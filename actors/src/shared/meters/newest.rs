@@ -1,4 +1,7 @@
-//! Keeps the places of a partition's newest flows. Stores order flows by id, so only a full scan finds them there.
+//! Remembers a partition's newest flows. Stores order flows by id, so only a full scan could find them there.
+//!
+//! A flow's *place* is its position in the order of creation. The partition reports new and removed flows. After a
+//! takeover the older flows are unknown, until a reader has scanned them and passed them to [`NewestFlows::learn`].
 
 use leasehold_core::ids::{FlowId, Namespace};
 use leasehold_core::time::TimestampMs;
@@ -10,7 +13,7 @@ pub(crate) const KEPT_MAX: usize = 128;
 /// The creation of a flow, and its id.
 pub(crate) type FlowCursor = (TimestampMs, FlowId);
 
-/// The state at the start of a scan.
+/// The state at the start of a scan, which shows afterwards what has changed during it.
 #[derive(Clone, Copy)]
 pub(crate) struct Mark {
     floor: Option<FlowCursor>,
@@ -56,10 +59,12 @@ impl NewestFlows {
         Mark { floor: self.floor, removals: self.removals }
     }
 
-    /// Takes in the newest flows of a scan: more than [`KEPT_MAX`], or all. A removal since the `mark` voids them.
+    /// Adds the newest flows of a scan, which must be all of them or more than [`KEPT_MAX`].
+    ///
+    /// The scan is ignored if a flow was removed since `mark`, because it may still contain that flow.
     pub fn learn(&mut self, mark: Mark, scanned: BTreeMap<FlowCursor, Namespace>) {
         if mark.removals == self.removals {
-            // A flow that was dropped during the scan may be newer than the scan.
+            // Reset the floor, unless it rose during the scan. The flow that was dropped then may be missing from it.
             self.floor.take_if(|floor| Some(*floor) == mark.floor);
             for (place, namespace) in scanned {
                 self.insert(place, namespace);

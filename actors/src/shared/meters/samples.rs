@@ -30,7 +30,7 @@ impl SampleSet {
         if cfg!(any(debug_assertions, feature = "chaos")) {
             assert_eq!(labels.len(), TABLE[metric as usize].labels.len(), "{metric:?}");
         }
-        // A kind is the caller's text, and the scrape may be read in a terminal.
+        // Replace control characters, because callers choose the kinds, and the scrape may be read in a terminal.
         let labels = labels.iter().map(|label| label.replace(char::is_control, "\u{fffd}"));
         self.0[metric as usize].entry(labels.collect()).or_default()
     }
@@ -50,7 +50,8 @@ impl SampleSet {
     }
 
     pub fn into_text(self) -> String {
-        let (mut registry, mut text) = (Registry::with_prefix(PREFIX), String::new());
+        let mut registry = Registry::with_prefix(PREFIX);
+        let mut text = String::new();
         registry.register_collector(Box::new(self));
         prometheus_text::encode(&mut text, &registry).expect("a string takes any text");
         text

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 /// The number of spans from which neighbours are merged.
 const SPANS_MAX: usize = 256;
 
-/// A merged span is at most this part of the whole range.
+/// A merged span covers at most `1 / PARTS` of the whole range.
 const PARTS: u64 = 64;
 
 struct Span {
@@ -15,7 +15,9 @@ struct Span {
     count: u64,
 }
 
-/// A multiset of instants as disjoint spans in order. The earliest may read too early by a span, never too late.
+/// A multiset of instants, kept as disjoint spans in ascending order.
+///
+/// A span keeps its bounds when instants are removed. So `earliest` may be too early by one span, but never too late.
 #[derive(Default)]
 pub(super) struct Spans(VecDeque<Span>);
 
@@ -33,6 +35,8 @@ impl Spans {
         if self.0.len() < SPANS_MAX {
             return;
         }
+
+        // There are too many spans, so merge neighbours.
         let width = self.0[SPANS_MAX - 1].last.since(self.0[0].first) / PARTS;
         for span in std::mem::take(&mut self.0) {
             match self.0.back_mut() {

@@ -9,7 +9,7 @@ const WINDOW: Duration = Duration::from_mins(1);
 /// The fewest samples that have a median.
 const SAMPLES_MIN: usize = 3;
 
-/// The times of one kind of call, each with the monotonic time of its note. There is at most one for each heartbeat.
+/// Samples of one kind of call, as pairs of a monotonic time and a duration. There is at most one for each heartbeat.
 #[derive(Clone, Default)]
 pub(crate) struct StoreTimes(VecDeque<(Duration, Duration)>);
 

@@ -1,4 +1,6 @@
 //! Lists the metrics. The scrape, the alerts, the dashboard and the manual derive from this table.
+//!
+//! A worker that serves two lanes has its free slots counted in both. `totals.rs` bounds the values of the labels.
 
 use super::histogram::{CALL, ROWS, Scale, WORK};
 

@@ -12,7 +12,7 @@ use super::runs::RunTimes;
 use super::samples::SampleSet;
 use super::store_times::StoreTimes;
 use super::table::Metric;
-use super::traffic::{Note, RESULTS, Series, Traffic};
+use super::traffic::{self, Note, RESULTS, Series, Traffic};
 use leasehold_backend::{PartOutcome, StoreError, StoreResult};
 use leasehold_contract::{KindStats, Throughput};
 use leasehold_core::access::lane_owner;
@@ -22,14 +22,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The lanes, and the kinds, that get a label. Those that [`Labels`] refuses share [`OTHER`].
+/// The number of lanes, and of kinds, that get a label. Those that [`Labels`] refuses share [`OTHER`].
 const NAMES_MAX: usize = 200;
 
 /// The combinations of labels after which a new one counts under its lane alone.
 const SERIES_MAX: usize = 1000;
 
-/// The lanes whose throughput is kept for one minute. Further ones count only in the total.
+/// The most lanes whose throughput is kept for each minute. Further ones count only in the total.
 const MINUTE_LANES_MAX: usize = 2000;
+
+/// The minutes of an hour, and the current one.
+const MINUTES_MAX: usize = 61;
 
 const OTHER: &str = "other";
 
@@ -50,6 +53,7 @@ pub(crate) struct Totals {
     pub commit_times: StoreTimes,
     /// The total time and the number of the commits since the last heartbeat.
     unsampled: (Duration, u32),
+    /// Claimed tasks that did not reach their worker.
     pub undelivered: u64,
     /// The monotonic time of the last scrape, and the busy time of the runtime until then.
     pub busy: (Duration, Duration),
@@ -86,6 +90,7 @@ impl Totals {
         if self.kinds.admit(&kind, namespace) { kind } else { OTHER.into() }
     }
 
+    /// Returns the series for these labels, with `other` in place of any that exceed their bound.
     fn series_of(&mut self, lane: LaneId, kind: Arc<str>, namespace: &Namespace, is_labelled: bool) -> &mut Series {
         let kind = self.kind_label(kind, namespace.as_str());
         let mut key = (self.label(lane), kind, is_labelled.then(|| namespace.clone()));
@@ -116,11 +121,13 @@ impl Totals {
         self.window_start = now;
     }
 
+    /// Adds a partition's traffic to the throughput by minute, the statistics by kind and the metrics.
     pub(super) fn absorb(&mut self, traffic: Traffic) {
-        for ((lane, kind, namespace, is_labelled), series) in traffic.series {
+        for (traffic::Key { lane, kind, namespace, is_labelled }, series) in traffic.series {
             let minute = Arc::make_mut(self.minutes.entry(traffic.minute).or_default());
             let own = Some(lane.clone());
             let has_room = minute.len() < MINUTE_LANES_MAX || minute.contains_key(&own);
+
             let mut row = KindStats::new(namespace.clone(), kind.to_string(), lane.clone());
             let sum = &mut row.counts;
             let ended = |outcome: TerminalOutcome| series.ended[outcome as usize];
@@ -129,15 +136,19 @@ impl Totals {
             sum.completed += ended(TerminalOutcome::Success);
             sum.failed += ended(TerminalOutcome::Failed) + ended(TerminalOutcome::Expired);
             *minute.entry(own.filter(|_| has_room)).or_default() += *sum;
-            (row.retried, row.runs) = (series.retried, series.run.count());
-            (row.run_total_ms, row.run_max_ms) = (series.run.sum, series.run_max_ms);
+
+            row.retried = series.retried;
+            row.runs = series.run.count();
+            row.run_total_ms = series.run.sum;
+            row.run_max_ms = series.run_max_ms;
             self.run_times.add((namespace.clone(), kind.to_string()), &series.healthy_run);
             self.by_kind.add(traffic.minute, row);
             self.series_of(lane, kind, &namespace, is_labelled).merge(&series);
         }
-        if self.minutes.len() > 61 {
+        if self.minutes.len() > MINUTES_MAX {
             self.minutes.pop_first();
         }
+
         for (note, count) in traffic.notes {
             *self.notes.entry(note).or_default() += count;
         }
@@ -183,6 +194,7 @@ impl Totals {
         self.commits.get("ok")?.p99(&CALL)
     }
 
+    /// Records the latency of an HTTP request.
     pub fn requested(&mut self, route: &str, status: u16, took: Duration) {
         let name = if self.requests.len() < SERIES_MAX { route } else { OTHER };
         let statuses = match self.requests.get_mut(route) {
@@ -209,7 +221,9 @@ impl Totals {
     /// Writes all counters and histograms. Zeros are written too, because `increase` misses a first sample.
     pub fn write(&self, samples: &mut SampleSet) {
         for ((lane, kind, namespace), series) in &self.series {
-            let (lane, kind, namespace) = (lane.as_str(), &**kind, namespace.as_ref().map_or("", |name| name.as_str()));
+            let lane = lane.as_str();
+            let kind = &**kind;
+            let namespace = namespace.as_ref().map_or("", |name| name.as_str());
             samples.count(Metric::Created, &[lane, kind, namespace], series.created);
             for outcome in TerminalOutcome::ALL.iter().filter(|outcome| **outcome != TerminalOutcome::None) {
                 samples.count(
@@ -226,6 +240,7 @@ impl Totals {
             samples.histogram(Metric::Wait, &[lane], &series.wait);
             samples.histogram(Metric::Run, &[lane, kind], &series.run);
         }
+
         for outcome in ["failed", "expired", "cancelled"] {
             samples.count(Metric::UndosFailed, &[outcome], 0);
         }
@@ -233,6 +248,7 @@ impl Totals {
         for (&(metric, label), count) in &self.notes {
             samples.count(metric, &[label], *count);
         }
+
         for result in ["ok", "busy", "full", "unknown", "fenced", "failed"] {
             samples.count(Metric::Commits, &[result], self.commits.get(result).map_or(0, Histogram::count));
         }
@@ -246,6 +262,7 @@ impl Totals {
                 samples.histogram(Metric::HttpTime, &[route, &status.to_string()], histogram);
             }
         }
+
         samples.histogram(Metric::CommitRows, &[], &self.commit_rows);
         samples.count(Metric::Undelivered, &[], self.undelivered);
         samples.histogram(Metric::HeartbeatTime, &[], &self.heartbeats);

@@ -1,4 +1,7 @@
 //! Counts the durable changes and the answers of one partition.
+//!
+//! Nothing reports events such as "an attempt failed" to this module. [`Traffic::change`] derives them by comparing the
+//! old and the new record of an execution, so every command is counted in the same way.
 
 use super::failures::{Failure, FailureOutcome};
 use super::histogram::{CALL, Histogram, WORK, add};
@@ -19,12 +22,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The series from which a partition passes its traffic on.
+/// The number of series at which a partition moves its traffic to the node's totals.
 const SERIES_MAX: usize = 32;
 
 /// The labels of [`Ending`], in its order.
 pub(super) const RESULTS: [&str; 6] = ["ok", "retry", "failed", "timeout", "panic", "lease_lost"];
 
+/// The way in which an attempt has ended.
 #[derive(Clone, Copy, PartialEq)]
 enum Ending {
     Ok,
@@ -38,8 +42,14 @@ enum Ending {
 /// A counter with one label, and the value of that label.
 pub(crate) type Note = (Metric, &'static str);
 
-/// A lane, a kind and a namespace, and true if that namespace gets a label.
-type Key = (LaneId, Arc<str>, Namespace, bool);
+/// Identifies a series.
+pub(super) struct Key {
+    pub lane: LaneId,
+    pub kind: Arc<str>,
+    pub namespace: Namespace,
+    /// True if the namespace gets a label in the metrics.
+    pub is_labelled: bool,
+}
 
 /// The counts under one [`Key`].
 #[derive(Clone, Default)]
@@ -89,15 +99,16 @@ impl Traffic {
         self.series.len() >= SERIES_MAX
     }
 
+    /// Records the latency of a command.
     pub fn answered(&mut self, operation: &'static str, took: Duration) {
-        let place = self.commands.iter().position(|(name, _)| *name == operation).unwrap_or_else(|| {
+        let index = self.commands.iter().position(|(name, _)| *name == operation).unwrap_or_else(|| {
             self.commands.push((operation, Histogram::default()));
             self.commands.len() - 1
         });
-        self.commands[place].1.observe(&CALL, took.as_micros() as u64);
+        self.commands[index].1.observe(&CALL, took.as_micros() as u64);
     }
 
-    /// Counts the times that one commit of a schedule has dealt with. Zeros open their series.
+    /// Counts the due times that one commit of a schedule has handled. A count of zero still creates its series.
     pub fn fired(&mut self, fired: &ScheduleFired) {
         let ScheduleCounts { started, skipped, missed, refused, .. } = fired.counts;
         for (result, count) in [("started", started), ("skipped", skipped), ("missed", missed), ("refused", refused)] {
@@ -110,7 +121,8 @@ impl Traffic {
 
     /// Logs an end that leaves work undone, and counts a failed undo.
     fn report_end(&mut self, ended: &Execution) {
-        let (kind, outcome) = (&*ended.spec.kind, ended.vector().public_state().as_str());
+        let kind = &*ended.spec.kind;
+        let outcome = ended.vector().public_state().as_str();
         if has_failed(ended) && is_undo(ended) {
             *self.notes.entry((Metric::UndosFailed, outcome)).or_default() += 1;
             let execution_id = ended.id.plain();
@@ -133,32 +145,31 @@ impl Traffic {
     }
 
     /// Returns the index of an execution's series, which it adds if necessary.
-    fn place_of(&mut self, execution: &Execution, labelled: &[Namespace]) -> usize {
+    fn index_of(&mut self, execution: &Execution, labelled: &[Namespace]) -> usize {
         let namespace = &execution.spec.namespace;
-        let same = |key: &Key| key.1 == execution.spec.kind && key.0 == execution.lane_id && key.2 == *namespace;
+        let same =
+            |key: &Key| key.kind == execution.spec.kind && key.lane == execution.lane_id && key.namespace == *namespace;
         self.series.iter().position(|(key, _)| same(key)).unwrap_or_else(|| {
-            self.series.push((
-                (
-                    execution.lane_id.clone(),
-                    execution.spec.kind.clone(),
-                    namespace.clone(),
-                    labelled.contains(namespace),
-                ),
-                Series::default(),
-            ));
+            let key = Key {
+                lane: execution.lane_id.clone(),
+                kind: execution.spec.kind.clone(),
+                namespace: namespace.clone(),
+                is_labelled: labelled.contains(namespace),
+            };
+            self.series.push((key, Series::default()));
             self.series.len() - 1
         })
     }
 
     /// Counts a failed try of a step that will be retried.
     pub fn step_retried(&mut self, execution: &Execution, labelled: &[Namespace]) {
-        let place = self.place_of(execution, labelled);
-        self.series[place].1.retried += 1;
+        let index = self.index_of(execution, labelled);
+        self.series[index].1.retried += 1;
     }
 
     /// Counts a change that was decided `at` a time. `labelled` lists the namespaces with series of their own.
     ///
-    /// Returns the failure that it is, if any.
+    /// If the change is a failure, returns that for the error groups.
     pub fn change<'a>(
         &mut self,
         old: Option<&Execution>,
@@ -166,18 +177,21 @@ impl Traffic {
         at: TimestampMs,
         labelled: &[Namespace],
     ) -> Option<Failure<'a>> {
-        let place = self.place_of(new, labelled);
+        let index = self.index_of(new, labelled);
         let has_ended = new.has_ended_for_good() && old.is_none_or(|old| !old.has_ended_for_good());
         if has_ended {
             self.report_end(new);
         }
-        let series = &mut self.series[place].1;
+        let series = &mut self.series[index].1;
         if has_ended {
             series.ended[new.vector().terminal_outcome() as usize] += 1;
-            // Its askers fail with the same category, but they have run.
+            // Count a deadlock only for the message that never reached the front of its mailbox. The messages that
+            // asked it fail with the same category.
             let was_behind = old.is_none_or(Execution::is_behind_in_mailbox);
             series.deadlocks += u64::from(was_behind && Group::last_failure(new).0 == Some(DEADLOCK));
         }
+
+        // A new execution and a withdrawn claim have no attempt to count.
         let Some(old) = old else {
             series.created += 1;
             return failure(new, has_ended, None);
@@ -185,14 +199,19 @@ impl Traffic {
         if new.withdraws_attempt_of(old) {
             return failure(new, has_ended, None);
         }
+
+        // A claim ends the wait for a worker.
         if let Some(since) = runnable_since(old).filter(|_| is_leased(new)) {
             series.wait.observe(&WORK, at.since(since));
         }
+
         let ending = ending(old, new);
         if let Some(ending) = ending {
             series.attempts[ending as usize] += 1;
             series.retried += u64::from(!has_ended && !matches!(ending, Ending::Ok | Ending::LeaseLost));
         }
+
+        // A run is timed when it gives up its lease. A lost lease does not show how long the handler ran.
         if ending == Some(Ending::LeaseLost) {
             series.leases_expired += u64::from(new.vector().ownership_state() != OwnershipState::LeaseRevoked);
         } else if let Some(lease) = old.lease.as_ref().filter(|_| is_leased(old) && !is_leased(new)) {
@@ -203,6 +222,8 @@ impl Traffic {
                 series.healthy_run.observe(&WORK, at.since(lease.acquired_at));
             }
         }
+
+        // The change has replaced a timer that was due, so that timer has fired.
         if let Some((due, _)) = next_due(old).filter(|due| due.0 <= at && next_due(new) != Some(*due)) {
             // A timer that was set in the past is not late.
             self.timer_lag.observe(&WORK, at.since(due.max(old.last_mutation_at)));
@@ -211,7 +232,7 @@ impl Traffic {
     }
 }
 
-/// Returns the failure of a change. A lost lease is none: it has no reason, and uses no retry.
+/// Returns the failure of a change. A lost lease is not a failure: it has no reason, and uses no retry.
 fn failure(new: &Execution, has_ended: bool, ending: Option<Ending>) -> Option<Failure<'_>> {
     let has_failed = matches!(ending, Some(Ending::Retry | Ending::Failed | Ending::Timeout | Ending::Panic));
     let is_final =
@@ -222,7 +243,7 @@ fn failure(new: &Execution, has_ended: bool, ending: Option<Ending>) -> Option<F
     let (category, reason) = Group::last_failure(new);
     Some(Failure {
         execution: new,
-        fate: if is_final { FailureOutcome::Final } else { FailureOutcome::Retried },
+        outcome: if is_final { FailureOutcome::Final } else { FailureOutcome::Retried },
         category,
         reason,
     })
@@ -230,7 +251,8 @@ fn failure(new: &Execution, has_ended: bool, ending: Option<Ending>) -> Option<F
 
 /// Returns the result of the attempt that a change ends. A lost lease counts at its loss, and a cancel not at all.
 fn ending(old: &Execution, new: &Execution) -> Option<Ending> {
-    let (before, after) = (old.attempt.as_ref()?, new.attempt.as_ref()?);
+    let before = old.attempt.as_ref()?;
+    let after = new.attempt.as_ref()?;
     if before.lifecycle.is_terminal() || old.vector().is_reclaimable() {
         return None;
     }

@@ -1,4 +1,7 @@
-//! Counts the executions of a partition that may need a person, in classes that one check can judge together.
+//! Counts the waiting executions of a partition that may need an operator, for the findings.
+//!
+//! Executions that wait for the same cause, with the same lane, kind, capabilities and limits, form a [`Class`]. One
+//! check then covers the whole class, however many executions it has.
 
 use super::spans::Spans;
 use leasehold_core::capability::CapabilitySet;
@@ -38,20 +41,27 @@ impl Backlog {
     }
 }
 
-/// The quota policy, and the budget that it waits for. A handler may reserve in one that is not attached.
+/// The execution's quota policy, and the budget that it waits for. Its policy may not list that budget, because a
+/// handler can reserve in any budget.
 type FurtherLimits = [Option<LimitId>; 2];
 
-/// A class and its namespace. It shares the values of one member, so that a change copies none.
-struct Key(Cause, LaneId, FurtherLimits, Arc<ExecutionSpec>);
+/// A class and its namespace.
+struct Key {
+    cause: Cause,
+    lane_id: LaneId,
+    further: FurtherLimits,
+    /// The spec of any one member, shared so that a change copies nothing. Only the fields in `parts` are compared.
+    spec: Arc<ExecutionSpec>,
+}
 
 impl Key {
     fn budgets(&self) -> &[BudgetId] {
-        self.3.policy.as_ref().map_or(&[][..], |policy| policy.budget_ids.as_slice())
+        self.spec.policy.as_ref().map_or(&[][..], |policy| policy.budget_ids.as_slice())
     }
 
     fn parts(&self) -> (Cause, &LaneId, FurtherLimits, &str, &Namespace, &CapabilitySet, &[BudgetId]) {
-        let Self(cause, lane, further, spec) = self;
-        (*cause, lane, *further, &*spec.kind, &spec.namespace, &spec.requirements, self.budgets())
+        let Self { cause, lane_id, further, spec } = self;
+        (*cause, lane_id, *further, &*spec.kind, &spec.namespace, &spec.requirements, self.budgets())
     }
 }
 
@@ -75,11 +85,12 @@ impl PartialEq for Key {
 
 impl Eq for Key {}
 
+/// For each class, the number of its executions and the times since which they have waited.
 #[derive(Default)]
 pub(crate) struct Waits(BTreeMap<Key, (u64, Spans)>);
 
 impl Waits {
-    /// Adds or removes an execution, if the cause needs a person or may hide one that does.
+    /// Adds (`by` is 1) or removes (-1) an execution, if its cause needs an operator or may hide a cause that does.
     pub(super) fn count(&mut self, execution: &Execution, cause: Cause, runnable: Option<TimestampMs>, by: i64) {
         let since = match cause {
             Cause::Unwinding => execution.spec.created_at,
@@ -87,9 +98,10 @@ impl Waits {
             _ if cause.needs_person() => execution.last_transition_at,
             _ => return,
         };
+
         let awaited = execution.admission().waits_for.filter(|limit| matches!(limit, LimitId::Budget(_)));
         let further = [execution.quota_policy_id().map(LimitId::Quota), awaited];
-        match self.0.entry(Key(cause, execution.lane_id.clone(), further, execution.spec.clone())) {
+        match self.0.entry(Key { cause, lane_id: execution.lane_id.clone(), further, spec: execution.spec.clone() }) {
             entry if by > 0 => {
                 let (count, spans) = entry.or_default();
                 *count += 1;
@@ -107,8 +119,8 @@ impl Waits {
 
     /// Iterates over the classes of all namespaces, or of `only` one.
     pub fn classes(&self, only: Option<&Namespace>, now: TimestampMs) -> impl Iterator<Item = (Class, Backlog)> {
-        let wanted = self.0.iter().filter(move |(key, _)| only.is_none_or(|only| *only == key.3.namespace));
-        wanted.map(move |(key @ Key(cause, lane_id, further, spec), (count, spans))| {
+        let wanted = self.0.iter().filter(move |(key, _)| only.is_none_or(|only| *only == key.spec.namespace));
+        wanted.map(move |(key @ Key { cause, lane_id, further, spec }, (count, spans))| {
             let budgets = key.budgets().iter().copied().map(LimitId::Budget);
             let class = Class {
                 cause: *cause,

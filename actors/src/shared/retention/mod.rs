@@ -1,4 +1,8 @@
 //! Holds what a node remembers for retention. Partitions report their commits here, so the sweep need not poll.
+//!
+//! The *sweep* is the background scan for finished work to delete (`services/retention`). An *end* is the time at which
+//! an execution finished. A *reminder* here is a `CleanupMarker`, a stored time at which a partition has something to
+//! delete. It is unrelated to the reminders of durable actors.
 
 mod plan;
 
@@ -25,13 +29,15 @@ pub(crate) struct Reports {
     pub trouble: Option<String>,
 }
 
+/// The state that the partitions and the retention duty share.
 pub(crate) struct Retention {
     /// The format in which the store was made.
     pub born_format: OnceLock<u32>,
     /// The time between the store's last use and the start of this node, by the store's clock.
     pub unused_ms: OnceLock<u64>,
-    /// Held for a turn of the sweep and for a change of the rules, so that nothing goes by a replaced rule.
+    /// Locked during a turn of the sweep and a change of the rules, so that nothing is deleted under a replaced rule.
     pub plan: tokio::sync::Mutex<Plan>,
+    /// Wakes the retention duty.
     pub wake: Notify,
     /// True if anything was committed since the log was last trimmed.
     pub committed: AtomicBool,
@@ -84,7 +90,7 @@ impl Retention {
         self.wake.notify_one();
     }
 
-    /// Returns the earliest new end. Until it is taken, later ends wake nobody.
+    /// Returns the earliest new end, and forgets it if `take` is true. Until then, later ends do not wake the duty.
     pub fn first_end(&self, take: bool) -> Option<TimestampMs> {
         let at = if take { self.ended.swap(i64::MAX, Ordering::AcqRel) } else { self.ended.load(Ordering::Acquire) };
         (at < i64::MAX).then_some(TimestampMs(at))
@@ -100,12 +106,14 @@ impl Retention {
         for (partition, at) in std::mem::take(&mut reports.reminders) {
             lower(&mut plan.reminders, partition, at);
         }
+        // `|` instead of `||`, so that both flags are cleared.
         if std::mem::take(&mut reports.inherited) | std::mem::take(&mut reports.rules_changed) {
             plan.distrust(now);
         }
     }
 }
 
+/// Lowers a partition's time to `at`, or inserts it.
 fn lower(times: &mut BTreeMap<Partition, TimestampMs>, partition: Partition, at: TimestampMs) {
     times.entry(partition).and_modify(|known| *known = at.min(*known)).or_insert(at);
 }

@@ -1,6 +1,12 @@
-//! Plans the walk over the index by time of completion.
+//! Plans the retention sweep, which walks the index of executions by their time of completion (their *end*).
 //!
-//! A pass fixes the cuts and moves the cursor of each class up to its cut. Classes whose cursors meet share a page.
+//! A *class* is the executions that one retention rule covers. Each class has a *cut*, the position in the index up to
+//! which its executions may be deleted, and a cursor (`progress.judged`), up to which they have been examined.
+//!
+//! A *pass* fixes the cuts, and moves each cursor up to its cut. It consists of *turns*, each of which does a bounded
+//! amount of work, such as one page. A page starts at the lowest cursor, and serves all classes that it reaches.
+//!
+//! A rule that keeps a number of executions gets its cut from the *tally*, a running count of the ends.
 
 use leasehold_core::partition::Partition;
 use leasehold_core::retention::{Cutoffs, RetentionRules, SweepCursor, SweepProgress};
@@ -8,10 +14,10 @@ use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The age at which an end is counted. Younger ones may still be overtaken by a commit.
+/// The age at which the tally counts an end. Before that, a commit in flight may still add an earlier end.
 pub(crate) const COUNT_LAG_MS: u64 = 250;
 
-/// The span of ends that is judged again after a change of owner, because their reports may be lost.
+/// The span of ends that is examined again after a change of owner, because their reports may be lost.
 const UNREPORTED_MS: u64 = 600_000;
 
 /// The state of the sweep between two turns.
@@ -21,7 +27,7 @@ pub(crate) struct Plan {
     /// False while the store is known to hold neither rules nor progress.
     pub stored: bool,
     pub progress: SweepProgress,
-    /// The entries that a restart would read again.
+    /// The number of index entries that a restart would read again, because `progress` is not saved.
     pub unsaved: usize,
     /// The earliest cleanup marker of each partition that may have one.
     pub reminders: BTreeMap<Partition, TimestampMs>,
@@ -33,13 +39,13 @@ pub(crate) struct Plan {
     pub since: TimestampMs,
     /// True until all that was due at that time is removed.
     pub backlog: bool,
-    /// The place in the walk over old idempotency keys.
+    /// The cursor of the walk over old idempotency keys.
     pub key_cursor: Option<Vec<u8>>,
     /// The classes that the pass has not finished.
     open: Vec<usize>,
-    /// The earliest end that no pass has allowed for.
+    /// The earliest end that was reported since the last pass began.
     ended: Option<TimestampMs>,
-    /// The time of the next pass, by the entries seen.
+    /// The time at which the first entry beyond the cuts becomes due.
     next: Option<TimestampMs>,
 }
 
@@ -48,17 +54,20 @@ fn earlier(one: Option<TimestampMs>, other: Option<TimestampMs>) -> Option<Times
 }
 
 impl Plan {
-    /// Has the rules read again, and a pass begin.
+    /// Makes the sweep read the rules again and begin a new pass, which also examines recent ends again.
     pub fn distrust(&mut self, now: TimestampMs) {
-        (self.rules, self.stored, self.backlog) = (None, true, true);
+        self.rules = None;
+        self.stored = true;
+        self.backlog = true;
         self.since = now;
         self.note_end(Some(now.minus(UNREPORTED_MS)));
         self.abandon();
     }
 
-    /// Replaces the pass under way by a new one.
+    /// Drops the current pass, and makes the next one due immediately.
     pub fn abandon(&mut self) {
-        (self.pass, self.next) = (None, Some(TimestampMs(0)));
+        self.pass = None;
+        self.next = Some(TimestampMs(0));
     }
 
     pub fn note_end(&mut self, at: Option<TimestampMs>) {
@@ -67,6 +76,7 @@ impl Plan {
 
     /// Returns the time of the next turn, given the earliest end that was not noted yet.
     pub fn due_at(&self, rules: &RetentionRules, ended: Option<TimestampMs>) -> Option<TimestampMs> {
+        // A new end matters to a maximum count once it is counted, and to a maximum age once it is that old.
         let ages = rules.classes().filter_map(|keep| keep.max_count.map(|_| COUNT_LAG_MS).or(keep.max_age_ms));
         let by_end = earlier(self.ended, ended).zip(ages.min()).map(|(at, ms)| at.plus(ms));
         let by_pass = self.pass.as_ref().map(|_| TimestampMs(0));
@@ -79,14 +89,17 @@ impl Plan {
             self.progress.rewind(at);
         }
         let cuts = self.progress.cuts(rules, now);
-        // A limit by age reads a page in any case, to learn its next time.
+
+        // A class with a maximum age always reads a page, to learn when its next execution becomes due.
         let behind = |class: usize| self.progress.judged[class] < cuts.places[class];
         let open = rules.classes().enumerate().filter(|(class, keep)| keep.max_age_ms.is_some() || behind(*class));
         self.open = open.map(|(class, _)| class).collect();
         for (judged, cut) in self.progress.judged.iter_mut().zip(&cuts.places) {
             *judged = (*judged).min(*cut);
         }
-        (self.pass, self.next) = (Some(Arc::new(cuts)), uncounted.map(|at| at.plus(COUNT_LAG_MS)));
+
+        self.pass = Some(Arc::new(cuts));
+        self.next = uncounted.map(|at| at.plus(COUNT_LAG_MS));
     }
 
     /// Returns the unfinished class with the lowest cursor.
@@ -99,20 +112,24 @@ impl Plan {
         self.open.iter().any(|class| self.progress.judged[*class] < Some(place) && Some(place) <= cuts.places[*class])
     }
 
-    /// Moves the cursors over a page that began at the lowest of them.
+    /// Moves the cursors over a page that began at the lowest of them, and closes the classes that reach their cut.
     pub fn advance(&mut self, cuts: &Cutoffs, page: &[SweepCursor], last_page: bool) {
         self.open.retain(|&class| {
-            let (cut, judged) = (cuts.places[class], &mut self.progress.judged[class]);
+            let cut = cuts.places[class];
+            let judged = &mut self.progress.judged[class];
+
+            // The first entry beyond the cut is the next to become due.
             let beyond = page.iter().find(|place| Some(**place) > cut);
             let age_ms = cuts.rules.classes().nth(class).and_then(|keep| keep.max_age_ms);
             self.next = earlier(self.next, beyond.zip(age_ms).map(|(place, ms)| place.0.plus(ms)));
+
             let done = last_page || beyond.is_some();
             *judged = if done { cut } else { (*judged).max(page.last().copied()) };
             !done
         });
     }
 
-    /// Returns the progress that the next owner may rely on.
+    /// Returns the progress that the next owner may rely on. It excludes recent ends, whose reports may be lost.
     pub fn to_save(&self, now: TimestampMs) -> SweepProgress {
         let mut progress = self.progress.clone();
         progress.rewind(self.ended.unwrap_or(now).min(now.minus(UNREPORTED_MS)));

@@ -2,12 +2,14 @@
 //!
 //! # Model
 //!
-//! Each node has one dispatcher. Partitions advertise ready work as *summaries*. Workers advertise free capacity
-//! as *credits*. Both write directly to a shared board. The actor sends a claim to the partition with the
-//! best summary. That partition sends the tasks to the worker once the claim is durable.
+//! Each node has one dispatcher. Partitions publish a [`QueueSummary`] for each of their queues on a shared *board*,
+//! and workers publish one *credit* for each task that they can accept. To *open* a worker is to register it there, and
+//! a lane is open while it has credits. The actor sends a claim to the partition with the best summary. That partition
+//! sends the tasks to the worker once the claim is durable.
 //!
-//! A *group* is a lane with a set of required capabilities. Its executions are ordered by *rank*, lowest first. A
-//! *band* is the range of ranks of one priority, so a lower band is more urgent.
+//! A *group* is a lane with a set of required capabilities. Its executions are ordered by *rank*, lowest first, which
+//! combines priority and age. A *band* is the range of ranks of one priority, so a lower band is more urgent. A fair
+//! lane replaces the age with a *round*, in which each key gets its share (`rounds.rs`).
 //!
 //! A summary counts one partition's executions in a group, by priority. A claim has a *floor*: it takes no priority
 //! below that of other known work. It also has a *horizon*: it takes only executions that are among the oldest of their

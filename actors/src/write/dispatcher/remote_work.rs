@@ -1,4 +1,7 @@
 //! Tracks the ready work that other nodes advertise, so that this node's workers can claim it.
+//!
+//! A node may take up to 500 ms to notice tasks that become ready on another node, unless they have a higher priority
+//! than those already waiting.
 
 use super::needs::{Floors, Need, Needs};
 use super::{WorkerKey, WorkerSpec};

@@ -10,9 +10,21 @@
 //! |---|---|
 //! | `lifecycle/` | Loads, reloads, hands over and stops the partition |
 //! | `scanners/` | Reads the ready queues and the timers from the store, and fires due timers |
-//! | `leases/` | Supervises workers: attempts through their leases, keyed actors through the ownership term |
+//! | `leases/` | Supervises workers: attempts through their leases, live actors through the ownership term |
 //! | `reconcilers/` | Supervises the linked children that deliver intents, maintain limits and fire stored timers |
 //! | `commit/` | Decides, stages and answers |
+//!
+//! All folders add methods to the same actor, and share these terms:
+//!
+//! * A *reply channel* carries the response to a caller. Dropping it fails the caller's request.
+//! * To *want* a record or a lane is to request that it be read. The command or claim that needs it is *parked*: it
+//!   waits in memory, and runs again after the read. That is unrelated to a parked workflow.
+//! * A *window* holds the first entries of a stored queue, or of the executions' timers, in memory.
+//! * A *generation* is the state since the last load. A reload replaces it whole, and drops late results from an
+//!   earlier one.
+//! * A commit is *settled* once its outcome is known.
+//!
+//! Timers fire only with the option `automatic`, which is off only in tests.
 //!
 //! # Authority
 //!
@@ -21,7 +33,8 @@
 //!
 //! # Failures
 //!
-//! After a failed commit, the actor discards its records and reloads under a new epoch. If a command caused
+//! Commands are decided on top of staged changes, so a failed commit invalidates the actor's memory. The actor then
+//! takes a new epoch and reloads, in the same way as at startup. If a command caused
 //! the failure, the commands are retried one by one to isolate it. If the partition has another owner, the
 //! actor fails all waiting callers and stops. It also stops after a panic in one of its tasks, or when a reconciler
 //! has failed too often. The node then restarts it.

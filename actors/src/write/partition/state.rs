@@ -110,6 +110,8 @@ impl State {
                 }
             }
             PartitionMsg::Claim(request, sink) => self.claim_as_asked(request, sink),
+
+            // Results of background reads and commits.
             PartitionMsg::Loaded { keys, blobs, result, .. } => self.loaded(keys, blobs, result),
             PartitionMsg::ReadAhead { number, wanted, result } => self.read_ended(number, &wanted, result),
             PartitionMsg::ReadyScanned { group, asked, result, .. } => {
@@ -124,6 +126,8 @@ impl State {
             PartitionMsg::ReadLanes(tickets) => tickets.into_iter().for_each(|ticket| self.read_lane(ticket)),
             // Start reading the lanes that workers asked for before the router knew this partition.
             PartitionMsg::Routed => self.open_wanted(),
+
+            // Requests from the node and its services, and the actor's own wake-ups.
             PartitionMsg::Give(reply_to) => {
                 // The ownership term must end before another node can take the partition.
                 self.env.terms.end(self.partition);

@@ -1,7 +1,7 @@
 //! Puts a message into a mailbox on this node, after the key's earlier owners have forwarded theirs.
 
 use super::{ASK, Mode, Target, is_inside_actor, not_registered, supervisor};
-use crate::apps::live::envelope::{Delivery, Envelope, Place, Receipt};
+use crate::apps::live::envelope::{Delivery, Envelope, MessagePermit, Receipt};
 use crate::apps::live::handover::{self, Until};
 use crate::apps::live::kind::{Kind, Opened, full};
 use crate::apps::live::mailbox::Mailbox;
@@ -17,7 +17,10 @@ use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
 
 impl Target {
-    /// Leaves the message in its place after any error that may be retried.
+    /// Delivers a message to an actor on this node, and returns the reply to an ask.
+    ///
+    /// After any error that may be retried, the message is still in `message`. If a mailbox closes before the message
+    /// starts, the delivery starts over.
     pub async fn deliver_here(
         &self,
         engine: &EngineHandle,
@@ -58,7 +61,8 @@ impl Target {
             Mode::Forward(_) => true,
             // A stop hook may ask from a spawned task or through another node.
             Mode::Ask => is_inside_actor() || activity.lock().awaited_stop_hooks > 0,
-            // An actor that keeps telling itself would use the whole grace period. Keyed actors have always been able to.
+            // An actor that keeps telling itself would use the whole grace period. Only keyed actors may still do
+            // that, because released programs can rely on it.
             Mode::Tell => {
                 is_inside_actor() && !(self.is_caller() && kind.is_some_and(|kind| kind.definition.is_live()))
             }
@@ -89,8 +93,9 @@ impl Target {
         let room = match mailbox.room.try_acquire() {
             Ok(room) => Ok(room),
             Err(_) => {
-                // A waiting sender holds no place, or one flooded actor could use up those of its whole kind.
-                drop(Place::take(mailbox.clone())?);
+                // A waiting sender holds no permit, or one flooded actor could use up those of its whole kind. So this
+                // only checks the kind's limit.
+                drop(MessagePermit::take(mailbox.clone())?);
                 unstarted.start();
                 tokio::select! {
                     biased;
@@ -104,7 +109,7 @@ impl Target {
         let Ok(room) = room else { return take(unsent).map(Delivery::Returned) };
 
         let (reply_to, reply) = matches!(mode, Mode::Ask | Mode::Subscribe).then(oneshot::channel).unzip();
-        let receipt = Receipt { reply_to, place: Place::take(mailbox.clone())? };
+        let receipt = Receipt { reply_to, permit: MessagePermit::take(mailbox.clone())? };
         let pushed = mailbox.push(room, Envelope { message: take(unsent)?, span: self.message_span(mode), receipt });
         unstarted.start();
         match (pushed, reply) {

@@ -1,4 +1,14 @@
 //! Takes a message to the mailbox at the owner of its key, at most once.
+//!
+//! This is the slow path, which a `Route` takes if it has no open mailbox on this node. [`Target::send`] finds the
+//! owner, and retries for as long as the message has certainly not started.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `local` | Puts a message into a mailbox on this node |
+//! | `supervisor` | Runs the task of one key, and forwards its queue after a move |
+//! | `successor` | Asks the next owner whether it can run the queued messages |
+//! | `upstream` | Carries the items of a subscription to the subscribing node |
 
 mod local;
 mod successor;
@@ -170,8 +180,8 @@ impl Target {
             let mut failure = None;
             let mut rejected = Vec::new();
             for Envelope { message, span, receipt } in tells {
-                // The next epoch may be on this node, and takes a place of its own.
-                let counters = receipt.place.mailbox.kind.counters.clone();
+                // The next epoch may be on this node, and takes a permit of its own.
+                let counters = receipt.permit.mailbox.kind.counters.clone();
                 counters.forwarding.fetch_add(1, Ordering::Relaxed);
                 let mut unsent = Some(message);
                 let began = engine.env.clock.monotonic();
@@ -180,7 +190,7 @@ impl Target {
                 counters.forwarding.fetch_sub(1, Ordering::Relaxed);
 
                 let Err(error) = sent else {
-                    receipt.place.settle();
+                    receipt.permit.settle();
                     continue;
                 };
                 if let Some(message) = unsent.filter(|_| error.code() == "invalid_input") {
@@ -207,7 +217,7 @@ impl Target {
         .boxed()
     }
 
-    /// Sends a message within `timeout` from `began`. Leaves the message in its place if the owner rejects it.
+    /// Sends a message within `timeout` from `began`. The message stays in `message` if the owner rejects it.
     pub async fn send(
         &self,
         engine: &EngineHandle,
@@ -242,6 +252,7 @@ impl Target {
                 };
 
                 let waited = clock.monotonic().saturating_sub(began);
+                // The pause grows with the wait, and reaches its maximum after a minute.
                 let pause = (waited / 30).clamp(LOOK_EVERY, RETRY_PAUSE_MAX);
                 // Stopping early gives the caller the cause, and not a timeout that leaves the outcome open.
                 let last_try = (timeout / 10).clamp(LOOK_EVERY, RETRY_PAUSE_MAX);
@@ -269,6 +280,7 @@ impl Target {
         }
     }
 
+    /// Returns true if an error means that the message has not started, and that another try may succeed.
     fn may_retry(&self, engine: &EngineHandle, error: &EngineError, mode: Mode, message: Option<&mut Message>) -> bool {
         // A forwarded message has no caller who could retry it.
         let is_forwarded = matches!(mode, Mode::Forward(_));
@@ -285,6 +297,7 @@ impl Target {
         }
     }
 
+    /// Sends a message or a subscription to the peer that owns the key.
     async fn deliver_at(
         &self,
         peer: &Peer,

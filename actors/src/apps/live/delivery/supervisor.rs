@@ -1,4 +1,11 @@
 //! The task of one key. It starts and stops the key's instances, and hands the mailbox over after a move.
+//!
+//! The task has up to three stages:
+//!
+//! 1. It serves the mailbox until the key is idle or the ownership term ends (`lifecycle.rs`).
+//! 2. It closes the mailbox, returns the queued asks to their callers, and forwards the tells to the next owner.
+//! 3. If that owner cannot decode the tells, this node *keeps* them. It runs them under an *extended* ownership term,
+//!    while the next actor waits.
 
 mod lifecycle;
 
@@ -172,6 +179,8 @@ impl Supervisor {
         }
     }
 
+    /// Returns true if this node must run the tells itself, because the next owner cannot.
+    ///
     /// The borrow is mutable only because a message need not be `Sync`.
     async fn must_keep(&self, tells: &mut [Envelope]) -> bool {
         if tells.is_empty() || self.engine.env.cluster.is_none() {

@@ -270,7 +270,7 @@ impl State {
         let (changes, outcome, touched) = match self.verdict(command, now, random) {
             Ok(Verdict::Decided(decision)) => {
                 #[cfg(any(test, feature = "chaos"))]
-                self.env.sight(|| {
+                self.env.observe(|| {
                     crate::env::observer::Observation::Decided(self.node, self.partition, self.commit.slot.epoch())
                 });
                 #[cfg(any(test, feature = "chaos"))]

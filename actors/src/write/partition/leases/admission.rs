@@ -1,5 +1,7 @@
 //! Asks the limits of a claim's candidates for admission, and resumes the claim with the results. The requests go to
 //! other partitions, so they run in background tasks.
+//!
+//! [`crate::write::limits`] describes the whole protocol.
 
 use crate::supervision::Role;
 use crate::write::limits::{AdmissionReply, PAUSE, ask};

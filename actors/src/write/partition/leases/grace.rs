@@ -1,5 +1,18 @@
 //! Grants a grace period to an overdue lease after a recovery or a stall, before any other decision about it.
 //! See `docs/design/workers.md#grace-after-an-outage`.
+//!
+//! The grace period starts once a node has loaded the partition again. After a crash on PostgreSQL or Valkey, the new
+//! node first waits for the crashed node's lease to expire. With the default worker lease, the grace period is 35 s,
+//! and has these effects:
+//!
+//! * A handler that exceeds its time limit during a short outage times out up to 35 s late. After a long outage it runs
+//!   again with a fresh timeout, but its deadline still applies.
+//! * After a long outage, a task with `max_reclaim_count: 0` fails at its next claim, because that option forbids
+//!   running it twice.
+//! * If a handler never sees its cancellation and finishes anyway, its result is stored and the task does not run
+//!   again.
+//! * The crash of a node counts toward `max_reclaim_count` for the tasks of its embedded workers.
+//! * If only a worker's own network fails, there is no grace period, and its leases expire as usual.
 
 use crate::write::partition::parked::Tried;
 use crate::write::partition::state::State;

@@ -1,4 +1,8 @@
 //! Hands work to workers, and tracks the leases and the ownership term under which they run.
+//!
+//! A lease renewal can be confirmed from memory and stored later, so a lease has both a *promised* and a *stored*
+//! expiry (`table.rs`). After an outage, overdue leases get a grace period in which their workers can still report
+//! (`grace.rs`). A claim of executions with a budget or a quota first needs [admission](crate::write::limits).
 
 mod admission;
 pub(super) mod claims;

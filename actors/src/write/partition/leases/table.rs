@@ -76,6 +76,7 @@ impl LeaseTable {
                     })
                     .map(|entry| (entry.promised_until, entry.flush_at));
                 let (promised_until, flush_at) = promised.unwrap_or((lease.expires_at, None));
+
                 self.insert(
                     id,
                     LeaseEntry {

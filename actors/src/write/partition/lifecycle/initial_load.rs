@@ -8,7 +8,7 @@
 
 use super::phase::TAKEN_BY_ANOTHER;
 use crate::env::Env;
-use crate::env::store_error::may_pass;
+use crate::env::store_error::is_transient;
 use crate::reads::joint;
 use crate::write::messages::Recovered;
 use futures::FutureExt;
@@ -192,7 +192,7 @@ impl InitialLoad {
                     list.add(page, *asked);
                 }
             }
-            Err(error) if may_pass(&error) => return Err(error),
+            Err(error) if is_transient(&error) => return Err(error),
             // Another partition in the joint read may have caused the error.
             Err(error) => {
                 tracing::debug!(

@@ -8,7 +8,7 @@
 use super::initial_load::InitialLoad;
 use super::phase::{Phase, Start, TAKEN_BY_ANOTHER};
 use crate::env::Env;
-use crate::env::store_error::{engine_error, may_pass};
+use crate::env::store_error::{engine_error, is_transient};
 use crate::supervision::{Role, Scope};
 use crate::write::messages::Recovered;
 use crate::write::partition::PartitionMsg;
@@ -41,7 +41,7 @@ async fn complete_load(
         if error != StoreError::refused(TAKEN_BY_ANOTHER) {
             env.store_health.note(&error);
         }
-        if !may_pass(&error) {
+        if !is_transient(&error) {
             return Err(error);
         }
         env.clock.sleep(RETRY_PAUSE).await;

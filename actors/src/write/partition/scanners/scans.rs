@@ -2,7 +2,7 @@
 
 use super::ready::Refill;
 use crate::env::Env;
-use crate::env::store_error::{engine_error, may_pass};
+use crate::env::store_error::{engine_error, is_transient};
 use crate::reads::joint;
 use crate::reads::lanes::LaneTicket;
 use crate::supervision::{Role, Scope};
@@ -49,7 +49,7 @@ async fn first_scan(
         let key = (group.clone(), asked);
         match env.read_order.joint_queues.ask(&env.tasks, &key, partition, &CancellationToken::new(), read).await {
             // Another partition in the joint read may have caused the error.
-            Err(error) if !may_pass(&error) => {
+            Err(error) if !is_transient(&error) => {
                 tracing::debug!(%partition, %error, "a batched read failed; reading the queue separately");
             }
             result => return result,

@@ -8,7 +8,7 @@ use crate::apps::live::envelope::Receipt;
 use crate::apps::live::handover::{self, STOP_HOOK_MAX, Until};
 use crate::apps::live::inputs::Inputs;
 use crate::apps::live::instance::{StartFailure, describe};
-use crate::apps::live::mailbox::{Head, Mailbox, Status};
+use crate::apps::live::mailbox::{FirstMessage, Mailbox, Status};
 use crate::apps::live::running::{Running, Served, guarded, report_panic};
 use crate::apps::ownership_term::LOOK_EVERY;
 use crate::supervision::Role;
@@ -89,7 +89,7 @@ impl Supervisor {
 
         loop {
             // After a failed start, the mailbox waits for more messages, so that they do not each log the failure.
-            let Some(head) = self.while_open(self.head(failing_since.is_some())).await? else {
+            let Some(first_message) = self.while_open(self.first_message(failing_since.is_some())).await? else {
                 if self.mailbox.retire() {
                     return None;
                 }
@@ -104,7 +104,7 @@ impl Supervisor {
 
             tokio::select! {
                 biased;
-                started = self.start(head, failing_since) => if started.is_some() {
+                started = self.start(first_message, failing_since) => if started.is_some() {
                     return started;
                 },
                 () = self.out_of_time() => return None,
@@ -113,11 +113,11 @@ impl Supervisor {
     }
 
     /// Returns the sort of the first message. If `waits`, an empty mailbox is given its idle time to get one.
-    async fn head(&self, waits: bool) -> Option<Head> {
+    async fn first_message(&self, waits: bool) -> Option<FirstMessage> {
         let mut idle = waits.then(|| self.clock().sleep(self.mailbox.kind.options.idle));
         poll_fn(|context| {
-            if let Poll::Ready(head) = self.mailbox.poll_head(context) {
-                return Poll::Ready(Some(head));
+            if let Poll::Ready(first_message) = self.mailbox.poll_first(context) {
+                return Poll::Ready(Some(first_message));
             }
             let idle = idle.as_mut().filter(|_| !self.phases().stopping.is_set() && !self.is_extended);
             idle.map_or(Poll::Ready(()), |idle| idle.as_mut().poll(context)).map(|()| None)
@@ -125,22 +125,24 @@ impl Supervisor {
         .await
     }
 
+    /// Runs the start hook. `failing_since` is the time of the first failure in a row, and sets the backoff.
+    ///
     /// A failed start hook fails an ask. A tell has no caller who could retry it, so it waits for another start.
-    async fn start(&self, head: Head, failing_since: &mut Option<Duration>) -> Option<Running> {
+    async fn start(&self, first_message: FirstMessage, failing_since: &mut Option<Duration>) -> Option<Running> {
         let mailbox @ Mailbox { target, term, kind, .. } = &*self.mailbox;
         let context = ActorContext { key: target.key.clone(), fence: term.epoch, term: term.clone() };
         let inputs = Inputs::new(self.engine.clone(), context);
         mailbox.set_status(Status::running("start".into()));
         let started = guarded(target.span(None), async { kind.definition.start(inputs).await }).await;
 
-        let take_receipt = || mailbox.take_head().map(|envelope| envelope.receipt);
+        let take_receipt = || mailbox.take_first().map(|envelope| envelope.receipt);
         let error = match started {
             Ok(Ok(instance)) => {
                 *failing_since = None;
                 return Some(Running::new(instance, self.clock().monotonic()));
             }
             Ok(Err(StartFailure::Hook(error))) => describe(&error),
-            Err(panic) if head == Head::Tell || kind.definition.is_live() => {
+            Err(panic) if first_message == FirstMessage::Tell || kind.definition.is_live() => {
                 kind.counters.panics.fetch_add(1, Ordering::Relaxed);
                 format!("it panicked: {panic}")
             }
@@ -151,12 +153,12 @@ impl Supervisor {
         };
 
         mailbox.set_status(Status::Retrying);
-        let receipt = if head == Head::Ask { take_receipt() } else { None };
+        let receipt = if first_message == FirstMessage::Ask { take_receipt() } else { None };
         self.report_failed_start(&error, failing_since.is_none(), receipt);
 
         let now = self.clock().monotonic();
         let pause = now.saturating_sub(*failing_since.get_or_insert(now)).clamp(LOOK_EVERY, START_PAUSE_MAX);
-        if head == Head::Tell {
+        if first_message == FirstMessage::Tell {
             self.while_open(self.clock().sleep(pause)).await;
         }
         None
@@ -180,6 +182,8 @@ impl Supervisor {
     }
 
     /// Drops the timers and streams, runs the stop hook, and drops the instance.
+    ///
+    /// If `is_awaited`, a node that is shutting down keeps accepting asks until the hook has ended.
     async fn stop(&self, mut running: Running, started: Started<'_>, is_awaited: bool) {
         let activity = &self.mailbox.kind.activity;
         let target @ Target { kind, key } = &self.mailbox.target;
