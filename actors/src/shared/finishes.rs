@@ -1,8 +1,8 @@
 //! Lets a poll claim an actor's next message in the commit of a finish from the same batch.
 //!
 //! A *finish* is a call of `finish_messages`, which reports the outcome of a durable actor's message. A poll in a batch
-//! does not wait for work, so it would close before the finish is decided. A busy actor would then cost one more request and
-//! one more commit for each message.
+//! does not wait for work, so it would close before the finish is decided. A busy actor would then cost one more
+//! request and one more commit for each message.
 
 use super::watched::Watched;
 use leasehold_backend::Clock;
