@@ -7,7 +7,7 @@ use leasehold_core::error::EngineError;
 /// The most names one read of fields may ask for.
 pub(crate) const FIELD_NAMES_MAX: usize = 64;
 
-/// Refuses a lease that lapses when it is issued, or as good as never.
+/// Rejects a lease duration that is 0 or longer than 24 days.
 pub(crate) fn lease_ttl(field: &str, ms: u64) -> EngineResult<()> {
     if (1..=LEASE_TTL_MS_MAX).contains(&ms) {
         return Ok(());
@@ -15,7 +15,7 @@ pub(crate) fn lease_ttl(field: &str, ms: u64) -> EngineResult<()> {
     Err(EngineError::invalid_input(format!("{field}: must be from 1 to {LEASE_TTL_MS_MAX}, but is {ms}")))
 }
 
-/// Refuses a grant that is void when it is issued.
+/// Rejects a grant duration of 0.
 pub(crate) fn grant_ttl(ms: u64) -> EngineResult<()> {
     if ms > 0 {
         return Ok(());
@@ -23,8 +23,7 @@ pub(crate) fn grant_ttl(ms: u64) -> EngineResult<()> {
     Err(EngineError::invalid_input("grant_ttl_ms: must be at least 1, but is 0"))
 }
 
-/// Refuses a set that no worker may offer. A set has the same type whichever
-/// side it came from, and what a worker offers is held to a stricter grammar.
+/// Validates a worker's capabilities. They have the same type as a task's requirements, but a stricter syntax.
 pub(crate) fn offered(capabilities: &CapabilitySet) -> EngineResult<()> {
     CapabilitySet::parse_offered(capabilities.iter()).map(drop)
 }

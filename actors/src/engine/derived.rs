@@ -1,4 +1,8 @@
-//! Implements the derived operations. A command goes to its partition, and any other to the module of its topic.
+//! Implements the engine's traits from the table in `runtime/operations`.
+//!
+//! The operations there are *derived*: their trait methods, routes and CLI commands are generated from a row. A row of
+//! the kind `command` goes straight to its execution's partition. Any other row calls the function of the same name in
+//! the service for its topic.
 
 use super::EngineHandle;
 // Each topic of the table of operations, under its name there.
@@ -11,6 +15,8 @@ use crate::services::{
 use leasehold_backend::urgency;
 use leasehold_contract::{self as contract, EngineResult};
 
+/// Expands to the body of one method. The four rules handle a `command`, apply the attribute `topic(..)`, skip any
+/// other attribute, and finally call the service.
 macro_rules! call {
     (command $attributes:tt $concern:ident $name:ident, $engine:ident, $args:ident) => {
         $engine.submit($args.execution_id, $args)
@@ -32,6 +38,7 @@ macro_rules! call {
     };
 }
 
+/// Implements each trait of the table for `EngineHandle`.
 macro_rules! implement {
     ($($(#[$about:meta])* $concern:ident: $trait:ident {
         $($(#[doc = $doc:literal])* $kind:ident $name:ident($args:ident) -> $outcome:ident:

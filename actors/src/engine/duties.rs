@@ -11,7 +11,7 @@ use std::time::Duration;
 /// The pause between two requests to make room in the cache.
 const RELIEF_PAUSE: Duration = Duration::from_millis(100);
 
-/// A loop. One that acts on timers returns at once unless the engine is `automatic`.
+/// Starts a duty. A duty that acts on timers returns immediately if the option `automatic` is off, as in some tests.
 type Loop = fn(EngineHandle) -> Job;
 
 const DUTIES: &[(Role, Loop)] = &[
@@ -33,7 +33,8 @@ async fn keep_findings(engine: EngineHandle) {
     futures::future::join(count, crate::services::steps::stranded::watch(&engine)).await;
 }
 
-/// Makes all partitions evict while the cache is over its limit. An idle one would wait for the next heartbeat.
+/// Makes all partitions evict records while the node's cache is over its limit. Without this, an idle partition would
+/// evict only at the next heartbeat.
 async fn relieve_cache(engine: EngineHandle) {
     loop {
         engine.env.cache.overflow.notified().await;

@@ -1,8 +1,12 @@
-//! Defines the handle of a running engine, and the helpers that all services use.
+//! Defines `EngineHandle`, which implements every operation of the engine, and the helpers that the services share.
 //!
-//! Writes go through the router to the partition's actor and are answered once durable. Most reads go
-//! directly to the store. The expiry of a live lease comes from its owner, because renewals are answered
-//! before they are stored.
+//! The operations themselves are in `services`, and `derived.rs` connects most of them to the table of operations.
+//!
+//! Writes go through the router to the partition's actor, which responds once they are durable. Most reads go directly
+//! to the store. The expiry of a running lease is an exception. The owner confirms renewals before it stores them, so
+//! only the owner knows the *promised* expiry, which may be later than the stored one.
+//!
+//! Many helpers take `op`, the name of the public operation, which appears in the error if the store fails.
 
 pub(crate) mod arguments;
 mod derived;
@@ -47,11 +51,15 @@ pub struct EngineHandle {
     pub(crate) env: Arc<Env>,
     pub(crate) router: Router,
     pub(crate) node: Node,
+    /// What this node remembers between two trims of the event logs. The lock allows one trim at a time.
     pub(crate) log_trimmer: Arc<tokio::sync::Mutex<Trimmer>>,
+    /// Chooses the partition at which `claim_for_worker` starts to search.
     pub(crate) rotation: Arc<Rotation>,
-    /// True once the search for stranded executions has begun.
+    /// True once `requeue_stranded` has started its search, which runs only once.
     pub(crate) stranded: Arc<AtomicBool>,
+    /// The `finish_messages` calls in flight, which a poll may wait for.
     pub(crate) finishes: Finishes,
+    /// The shared readers behind `watch_actor`.
     pub(crate) relays: Relays,
 }
 
@@ -76,15 +84,15 @@ impl EngineHandle {
         }
     }
 
-    /// Which store this engine runs on; part of every handle it gives out.
+    /// Returns the kind of store that this engine runs on. Every worker's handle contains it.
     pub(crate) fn tag(&self) -> BackendTag {
         self.env.backend.tag()
     }
 
-    /// Sends a write to the owner of its execution and waits until the answer
-    /// is durable.
+    /// Sends a command to the owner of its execution, and waits until the outcome is durable.
     ///
-    /// It is no `async fn`, whose future would keep room for the arguments. Every caller copies that future.
+    /// This is not an `async fn`, because that future would reserve space for the arguments, and every caller copies
+    /// it.
     pub(crate) fn submit<O: Operation>(
         &self,
         execution_id: ExecutionId,
@@ -95,6 +103,9 @@ impl EngineHandle {
         reply.map(|reply| O::outcome(reply?).map_err(|_| EngineError::bug(BugKind::Panic, "unexpected reply type")))
     }
 
+    /// Sends a command, and sends it again if its execution was still in the store's inbox.
+    ///
+    /// `minted` means that the command's ids were generated for this call, so the partition need not look them up.
     async fn submit_command(&self, id: ExecutionId, command: Command, minted: bool) -> EngineResult<Reply> {
         let again = self.may_be_in_inbox(&command).then(|| command.clone());
         let command = match (self.router.submit_command(command, minted).await, again) {
@@ -113,10 +124,10 @@ impl EngineHandle {
         handle.decode(self.tag())
     }
 
-    /// Names the operation in a failure of the store.
+    /// Returns a function that converts a store error for the operation `op`, and records it in the store's health.
     pub(crate) fn store_failed(&self, op: &'static str) -> impl FnOnce(StoreError) -> EngineError {
         move |error| {
-            // A read that is refused for its arguments, or as surplus, says nothing about the store's health.
+            // A read that is rejected for its arguments, or to shed load, says nothing about the store's health.
             if !matches!(error, StoreError::Permanent { .. }) && !error.is_surplus() {
                 self.env.store_health.note(&error);
             }
@@ -129,7 +140,7 @@ impl EngineHandle {
         self.env.options.partitions.num_flow_partitions
     }
 
-    /// The number of a partition that holds executions.
+    /// Validates a partition that a caller has named. It must exist and hold executions.
     pub(crate) fn flow_partition(&self, partition: Partition) -> EngineResult<Partition> {
         if partition.holds_executions() && partition.index < self.partition_count() {
             return Ok(Partition::flow(partition.index));
@@ -139,7 +150,8 @@ impl EngineHandle {
         )))
     }
 
-    /// Loads an execution and blobs of it from one snapshot.
+    /// Loads an execution and the given blobs from one snapshot. An execution that retention is removing counts as
+    /// absent.
     pub(crate) async fn load(
         &self,
         op: &'static str,
@@ -147,13 +159,16 @@ impl EngineHandle {
         blobs: &[BlobKey],
     ) -> EngineResult<(Option<Arc<Execution>>, Vec<Option<bytes::Bytes>>)> {
         if id.partition() >= self.partition_count() {
-            // Such an id can be written down but was never given out.
+            // The id is well formed, but this store has no such partition.
             return Ok((None, vec![None; blobs.len()]));
         }
+
         let loaded = self.load_once(op, id, blobs).await?;
         if loaded.0.is_some() || !self.env.outside_writers {
             return Ok(loaded);
         }
+
+        // An application may have just committed the execution to the store's inbox.
         self.admit_from_inbox(op, id).await?;
         self.load_once(op, id, blobs).await
     }
@@ -171,7 +186,7 @@ impl EngineHandle {
         Ok((execution.filter(|found| !found.is_being_removed()), blobs))
     }
 
-    /// Loads an execution; none when it does not exist.
+    /// Loads an execution, or returns `None` if it does not exist.
     pub(crate) async fn find(&self, op: &'static str, id: ExecutionId) -> EngineResult<Option<Arc<Execution>>> {
         self.load(op, id, &[]).await.map(|(execution, _)| execution)
     }
@@ -181,8 +196,8 @@ impl EngineHandle {
         self.find(op, id).await?.ok_or_else(EngineError::execution_not_found)
     }
 
-    /// When the lease of an execution lapses: what its owner promised, or what
-    /// is stored where no owner answers. None without a lease.
+    /// Returns the lease expiry that the owner has promised, or the stored one if the owner does not respond. Returns
+    /// `None` if the execution has no lease.
     pub(crate) async fn lease_expiry(&self, execution: &Execution) -> EngineResult<Option<TimestampMs>> {
         let Some(lease) = execution.lease.as_ref().filter(|_| execution.vector().is_active()) else {
             return Ok(None);

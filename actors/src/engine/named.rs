@@ -1,4 +1,4 @@
-//! Reads named records from the store, without asking their partition's actor.
+//! Reads records that implement the trait `Named` directly from the store, without asking their partition's actor.
 
 use super::EngineHandle;
 use leasehold_contract::EngineResult;

@@ -1,4 +1,7 @@
-//! Finds the ownership term of a partition on this node, and ends those that another node has taken.
+//! Finds this node's ownership term for a partition, and ends the terms of partitions that another node has taken.
+//!
+//! An *ownership term* is the period in which this node is a partition's only owner. Live actors run within a term. A
+//! term is *paused* while the partition reloads or the node has lost its lease. See `apps/ownership_term.rs`.
 
 use super::EngineHandle;
 use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
@@ -39,6 +42,7 @@ impl EngineHandle {
         self.env.tasks.spawn_job(Role::Ownership, watch.boxed());
     }
 
+    /// Asks the store who owns the partitions with paused terms, and reports those that belong to another node.
     async fn check_paused_terms(&self) {
         let mut unserved = self.env.terms.paused_partitions();
         unserved.retain(|partition| self.router.routes().get(*partition).is_none());

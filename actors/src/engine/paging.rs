@@ -2,11 +2,10 @@
 
 use leasehold_backend::{PAGE_MAX, StoreResult};
 
-/// Fetches a page of at most `limit` and [`PAGE_MAX`] items after a place.
+/// Fetches at most `limit` items, and never more than [`PAGE_MAX`], after the cursor `after`.
 ///
-/// The second part of the answer is the place of the last item, present only
-/// when more follows. One item more than asked for is fetched to find that
-/// out; a page that fills the store's own bound costs a second, short fetch.
+/// Also returns the cursor of the last item, computed by `place`, if more items follow. To find that out, it fetches
+/// one extra item. If the store's own limit leaves no room for that item, it makes a second fetch.
 pub(crate) async fn page<T, K, F, Fut>(
     after: Option<K>,
     limit: usize,
@@ -21,12 +20,14 @@ where
     if limit == 0 {
         return Ok((Vec::new(), None));
     }
+
     let mut items = fetch(after, (limit + 1).min(PAGE_MAX)).await?;
     let more = match items.last() {
         Some(_) if items.len() > limit => true,
         Some(last) if items.len() == PAGE_MAX => !fetch(Some(place(last)), 1).await?.is_empty(),
         _ => false,
     };
+
     items.truncate(limit);
     let next = if more { items.last().map(place) } else { None };
     Ok((items, next))

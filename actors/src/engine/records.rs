@@ -25,7 +25,7 @@ pub(crate) fn missing(key: &RecordKey) -> EngineError {
     EngineError::corruption(key.kind(), &format!("{key:?}"), "missing")
 }
 
-/// Returns `None` for a read that retention has overtaken.
+/// Converts `NotFound` to `None`, for a read whose records retention may have deleted meanwhile.
 pub(crate) fn unless_removed<T>(read: EngineResult<T>) -> EngineResult<Option<T>> {
     match read {
         Err(EngineError::NotFound { .. }) => Ok(None),
@@ -33,7 +33,7 @@ pub(crate) fn unless_removed<T>(read: EngineResult<T>) -> EngineResult<Option<T>
     }
 }
 
-/// A kind of record that readers ask for by type.
+/// A type that can be extracted from a `Record`. Types that implement `Named` use `named.rs` instead.
 pub(crate) trait FromRecord: Sized {
     /// The record, if it is of this kind.
     fn of(record: Record) -> Option<Arc<Self>>;
@@ -80,23 +80,23 @@ impl FromRecord for leasehold_core::record::Execution {
     }
 }
 
-/// A record by its type; none where there is none.
+/// Converts an optional record to its type. A record of another type is corruption.
 pub(crate) fn typed<T: FromRecord>(key: &RecordKey, record: Option<Record>) -> EngineResult<Option<Arc<T>>> {
     record.map(|record| T::of(record).ok_or_else(|| wrong_kind(key))).transpose()
 }
 
-/// As [`typed`], where another record says that it exists.
+/// Converts a record that must exist, because another record refers to it. A missing record is corruption.
 pub(crate) fn required<T: FromRecord>(key: &RecordKey, record: Option<Record>) -> EngineResult<Arc<T>> {
     typed(key, record)?.ok_or_else(|| missing(key))
 }
 
 impl EngineHandle {
-    /// The partition that a flow and all its members live in.
+    /// Returns the partition of a flow and all its members.
     pub(crate) fn flow_home(&self, flow_id: FlowId) -> Partition {
         Partition::flow(self.env.options.partitions.of_flow(flow_id))
     }
 
-    /// Records in the order of their keys.
+    /// Reads records, and returns them in the order of `keys`.
     pub(crate) async fn read(
         &self,
         op: &'static str,
@@ -111,7 +111,7 @@ impl EngineHandle {
         Ok(records)
     }
 
-    /// One record; none where there is none.
+    /// Reads one record, which may be absent.
     pub(crate) async fn read_one<T: FromRecord>(
         &self,
         op: &'static str,
@@ -123,7 +123,7 @@ impl EngineHandle {
         typed(&key, record)
     }
 
-    /// Records that other records say exist.
+    /// Reads records that other records refer to. A missing one is corruption, unless its whole flow has been deleted.
     pub(crate) async fn read_required<T: FromRecord>(
         &self,
         op: &'static str,
@@ -138,13 +138,13 @@ impl EngineHandle {
         keys.iter().zip(records).map(|(key, record)| required(key, record)).collect()
     }
 
-    /// Fails with `flow_not_found` if retention has overtaken the read of a flow.
+    /// Fails with `flow_not_found` if the flow is gone, for example because retention deleted it during a read.
     pub(crate) async fn check_flow_exists(&self, op: &'static str, flow_id: FlowId) -> EngineResult<()> {
         let header = self.read(op, self.flow_home(flow_id), &[FlowKey::Flow(flow_id).into()]).await?.pop().flatten();
         header.map(drop).ok_or(EngineError::not_found(leasehold_core::error::Entity::Flow))
     }
 
-    /// One record of a flow.
+    /// Reads one of a flow's records.
     pub(crate) async fn read_flow<T: FromRecord>(
         &self,
         op: &'static str,
@@ -153,7 +153,7 @@ impl EngineHandle {
         self.read_one(op, self.flow_home(key.flow_id()), key).await
     }
 
-    /// One record of suspension.
+    /// Reads one of the records about suspensions, waitpoints and signals.
     pub(crate) async fn read_wait<T: FromRecord>(
         &self,
         op: &'static str,

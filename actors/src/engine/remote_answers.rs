@@ -1,4 +1,6 @@
-//! Runs the operations for which another node needs the memory of this one.
+//! Serves the calls and feeds that peers start in `remote_calls.rs`.
+//!
+//! By convention, a function named `here` or `*_here` uses only this node's partitions and memory.
 
 use super::EngineHandle;
 use super::remote_calls::{

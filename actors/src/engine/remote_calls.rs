@@ -1,4 +1,7 @@
-//! Runs operations on the node whose memory they need: counts, tails and retention.
+//! Calls other nodes, for operations that need their memory, such as counts, stream tails and retention.
+//!
+//! A *call* has one response, and a *feed* is a stream of items. Both are identified by name and carry JSON.
+//! `remote_answers.rs` is the receiving side.
 
 use super::EngineHandle;
 use crate::cluster::Peer;
@@ -9,7 +12,7 @@ use leasehold_contract::{EngineError, EngineResult, Feed};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The names of the calls. Those of public operations run on the receiver alone.
+// The names of the calls. Even if a name is also a public operation, the receiver does not forward it to other nodes.
 pub(crate) const READ_STATS: &str = "read_stats";
 pub(crate) const READ_THROUGHPUT: &str = "read_throughput";
 pub(crate) const LIST_ERRORS: &str = "list_errors";
@@ -42,7 +45,7 @@ pub(crate) async fn call_all<T: DeserializeOwned>(
     gather(engine, name, arguments).await.0
 }
 
-/// Acts as [`call_all`], and also names the nodes whose counts are missing.
+/// Runs an operation on every peer. Returns the outcomes, and the names of the nodes that did not respond.
 pub(crate) async fn gather<T: DeserializeOwned>(
     engine: &EngineHandle,
     name: &str,
@@ -61,15 +64,16 @@ pub(crate) async fn gather<T: DeserializeOwned>(
     (outcomes, cluster.missing_nodes(&answered))
 }
 
-/// Opens a feed on a peer. It never ends without an error, so its last item must show the end.
+/// Opens a feed on a peer. The feed ends only with an error, so the caller must recognise its last item.
 pub(crate) async fn open<T: DeserializeOwned + Send + 'static>(
     peer: &Peer,
     name: &str,
     arguments: &(impl Serialize + Sync),
 ) -> EngineResult<Feed<T>> {
-    let mut standing = peer.open(&OpenFeed { name: name.to_owned(), arguments: to_json(arguments)? }).await?;
-    standing.next().await?;
-    Ok(Feed::new(stream::try_unfold(standing, |mut standing| async move {
-        Ok(Some((outcome_from_json(&standing.next().await?)?, standing)))
+    let mut feed = peer.open(&OpenFeed { name: name.to_owned(), arguments: to_json(arguments)? }).await?;
+    // The first item is empty, and only confirms that the feed is open.
+    feed.next().await?;
+    Ok(Feed::new(stream::try_unfold(feed, |mut feed| async move {
+        Ok(Some((outcome_from_json(&feed.next().await?)?, feed)))
     })))
 }

@@ -20,17 +20,18 @@ pub(crate) struct Rotation(Mutex<Cursor>);
 
 #[derive(Debug, Default)]
 struct Cursor {
+    /// The period of `WINDOW_MS` in which the last call was made.
     window: Option<i64>,
     offset: u16,
 }
 
-/// The partition a worker starts at before the start moves.
+/// Returns a worker's first partition before any rotation, from a hash of its instance id.
 pub(crate) fn home(instance: &WorkerInstanceId, count: u16) -> u16 {
     fnv1a64(instance.as_str().as_bytes()) as u16 % count.max(1)
 }
 
 impl Rotation {
-    /// All partitions, each once, from where this worker starts now.
+    /// Returns every partition index once, beginning at this worker's current start.
     pub(crate) fn order(
         &self,
         instance: &WorkerInstanceId,
@@ -43,6 +44,7 @@ impl Rotation {
         (0..count).map(move |step| ((start + step) % count) as u16)
     }
 
+    /// Returns the current rotation. It advances by one step at the first call in each new period.
     fn offset(&self, now: TimestampMs, count: u32) -> u16 {
         let window = now.0.div_euclid(WINDOW_MS);
         let mut cursor = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -35,6 +35,7 @@ impl EngineHandle {
         if let Some(cluster) = &env.cluster {
             cluster.prepare(&env).await?;
         }
+
         let routes = Arc::new(Routes::new(env.options.partitions.all()));
         let events = EventHub::new(env.options.event_buffer);
         let dispatcher = Arc::new(CurrentDispatcher::default());
@@ -51,6 +52,8 @@ impl EngineHandle {
             identity: identity.clone(),
         };
         let actor = node::start(args).await?;
+
+        // The duties need a handle, and the handle needs the node's actor, so the duties start last.
         let node = Node {
             actor: Some(actor.clone()),
             dispatcher,
@@ -63,12 +66,14 @@ impl EngineHandle {
         let duties = NodeMsg::Supervise(super::duties::of(&engine));
         actor.cast(duties).map_err(|_| StoreError::busy("the node has stopped"))?;
         engine.end_lost_terms();
+
+        // Return only once the node has tried to take its first partitions.
         crate::cluster::first_round(&engine).await;
         Ok(engine)
     }
 
-    /// Ends the node at once: partitions stop, the node is buried, the store
-    /// is closed. Call `shutdown_prepare` first to let work end.
+    /// Stops the node immediately: stops its partitions, marks the node as dead in the store, and closes the store.
+    /// Call `shutdown_prepare` first to let running work finish.
     pub async fn shutdown(&self) {
         self.node.kinds.warn_of_pending();
         self.node.stopped.cancel();
@@ -77,7 +82,7 @@ impl EngineHandle {
         if let Some(actor) = &self.node.actor {
             let (reply, done) = oneshot::channel();
             if actor.cast(NodeMsg::Shutdown(reply)).is_ok() {
-                // The actor going away by itself is as good.
+                // An error means that the actor has already stopped.
                 drop(done.await);
             }
         }
@@ -93,7 +98,7 @@ impl EngineHandle {
         if let Some(actor) = &self.node.actor {
             actor.kill();
             let mut waited = 0;
-            // Killing is a message too; give it its turns.
+            // The actor stops only when its task is next polled. The bound keeps a test from hanging.
             while actor.get_status() != ractor::ActorStatus::Stopped && waited < 1000 {
                 tokio::task::yield_now().await;
                 waited += 1;
@@ -127,30 +132,29 @@ impl EngineHandle {
         self.env.store_health.cause().map(|error| error.to_string())
     }
 
-    /// Counts the flow partitions whose head is being read. One that a caller needs is read first.
+    /// Counts the flow partitions that are still loading. A partition that a caller needs is loaded first.
     pub fn loading_partitions(&self) -> usize {
         self.env.read_order.loading.count()
     }
 
-    /// Says that an outside writer has committed something to the inbox, so
-    /// that it is taken in at once rather than with the next sweep, also where
-    /// another node on the store has to do it. May be left out, and may be
-    /// said too often.
+    /// Tells the engine that your transaction has committed rows to the inbox, so that it admits them now instead of at
+    /// its next periodic check. This also reaches other nodes on the store. The call is optional, and extra calls are
+    /// harmless.
     pub fn announce(&self) {
         self.env.announcements.hint();
         self.env.backend.announce();
     }
 
-    /// Durable events from now on; none on a handle without a node.
+    /// Subscribes to durable events from now on. Returns `None` if the handle has no node.
     ///
-    /// Those of other nodes come only while a link to them stands. `subscribe_events` has no gaps.
+    /// Events of other nodes arrive only while this node is connected to them. Use `subscribe_events` to avoid gaps.
     pub fn subscribe(&self) -> Option<Subscription> {
         let mut subscription = self.node.events.as_ref()?.subscribe();
         subscription.attending = Some(self.env.log.audience.attend());
         Some(subscription)
     }
 
-    /// The identity of the node's present incarnation.
+    /// Returns the node's current id. The node gets a new one if it loses its lease.
     pub fn identity(&self) -> Option<NodeId> {
         self.node.identity.get()
     }

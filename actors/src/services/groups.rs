@@ -1,6 +1,13 @@
-//! Cancels a group in three stages: fixes the cut-off, stores it in every partition, and ends the open members.
+//! Implements `cancel_group`, which cancels the open executions of a named *group*. Descendants inherit the name.
 //!
-//! After the second stage no member can add open work, so one pass over the open executions finds them all.
+//! It works in three stages:
+//!
+//! 1. It fixes the *cut-off* time. The cancellation covers the group's *roots*, the executions that callers submitted,
+//!    up to that time, together with their descendants.
+//! 2. It stores the cut-off in every partition. From then on, no covered member can add open work.
+//! 3. It searches for the open members and cancels them. Because of stage 2, one pass finds them all.
+//!
+//! A call that runs out of time returns a cursor with the cut-off and the stage, and the next call continues there.
 
 use super::bulk::unless_transient;
 use super::search::scan;
@@ -23,14 +30,15 @@ const OP: &str = "cancel_group";
 /// The members that are cancelled at once: a quarter of a partition's default permits.
 const AT_ONCE: usize = 256;
 
-/// The pause after a stage that could not end, so that a caller may repeat at once.
+/// The pause after a temporary error, so that a caller can safely call again without waiting.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// The work that is left once the cut-off is fixed.
 #[derive(Clone, Copy)]
 enum Stage {
+    /// Stores the cut-off in every partition.
     Store,
-    /// Ends the members below a place.
+    /// Cancels the open members, continuing after this cursor.
     Sweep(Option<SearchCursor>),
 }
 
@@ -63,6 +71,7 @@ pub(crate) async fn cancel_group(engine: &EngineHandle, args: CancelGroup) -> En
     }
     let clock = &engine.env.clock;
     let end = clock.monotonic() + Duration::from_millis(wait_ms);
+
     let namespace = args.namespace.unwrap_or_else(|| Namespace::new("default"));
     let mut cancel = GroupCancel::new(namespace, args.group, args.reason, engine.env.time.now())?;
     let (cut_off, mut stage) = match &args.cursor {
@@ -73,6 +82,7 @@ pub(crate) async fn cancel_group(engine: &EngineHandle, args: CancelGroup) -> En
     let cancel = Arc::new(cancel);
 
     let mut answer = GroupCancelled::default();
+    // Every call makes progress, even with `wait_ms: 0`. Without a cursor, fixing the cut-off was that progress.
     let mut must_advance = args.cursor.is_some();
     while std::mem::take(&mut must_advance) || clock.monotonic() < end {
         let advanced = match stage {
@@ -95,7 +105,8 @@ pub(crate) async fn cancel_group(engine: &EngineHandle, args: CancelGroup) -> En
     Ok(answer)
 }
 
-/// Reads a cursor. Refuses a cut-off that was never fixed, because later cancels would not get behind it.
+/// Parses a cursor. Rejects a cut-off that is later than the stored one, because later cancellations would not exceed
+/// it.
 async fn resume(engine: &EngineHandle, cancel: &GroupCancel, cursor: &str) -> EngineResult<(TimestampMs, Stage)> {
     let last = engine.load_named::<GroupCancel>(OP, Partition::SYSTEM, cancel.key()).await?;
     let known = Stage::parse(cursor).filter(|(cut_off, _)| last.is_some_and(|last| *cut_off <= last.cut_off));
@@ -107,7 +118,7 @@ async fn resume(engine: &EngineHandle, cancel: &GroupCancel, cursor: &str) -> En
     })
 }
 
-/// Returns a time that no acknowledged root of the group lies after.
+/// Chooses and stores a cut-off that is no earlier than any acknowledged root of the group.
 async fn fix_cut_off(engine: &EngineHandle, mut cancel: GroupCancel) -> EngineResult<TimestampMs> {
     if engine.env.outside_writers {
         admit_roots(engine, &cancel).await?;
@@ -119,20 +130,22 @@ async fn fix_cut_off(engine: &EngineHandle, mut cancel: GroupCancel) -> EngineRe
     engine.router.submit(StoreCutOff { partition: Partition::SYSTEM, cancel: Arc::new(cancel) }).await
 }
 
-/// Takes in the roots that an application has committed with its own transaction. Later they would count as new.
+/// Admits the group's roots that are still in the store's inbox. Admitted later, they would be newer than the cut-off.
 async fn admit_roots(engine: &EngineHandle, cancel: &GroupCancel) -> EngineResult<()> {
     let mut after = None;
     loop {
         let page = engine.env.backend.inbox(after, PAGE_MAX).await.map_err(engine.store_failed(OP))?;
         for entry in &page {
             let admit = Admit::new(entry.number, entry.execution, &entry.create);
-            // The inbox refuses an entry that cannot be read.
+            // An unreadable entry can be skipped, because the inbox will reject it.
             let root = admit.create().ok().and_then(|create| create.preview(cancel.cut_off).ok());
             if root.map_or(Ok(false), |root| cancel.covers(&root))? {
                 engine.admit_from_inbox(OP, entry.execution).await?;
             }
         }
-        // A page with room for any entry has left none out. Waiting for an empty one could follow a writer for ever.
+
+        // A page that had room for another entry was the last. Waiting for an empty page could follow a busy writer for
+        // ever.
         let bytes: usize = page.iter().map(|entry| entry.create.len()).sum();
         if page.len() < PAGE_MAX && bytes + 2 * PAYLOAD_BYTES_MAX < INBOX_PAGE_BYTES {
             return Ok(());
@@ -149,7 +162,7 @@ async fn store(engine: &EngineHandle, cancel: &Arc<GroupCancel>) -> EngineResult
     Ok(Some(Stage::Sweep(None)))
 }
 
-/// Ends the members of one page, and counts them also if some fail. Their partitions spare those after the cut-off.
+/// Cancels one page of members, and counts the successes even if some fail. Each partition checks the cut-off itself.
 async fn sweep(
     engine: &EngineHandle,
     cancel: &GroupCancel,

@@ -24,8 +24,7 @@ const fn number(text: &str) -> u32 {
 
 #[async_impl]
 impl Maintenance for EngineHandle {
-    /// An engine runs only on a store its node has prepared, so a repeat finds
-    /// nothing to do; it still checks that the store is the one it was.
+    /// The node prepared the store when it started, so this only checks that the store still matches.
     #[instrument(level = "debug", skip_all)]
     async fn prepare(&self) -> EngineResult<Prepared> {
         let prepared = self.env.backend.prepare(&self.env.options.partitions).await;

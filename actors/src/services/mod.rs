@@ -1,7 +1,17 @@
-//! Implements the operations, with one module for each topic.
+//! Implements the engine's operations, with one module for each topic.
 //!
-//! A service holds its operations and its duty. It reads the store directly and writes through the router, like any
-//! caller. The state that it shares with the partitions lies in `shared`.
+//! A service contains the operations of its topic, and their duty if they need one. It reads the store directly and
+//! writes through the router, like any other caller. State that a service shares with the partitions is in `shared`.
+//!
+//! Some conventions hold throughout:
+//!
+//! * `id.home()` is the partition that stores a record.
+//! * A *place* is a position in a sorted list or log, and a cursor is a place in text form.
+//! * `OP` and `op` name the public operation, for error messages.
+//! * A function named `here` or `*_here` uses only this node's partitions and memory. Peers call it too.
+//! * `page.get(LIMIT - 1)` is the last item of a full page, so it is `None` at the end of a scan.
+//! * `env.search.read(..)` limits how many expensive reads run at once, so that partitions still get connections.
+//! * The flag beside each command for `submit_bulk` is true if the command's ids were generated for this call.
 
 pub(crate) mod access;
 pub(crate) mod actors;

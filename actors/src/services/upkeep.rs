@@ -1,7 +1,9 @@
-//! Checks the store's derived data against its records, and mends it.
+//! Implements `reconcile_execution_index`, which checks the store's indexes against its records, and repairs them.
 //!
-//! A repair is no command, because a damaged index can keep the partition's actor from loading. The store applies
-//! it only while the record is unchanged. The actor then reloads.
+//! The store's own audit comes first, and then the check of the tag index. Both share one cursor, an `AuditCursor`.
+//!
+//! A repair of the store's indexes is not a command, because a damaged index can keep the partition's actor from
+//! loading. The store applies the repair only if the record is unchanged, and the actor then reloads.
 
 pub(crate) use super::flows::recount::reconcile_flow_counters;
 pub(crate) use super::schedules::reconcile_schedules;
@@ -24,10 +26,10 @@ const OP: &str = "reconcile_execution_index";
 const LIMIT_DEFAULT: u32 = 2_000;
 const LIMIT_MAX: u32 = 10_000;
 
-/// A call ends with the page that reaches so many flaws. Each repair is a write of its own.
+/// A call ends once it has found this many flaws, because each repair is a separate write.
 const FLAWS_MAX: usize = 100;
 
-/// The share of the limit that even an empty page takes.
+/// Even an empty page counts as this many records toward the limit, which bounds the reads of one call.
 const PAGE_COST: u32 = 8;
 
 pub(crate) async fn reconcile_execution_index(
@@ -40,8 +42,9 @@ pub(crate) async fn reconcile_execution_index(
     }
     let place = args.cursor.as_deref().map_or_else(|| Some(AuditCursor::default()), place_of);
     let mut place = place.ok_or_else(|| EngineError::invalid_input("cursor: must be the `next` of an earlier call"))?;
+
     let mut outcome = IndexReconciled::default();
-    let mut reloads = Reloads(&engine.router, BTreeSet::new());
+    let mut reloads = Reloads { router: &engine.router, partitions: BTreeSet::new() };
     while left > 0 && outcome.flaws.len() < FLAWS_MAX {
         let processed = outcome.processed;
         let next = if tags::covers(&place) {
@@ -54,6 +57,7 @@ pub(crate) async fn reconcile_execution_index(
         let Some(next) = next else { return Ok(outcome) };
         place = next;
     }
+
     let numbers = [place.partition, place.pass.into()].into_iter().chain(place.after.into_iter().map(i32::from));
     outcome.next = Some(numbers.map(|number| number.to_string()).collect::<Vec<_>>().join("."));
     Ok(outcome)
@@ -79,7 +83,7 @@ async fn audit_page(
         };
         let mut mended = false;
         if !dry_run && flaw.kind != FlawKind::Unreadable {
-            reloads.1.insert(flaw.partition);
+            reloads.partitions.insert(flaw.partition);
             mended = backend.mend(&flaw).await.map_err(engine.store_failed(OP))?;
         }
         let id = flaw.execution.map(|id| ExecutionId::from_parts(flaw.partition.index, id));
@@ -89,6 +93,7 @@ async fn audit_page(
     Ok(page.next)
 }
 
+/// Parses a cursor: the partition, the pass and the bytes of the last key, separated by dots.
 fn place_of(cursor: &str) -> Option<AuditCursor> {
     let mut numbers = cursor.split('.');
     Some(AuditCursor {
@@ -99,13 +104,16 @@ fn place_of(cursor: &str) -> Option<AuditCursor> {
 }
 
 /// Reloads partitions when a call ends, even if it fails or its caller leaves.
-struct Reloads<'a>(&'a Router, BTreeSet<Partition>);
+struct Reloads<'a> {
+    router: &'a Router,
+    partitions: BTreeSet<Partition>,
+}
 
 impl Drop for Reloads<'_> {
     fn drop(&mut self) {
-        for &partition in &self.1 {
-            if let Some(peer) = self.0.peer_of(partition) {
-                self.0.env().tasks.spawn(Role::Request, async move {
+        for &partition in &self.partitions {
+            if let Some(peer) = self.router.peer_of(partition) {
+                self.router.env().tasks.spawn(Role::Request, async move {
                     if let Err(error) = peer.ask(&Reload { partition }).await {
                         tracing::warn!(
                             %partition,
@@ -115,7 +123,7 @@ impl Drop for Reloads<'_> {
                         );
                     }
                 });
-            } else if self.0.handle(partition).and_then(|actor| actor.send(PartitionMsg::Reload)).is_err() {
+            } else if self.router.handle(partition).and_then(|actor| actor.send(PartitionMsg::Reload)).is_err() {
                 tracing::debug!(%partition, "a repaired partition is not running, so it needs no reload");
             }
         }

@@ -20,7 +20,8 @@ const LANES_SHOWN: usize = 100;
 const SOON_MS: u64 = 7 * 86_400_000;
 
 pub(crate) async fn create_api_key(engine: &EngineHandle, args: CreateApiKey) -> EngineResult<ApiKeyIssued> {
-    let (id, now) = (ApiKeyId(engine.env.entropy.next_u64()), engine.env.time.now());
+    let id = ApiKeyId(engine.env.entropy.next_u64());
+    let now = engine.env.time.now();
     let secret = ApiKeySecret::new(id, random_secret(engine));
     let key = args.record(id, secret.digest(), now)?;
     let mut issued = ApiKeyIssued::new(secret, ApiKeyView::of(&key, now)?);
@@ -33,6 +34,7 @@ pub(crate) async fn create_api_key(engine: &EngineHandle, args: CreateApiKey) ->
     Ok(issued)
 }
 
+/// Returns the first lanes that belong to a namespace, whose names start with `NAMESPACE:`.
 async fn private_lanes(engine: &EngineHandle, namespace: &Namespace) -> EngineResult<Vec<LaneId>> {
     // This is the last possible name before the prefix, because `9` precedes `:` and no byte follows `~`.
     let before = LaneId::try_new(format!("{:~<LANE_BYTES_MAX$}", format!("{namespace}9")))?;
@@ -42,7 +44,7 @@ async fn private_lanes(engine: &EngineHandle, namespace: &Namespace) -> EngineRe
     Ok(lanes)
 }
 
-/// Returns the warnings for a confined key.
+/// Returns the warnings for a key that is restricted to a namespace.
 async fn warnings(engine: &EngineHandle, key: &ApiKey) -> EngineResult<Vec<String>> {
     let mut warnings = Vec::new();
     if key.scopes.contains(Scope::Admin) {
@@ -80,11 +82,14 @@ pub(crate) async fn rotate_api_key(engine: &EngineHandle, args: RotateApiKey) ->
             "grace_ms: must be at most {KEY_GRACE_MS_MAX} (30 days), but is {grace_ms}"
         )));
     }
+
     let expires_at = ApiKey::expiry(args.expires_in_ms, engine.env.time.now())?;
     let id = id_of(engine, "rotate_api_key", &args.key).await?;
     let secret = ApiKeySecret::new(id, random_secret(engine));
     let change = ApiKeyChange::Rotate { digest: secret.digest(), grace_ms, expires_at };
     let mut issued = ApiKeyIssued::new(secret, view(engine, engine.router.submit(ChangeApiKey { id, change }).await?)?);
+
+    // Without a new expiry the key keeps its old one, which may be about to pass.
     let kept = issued.key.expires_at.filter(|end| expires_at.is_none() && end.0.since(engine.env.time.now()) < SOON_MS);
     let warning =
         |end| format!("the API key still expires at {end}; extend it with `leasehold api-key update --expires`");
@@ -98,7 +103,7 @@ pub(crate) async fn update_api_key(engine: &EngineHandle, args: UpdateApiKey) ->
     view(engine, engine.router.submit(ChangeApiKey { id, change: ApiKeyChange::Update(Box::new(args)) }).await?)
 }
 
-/// Reads an id, or looks a name up.
+/// Resolves a key's id or name to its id.
 async fn id_of(engine: &EngineHandle, op: &'static str, key: &str) -> EngineResult<ApiKeyId> {
     if let Ok(id) = key.parse() {
         return Ok(id);

@@ -1,4 +1,6 @@
-//! Serves the gate of this node. Reads go to the store, so they need no owner of the system partition.
+//! Implements `Keystore`, through which `runtime/access` reads API keys and writes the audit log.
+//!
+//! Reads go directly to the store, so they work even while the system partition has no owner.
 
 use super::random_secret;
 use crate::engine::EngineHandle;
@@ -17,7 +19,7 @@ impl Keystore for EngineHandle {
         self.env.time.now()
     }
 
-    // It ignores the format, which this node may learn later than another that has already created a key.
+    // This does not check the store's format. Another node may have seen the upgrade first, and already created a key.
     async fn load_api_key(&self, id: ApiKeyId) -> EngineResult<Option<Arc<ApiKey>>> {
         urgency::needed(self.load_named("load_api_key", Partition::SYSTEM, ApiKey::key_of(id))).await
     }
@@ -44,9 +46,9 @@ impl Keystore for EngineHandle {
     async fn begin_audit_with(&self, call: &AuditCall, detail: Option<&str>) -> EngineResult<Option<AuditId>> {
         let detail = detail.map(AuditDetail::clean);
         match self.router.submit(BeginAudit { call: call.cleaned(), detail: detail.clone() }).await {
-            // Cancels and trims are what frees a full store.
+            // If the store is full, allow the call and only log it. Audited calls such as cancels are what frees space.
             Err(error) if matches!(error.root(), EngineError::ResourceExhausted { pool: "store", .. }) => {}
-            // The call itself is certainly not made, so its caller may repeat it.
+            // Only the audit entry's fate is unknown. The audited call has not started, so it is safe to retry.
             Err(error) if matches!(error.root(), EngineError::OutcomeUnknown { .. }) => {
                 return Err(crate::write::router::unserved(Partition::SYSTEM));
             }
@@ -81,10 +83,11 @@ impl Keystore for EngineHandle {
     }
 }
 
-/// Writes to the program's log what the store has not taken.
+/// Writes an audit entry that could not be stored to the server's log.
 fn log(id: Option<AuditId>, call: &AuditCall, detail: Option<&str>, outcome: Option<&str>) {
     let AuditCall { caller, key_id, address, operation, target, .. } = call.cleaned();
-    let (audit_id, key_id) = (id.map(|id| id.0), key_id.map(tracing::field::display));
+    let audit_id = id.map(|id| id.0);
+    let key_id = key_id.map(tracing::field::display);
     let step = if outcome.is_some() { "has ended" } else { "begins" };
     tracing::warn!(
         audit_id,

@@ -12,14 +12,16 @@ use leasehold_core::time::TimestampMs;
 /// The most records that one call examines.
 const EXAMINED_MAX: usize = 10_000;
 
-/// The wanted records of one call.
+/// The records that match one call's filter.
 struct Page {
     wanted: Vec<Record>,
-    /// The last record that it has dealt with, if more may follow.
+    /// The last record that was examined, if more may follow.
     last: Option<Record>,
 }
 
-/// Reads a page. The list ends at a record for which `is_wanted` returns `None`.
+/// Scans the system partition until the page is full, or `EXAMINED_MAX` records have been read.
+///
+/// `is_wanted` returns whether a record matches, or `None` to end the list at that record.
 async fn page(
     engine: &EngineHandle,
     op: &'static str,
@@ -28,14 +30,17 @@ async fn page(
     limit: Option<u32>,
     is_wanted: &(dyn Fn(&Record) -> Option<bool> + Sync),
 ) -> EngineResult<Page> {
-    let (limit, mut page) = (page_limit(limit)? as usize, Page { wanted: Vec::new(), last: None });
+    let limit = page_limit(limit)? as usize;
+    let mut page = Page { wanted: Vec::new(), last: None };
     // One record beyond the limit shows whether more follow. Only a filter needs further reads.
-    let (mut size, mut left) = (PAGE_MAX.min(limit + 1), EXAMINED_MAX);
+    let mut size = PAGE_MAX.min(limit + 1);
+    let mut left = EXAMINED_MAX;
     while left > 0 {
         let after = page.last.as_ref().map(Record::key).or_else(|| after.clone());
         let records = engine.env.backend.scan_kept(Partition::SYSTEM, kind.into(), after.as_ref(), size).await;
         let records = records.map_err(engine.store_failed(op))?;
         let is_end = records.len() < size;
+
         for record in records {
             let Some(is_wanted) = is_wanted(&record) else { return Ok(Page { last: None, ..page }) };
             if is_wanted {
@@ -46,6 +51,7 @@ async fn page(
             }
             page.last = Some(record);
         }
+
         if is_end {
             return Ok(Page { last: None, ..page });
         }
@@ -67,23 +73,27 @@ pub(crate) async fn list_api_keys(engine: &EngineHandle, args: ListApiKeys) -> E
         record.named::<ApiKeyName>().map(|name| args.namespace.is_none() || name.namespace == args.namespace)
     };
     let Page { wanted, last } = page(engine, OP, RecordKind::ApiKeyName, after, args.limit, &is_wanted).await?;
+
     let ids: Vec<_> =
         wanted.iter().filter_map(Record::named::<ApiKeyName>).map(|name| ApiKey::key_of(name.id)).collect();
     // A key that was revoked between the two reads is left out.
     let keys = engine.read(OP, Partition::SYSTEM, &ids).await?;
-    let (mut answer, now) = (ApiKeyPage::default(), engine.env.time.now());
+
+    let mut answer = ApiKeyPage::default();
+    let now = engine.env.time.now();
     let keys = keys.iter().flatten().filter_map(Record::named::<ApiKey>);
     answer.items = keys.map(|key| ApiKeyView::of(&key, now)).collect::<Result<_, _>>()?;
     answer.next = last.and_then(|last| last.named::<ApiKeyName>()).map(|last| last.name.clone());
     Ok(answer)
 }
 
-/// Returns the number of the first entry from a time on. Numbers have no gaps, so it bisects them.
+/// Returns the number of the first audit entry at or after a time. The numbers have no gaps, so it bisects them.
 async fn first_from(engine: &EngineHandle, at: TimestampMs) -> EngineResult<u64> {
     const OP: &str = "list_audit";
     let range =
         engine.load_named::<AuditRange>(OP, Partition::SYSTEM, AuditRange::only_key()).await?.unwrap_or_default();
-    let (mut low, mut high) = (range.removed + 1, range.last + 1);
+    let mut low = range.removed + 1;
+    let mut high = range.last + 1;
     while low < high {
         let middle = low.midpoint(high);
         let entry = engine.load_named::<AuditEntry>(OP, Partition::SYSTEM, AuditEntry::key_of(AuditId(middle))).await?;
@@ -93,12 +103,14 @@ async fn first_from(engine: &EngineHandle, at: TimestampMs) -> EngineResult<u64>
 }
 
 pub(crate) async fn list_audit(engine: &EngineHandle, args: ListAudit) -> EngineResult<AuditPage> {
+    // Entries are stored newest first, so `until` sets the start of the scan, and `since` ends it.
     let after = match (&args.cursor, args.until) {
         (Some(cursor), _) => Some(cursor.parse().map_err(|_| malformed())?),
         (None, Some(until)) => Some(first_from(engine, until.0).await?),
         (None, None) => None,
     };
     let after = after.map(|number| AuditEntry::key_of(AuditId(number)));
+
     let fits = |wanted: Option<&str>, found: &str| wanted.is_none_or(|wanted| found.eq_ignore_ascii_case(wanted));
     let is_wanted = |record: &Record| {
         record.named::<AuditEntry>().filter(|entry| args.since.is_none_or(|since| since.0 <= entry.at)).map(|entry| {
@@ -108,6 +120,7 @@ pub(crate) async fn list_audit(engine: &EngineHandle, args: ListAudit) -> Engine
                 && target.split(' ').chain([target]).any(|part| fits(args.target.as_deref(), part))
         })
     };
+
     let Page { wanted, last } =
         page(engine, "list_audit", RecordKind::AuditEntry, after, args.limit, &is_wanted).await?;
     let mut answer = AuditPage::default();

@@ -1,6 +1,7 @@
-//! Compares mailboxes with their messages, states and timers.
+//! Implements `check_mailboxes`, which compares mailboxes with their messages, states and timers.
 //!
-//! The reads of one mailbox are no snapshot. So a finding counts only if it repeats, and the mailbox has not changed.
+//! The records of one mailbox are not read from one snapshot, so a concurrent change can look like damage. A flaw is
+//! therefore reported only if a second read finds it too, and the mailbox has not changed.
 
 use super::pages::{Cursor, page};
 use crate::engine::EngineHandle;
@@ -13,15 +14,19 @@ use leasehold_core::record::{Execution, Named, Record, RecordKey, RecordKind, Ti
 use std::collections::BTreeSet;
 
 const OP: &str = "check_mailboxes";
-/// A page ends with the mailbox that reaches so many messages.
+/// A page ends once its mailboxes contain this many messages.
 const MESSAGES_MAX: u64 = 10_000;
 
 pub(crate) async fn check_mailboxes(engine: &EngineHandle, args: CheckMailboxes) -> EngineResult<IndexReconciled> {
-    let (mut range, mut outcome, mut messages) = (ListActors::default(), IndexReconciled::default(), 0);
-    (range.cursor, range.limit) = (args.cursor, args.limit);
+    let mut range = ListActors::default();
+    let mut outcome = IndexReconciled::default();
+    let mut messages = 0;
+    range.cursor = args.cursor;
+    range.limit = args.limit;
     let (found, mut next) = page(engine, OP, &range).await?;
     for (partition, mailbox) in found {
-        let (home, address) = (Partition::flow(partition), &mailbox.address);
+        let home = Partition::flow(partition);
+        let address = &mailbox.address;
         outcome.processed += 1;
         if let Some(flaw) = flaw_of(engine, home, &mailbox).await?
             && flaw_of(engine, home, &mailbox).await?.as_ref() == Some(&flaw)
@@ -35,6 +40,7 @@ pub(crate) async fn check_mailboxes(engine: &EngineHandle, args: CheckMailboxes)
             let place = format!("the mailbox {address} of {} ({flaw})", address.namespace);
             outcome.flaws.push(IndexFlaw::new(IndexFlawKind::Damaged, place, None, false));
         }
+
         messages += mailbox.count;
         if messages >= MESSAGES_MAX {
             next = Some(Cursor::after(partition, address));
@@ -75,12 +81,17 @@ pub async fn mailbox_flaw(store: &dyn Backend, home: Partition, mailbox: &Mailbo
             return Ok(Some(format!("{what} is {}", if exists { "missing" } else { "left over" })));
         }
     }
-    let (mut ids, mut number, mut seen) = (mailbox.first.clone(), None, BTreeSet::new());
+
+    // Follow the list of messages. The first ones are in the mailbox's own record, and the rest in linked pages.
+    // `number` is the page that `ids` came from.
+    let mut ids = mailbox.first.clone();
+    let mut number = None;
+    let mut seen = BTreeSet::new();
     let mut next = mailbox.pages.map(|(first, _)| first);
     while !ids.is_empty() {
         let keys: Vec<_> = ids.iter().map(|id| RecordKey::Execution(id.uuid())).collect();
         let records = store.load(home, &keys, &[]).await?.records;
-        for (id, record) in ids.into_iter().zip(records) {
+        for (&id, record) in ids.iter().zip(records) {
             let flaw = if seen.insert(id) {
                 message_flaw(mailbox, id, number, record.as_ref())
             } else {
@@ -90,15 +101,19 @@ pub async fn mailbox_flaw(store: &dyn Backend, home: Partition, mailbox: &Mailbo
                 return Ok(Some(format!("{} {flaw}", id.plain())));
             }
         }
+
         let Some(wanted) = next else { break };
         let loaded = store.load(home, &[MailboxPage::key_of(&mailbox.address, wanted)], &[]).await?;
         let page = loaded.records.iter().flatten().find_map(Record::named::<MailboxPage>);
         let Some(page) = page.filter(|page| number.is_none_or(|before| before == page.previous)) else {
             return Ok(Some(format!("page {wanted} is missing or out of order")));
         };
-        (ids, number) = (page.ids.clone(), next);
+        ids.clone_from(&page.ids);
+        number = next;
         next = mailbox.pages.filter(|(_, last)| *last != wanted).map(|_| page.next);
     }
+
+    // These checks need the complete list.
     let flaws = [
         (seen.len() as u64 != mailbox.count, "its message count is wrong"),
         (mailbox.is_empty(), "it is empty, but its record still exists"),
@@ -124,7 +139,7 @@ fn companions(mailbox: &Mailbox) -> Vec<(RecordKey, (bool, &'static str))> {
     all
 }
 
-/// Judges a listed message. `page` is `None` among the first messages.
+/// Checks one listed message. `page` is `None` if the mailbox's own record lists it.
 fn message_flaw(
     mailbox: &Mailbox,
     id: ExecutionId,

@@ -1,4 +1,6 @@
-//! Deletes many keys of one name, or removes a reminder from them. Each key changes in a commit of its own.
+//! Implements `delete_actors` and `forget_reminder`, which change many actors of one name.
+//!
+//! Each actor is changed by its own command, so one rejection does not affect the others.
 
 use super::order::submit_all;
 use super::pages::{self, Cursor};
@@ -15,7 +17,7 @@ use uuid::Uuid;
 /// The keys that change at once. A deletion loads the state of each.
 const ROUND_KEYS: usize = 128;
 
-/// Returns the list of the chosen keys. An empty prefix is mostly an unset variable, so it does not mean all.
+/// Builds the query for the selected keys. An empty prefix is rejected, because it is usually an unset variable.
 fn chosen(
     name: &str,
     namespace: Option<&Namespace>,
@@ -53,6 +55,7 @@ pub(crate) async fn delete_actors(engine: &EngineHandle, args: DeleteActors) -> 
         std::ops::ControlFlow::Continue(())
     });
     report.next = next.await?;
+
     for round in removals.chunks(ROUND_KEYS) {
         let outcomes = if args.dry_run { vec![Ok(()); round.len()] } else { submit_all(engine, round.to_vec()).await };
         for (removal, outcome) in round.iter().zip(outcomes) {
@@ -81,11 +84,13 @@ pub(crate) async fn forget_reminder(engine: &EngineHandle, args: ForgetReminder)
         report.next = next.as_ref().map(Cursor::cursor);
         found.into_iter().map(|(_, mailbox)| mailbox).collect()
     };
+
     let removals: Vec<_> = mailboxes
         .iter()
         .filter(|mailbox| mailbox.reminders.iter().any(|reminder| reminder.name == args.reminder))
         .map(|mailbox| RemoveReminder { address: mailbox.address.clone(), name: args.reminder.clone() })
         .collect();
+
     for round in removals.chunks(ROUND_KEYS) {
         let outcomes =
             if args.dry_run { vec![Ok(true); round.len()] } else { submit_all(engine, round.to_vec()).await };

@@ -14,6 +14,7 @@ pub(crate) async fn list_actors(engine: &EngineHandle, args: ListActors) -> Engi
     if args.details || args.filters_states() {
         let limit = page_limit(args.limit)?;
         let now = engine.env.time.now();
+        // A condition on states may reject most mailboxes, so read as many as one call allows.
         let mut wide = args.clone();
         wide.limit = Some(if args.filters_states() { MAILBOXES_MAX } else { limit });
         let next = states::walk(engine, OP, &wide, |mailbox, state| {
@@ -38,7 +39,7 @@ pub(crate) async fn list_actors(engine: &EngineHandle, args: ListActors) -> Engi
     Ok(listed)
 }
 
-/// Returns true if a state meets the conditions on states. One without a time is older than all that have one.
+/// Returns true if a state meets the query's conditions. A state without a change time counts as idle for long enough.
 fn matches(args: &ListActors, mailbox: &Mailbox, state: &ActorState, now: TimestampMs) -> bool {
     args.idle_ms.is_none_or(|idle| mailbox.count == 0 && state.changed_at().is_none_or(|at| now.since(at) >= idle))
         && args.min_bytes.is_none_or(|least| state.json.bytes().len() as u64 >= least)

@@ -35,7 +35,8 @@ pub(crate) async fn read_actor(engine: &EngineHandle, args: ReadActor) -> Engine
 }
 
 pub(crate) async fn put_actor(engine: &EngineHandle, args: PutActor) -> EngineResult<ActorSnapshot> {
-    let (address, version) = (args.address()?, engine.env.entropy.uuid());
+    let address = args.address()?;
+    let version = engine.env.entropy.uuid();
     let PutActor { state, schema, if_version, force, .. } = args;
     engine.router.submit(EditActor { address, state, schema, if_version, version, force }).await
 }

@@ -1,7 +1,8 @@
 //! Pages through the mailboxes of all partitions.
 //!
-//! The mailboxes of one namespace and name are a *group*, whose records are adjacent and sorted by key. A scan leaps
-//! over the rest of an unwanted group. So a filter stays fast beside a million others, and no cursor has a foreign key.
+//! The mailboxes with one namespace and name form a *group*. Within a partition, a group's records are adjacent and
+//! sorted by key. When a scan meets an unwanted mailbox, it skips to the wanted prefix or to the end of that group. So
+//! a filtered list stays fast beside a million other mailboxes, and a cursor never reveals the key of an unwanted one.
 
 use crate::engine::EngineHandle;
 use crate::services::limits::pages::page_limit;
@@ -17,7 +18,7 @@ use uuid::Uuid;
 const READERS: u16 = 16;
 /// The most scans of one partition for one page.
 const SCANS_MAX: usize = 16;
-/// The fewest records of a scan, so that small groups do not cost a scan each.
+/// The minimum number of records in a scan, so that small groups do not cost one scan each.
 const SCAN_MIN: usize = 32;
 /// With a prefix, the first scan reads one record, and each further scan this many times more.
 const SCAN_GROWTH: usize = 8;
@@ -38,7 +39,7 @@ impl Cursor {
         Self { partition, group, after: address.key.as_bytes().to_vec() }
     }
 
-    /// Returns the place before the first key of a group that can have a prefix.
+    /// Returns a place just before the keys of a group that start with `prefix`.
     fn before(partition: u16, group: Uuid, prefix: &str) -> Self {
         let after = prefix.as_bytes().split_last().map(|(last, rest)| [rest, &[last.saturating_sub(1), LAST]].concat());
         Self { partition, group, after: after.unwrap_or_default() }
@@ -46,10 +47,12 @@ impl Cursor {
 
     fn parse(cursor: &str) -> Option<Self> {
         let mut parts = cursor.split('.');
-        let (partition, group) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let partition = parts.next()?.parse().ok()?;
+        let group = parts.next()?.parse().ok()?;
         Some(Self { partition, group, after: parts.map(|byte| byte.parse().ok()).collect::<Option<_>>()? })
     }
 
+    /// Formats the place for a response: the partition, the group and the key's bytes, separated by dots.
     pub fn cursor(&self) -> String {
         let head = [self.partition.to_string(), self.group.simple().to_string()];
         head.into_iter().chain(self.after.iter().map(u8::to_string)).collect::<Vec<_>>().join(".")
@@ -60,7 +63,7 @@ fn address_in(record: &Record) -> Option<&MailboxAddress> {
     Mailbox::within(record).map(|one| &one.address).or_else(|| StuckMailbox::within(record).map(|one| &one.address))
 }
 
-/// Returns the place to leap to if a mailbox is not wanted.
+/// Returns `None` if the mailbox is wanted. Otherwise returns the place at which the scan should continue.
 fn skip_target(args: &ListActors, partition: u16, address: &MailboxAddress) -> Option<Cursor> {
     let prefix = args.prefix.as_deref().unwrap_or_default();
     let is_in_group = args.namespace.as_ref().is_none_or(|namespace| *namespace == address.namespace)
@@ -109,6 +112,7 @@ async fn scan(
                 break 'scans;
             }
         }
+
         if page.len() < asked || (is_one_group && place.after == [LAST]) {
             has_more = false;
             break;
@@ -116,6 +120,7 @@ async fn scan(
         asked = asked_max.min(asked * SCAN_GROWTH);
     }
 
+    // The scan has found only markers. Load their mailboxes, some of which may no longer be stuck.
     if args.stuck {
         let keys: Vec<_> = found.iter().filter_map(address_in).map(|one| one.record_key(RecordKind::Mailbox)).collect();
         found = engine.read(op, home, &keys).await?.into_iter().flatten().collect();
@@ -130,13 +135,18 @@ pub(super) async fn page(
     op: &'static str,
     args: &ListActors,
 ) -> EngineResult<(Vec<(u16, Arc<Mailbox>)>, Option<Cursor>)> {
-    let (limit, partitions) = (page_limit(args.limit)? as usize, engine.partition_count());
+    let limit = page_limit(args.limit)? as usize;
+    let partitions = engine.partition_count();
     let start = args.cursor.as_deref().map_or_else(|| Some(Cursor::default()), Cursor::parse);
     let start =
         start.ok_or_else(|| EngineError::invalid_input("cursor: must be the `next` value of an earlier page"))?;
-    let (mut items, mut first, mut readers) = (Vec::new(), start.partition, 1);
+
+    let mut items = Vec::new();
+    let mut first = start.partition;
+    let mut readers = 1;
     while first < partitions {
-        let (end, room) = (first.saturating_add(readers).min(partitions), limit - items.len());
+        let end = first.saturating_add(readers).min(partitions);
+        let room = limit - items.len();
         let places = (first..end).map(|partition| start.clone().max(Cursor { partition, ..Cursor::default() }));
         let scans = try_join_all(places.map(|place| scan(engine, op, args, place, room))).await?;
         for (partition, (found, rest)) in (first..end).zip(scans) {
@@ -146,8 +156,10 @@ pub(super) async fn page(
                 return Ok((items, Some(next)));
             }
         }
-        // A page that few partitions fill reads little beyond its end.
-        (first, readers) = (end, (readers * 2).min(READERS));
+
+        // Start with one partition and double, so that a page which fills early wastes few reads.
+        first = end;
+        readers = (readers * 2).min(READERS);
     }
     Ok((items, None))
 }

@@ -1,4 +1,4 @@
-//! Reads the state of an actor at its owner, which mostly has it in memory, and the timers of its reminders.
+//! Reads an actor's state from its partition's owner, which usually has it cached, and the timers of its reminders.
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{ActorSnapshot, ActorTask, EngineResult, MailboxAddress, ReminderView};
@@ -8,12 +8,13 @@ use leasehold_core::mailbox::Mailbox;
 use leasehold_core::record::{Execution, Record, Timer};
 use leasehold_protocol::decode_command;
 
-/// Returns the durable state, with every change that was answered.
+/// Returns the durable state, which includes every acknowledged change.
 pub(super) async fn state_of(engine: &EngineHandle, address: MailboxAddress) -> EngineResult<ActorSnapshot> {
     Ok(engine.router.submit(ReadMailbox { address, with_state: true }).await?.stored)
 }
 
-/// Returns the mailbox's part of a task that is handed out again. It has no followers.
+/// Returns the actor's part of a task that is delivered again to a repeated poll. No further messages are batched with
+/// it.
 pub(crate) async fn task_of(engine: &EngineHandle, execution: &Execution) -> EngineResult<Option<ActorTask>> {
     let stored = match execution.message()?.filter(|message| message.is_actor) {
         Some(message) => Box::pin(state_of(engine, message.address)).await?,
@@ -22,7 +23,7 @@ pub(crate) async fn task_of(engine: &EngineHandle, execution: &Execution) -> Eng
     ActorTask::alone(execution, stored)
 }
 
-/// Names the key of each encrypted argument. No other read shows that a reminder still needs an old key.
+/// Adds the codec key that encrypts each reminder's argument. No other read shows that an old key is still needed.
 pub(super) async fn add_codec_keys(
     engine: &EngineHandle,
     mailbox: &Mailbox,

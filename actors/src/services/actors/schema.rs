@@ -1,4 +1,4 @@
-//! Warns of a first state that gets schema 1 although the actor's workers write a later one.
+//! Warns if an actor's first state is stored with the default schema, 1, although its workers use a later one.
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{ActorStored, EngineResult, MailboxAddress, PutActor};
@@ -6,7 +6,7 @@ use leasehold_core::catalogue::DeclaredTask;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::RecordKind;
 
-/// The most declarations that are read. They begin with the methods of the actor.
+/// The most task declarations that are read. The scan starts at the actor's methods.
 const METHODS_MAX: usize = 64;
 
 pub(crate) async fn put_actor_with_warnings(engine: &EngineHandle, args: PutActor) -> EngineResult<ActorStored> {

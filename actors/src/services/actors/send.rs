@@ -1,4 +1,7 @@
-//! Sends messages to an actor, and waits for the outcomes of the asks.
+//! Implements `send_to_actor`, which stores a batch of messages and waits for the outcomes of the asks among them.
+//!
+//! Each message is an execution. Once it is stored, its item in the response must not be an error, or the sender would
+//! send it again. So if the outcome is late or cannot be read, the item only identifies the message.
 
 use super::order::create_in_order;
 use crate::engine::EngineHandle;
@@ -30,21 +33,27 @@ pub(crate) async fn send_to_actor(engine: &EngineHandle, args: SendToActor) -> E
         );
         return Err(EngineError::invalid_input(detail));
     }
+
     let began = engine.env.clock.monotonic();
     let mut keys = args.items.iter().map(|item| item.key.as_ref().unwrap_or(&args.key));
     let has_several_keys = keys.next().is_some_and(|first| keys.any(|key| key != first));
     let asks: Vec<_> = args.items.iter().map(|item| item.ask).collect();
+
+    // Keep a copy of each request, to compare it with the stored message if it is a duplicate.
     let creates: Vec<_> = args.items.into_iter().map(|item| Ok((create(engine, &address, item)?, true))).collect();
     let requests: Vec<_> =
         creates.iter().map(|create| create.as_ref().ok().map(|(create, _)| create.clone())).collect();
     let outcomes = create_in_order(engine, creates).await;
-    // As the error of the call, trouble such as a move gets the retries that clients have for it.
+
+    // If all messages failed with the same temporary error, such as a partition move, fail the whole call. Clients then
+    // retry it automatically.
     if let Some(first @ Err(error)) = outcomes.first()
         && error.is_retryable()
         && outcomes.iter().all(|outcome| outcome == first)
     {
         return Err(error.clone());
     }
+
     let most = Duration::from_millis(args.wait_ms.unwrap_or(0).min(SEND_WAIT_MS_MAX));
     let wait = &Wait { most, began, has_several_keys, first_end: CancellationToken::new() };
     let answers = outcomes.into_iter().zip(requests).zip(asks);
@@ -52,16 +61,22 @@ pub(crate) async fn send_to_actor(engine: &EngineHandle, args: SendToActor) -> E
     Ok(join_all(answers).await.into_iter().collect())
 }
 
-/// The wait of the asks of one call.
+/// The wait for outcomes, which all asks of one call share.
 struct Wait {
+    /// The caller's time limit.
     most: Duration,
+    /// The monotonic time at which the call started.
     began: Duration,
     has_several_keys: bool,
+    /// Cancelled when the first ask finishes.
     first_end: CancellationToken,
 }
 
 impl Wait {
-    /// Returns when open asks are answered without their outcome. A slow actor must not hold back the results of others.
+    /// Returns when the call should respond without the remaining outcomes.
+    ///
+    /// With several actors, a slow one must not hold back the others' results. So once the first ask has finished, the
+    /// rest get only as long again as it took.
     async fn over(&self, clock: &dyn Clock) {
         let after_first = async {
             self.first_end.cancelled().await;
@@ -75,10 +90,12 @@ impl Wait {
     }
 }
 
+/// Converts a message to the execution that represents it.
 fn create(engine: &EngineHandle, address: &MailboxAddress, item: ActorMessage) -> EngineResult<CreateExecution> {
     if item.method.is_empty() {
         return Err(EngineError::invalid_input("method: must not be empty; name a method of the actor"));
     }
+
     let invalid = |detail: String| EngineError::validation(ValidationKind::InvalidPolicyJson, detail);
     let policy = item.policy.map(|policy| serde_json::from_slice::<Map<_, _>>(policy.bytes())).transpose();
     let mut policy = policy.map_err(|error| invalid(format!("policy: {error}")))?.unwrap_or_default();
@@ -89,12 +106,18 @@ fn create(engine: &EngineHandle, address: &MailboxAddress, item: ActorMessage) -
             "mailbox: not allowed in a message's policy; remove it, and set `on_failure` next to the policy".to_owned(),
         ));
     }
+
     let mut request = ChildRequest::new(format!("{}.{}", address.name, item.method));
     request.policy = JsonText::new(Value::Object(policy).to_string());
-    (request.payload, request.lane_id, request.priority) = (item.payload, item.lane_id, item.priority);
-    (request.tags, request.execution_deadline_at) = (item.tags, item.execution_deadline_at);
-    let (env, on_failure) = (&engine.env, if item.ask { OnFailure::Skip } else { OnFailure::Pause });
-    let (sender, uuid) = (Sender::Client(&address.namespace), env.entropy.ordered_uuid(env.time.now().0));
+    request.payload = item.payload;
+    request.lane_id = item.lane_id;
+    request.priority = item.priority;
+    request.tags = item.tags;
+    request.execution_deadline_at = item.execution_deadline_at;
+    let env = &engine.env;
+    let on_failure = if item.ask { OnFailure::Skip } else { OnFailure::Pause };
+    let sender = Sender::Client(&address.namespace);
+    let uuid = env.entropy.ordered_uuid(env.time.now().0);
     let create = CreateExecution::requested(&request, sender, on_failure, uuid, &env.options.partitions)?;
     Ok(CreateExecution { idempotency_key: item.idempotency_key.map(Into::into), ..create })
 }
@@ -114,12 +137,13 @@ async fn answer(
     if let Some(request) = request.filter(|_| sent.duplicate) {
         sent.differs = match engine.compare_execution(sent.execution_id, &request).await {
             Ok(parts) => parts.into_iter().map(str::to_owned).collect(),
-            // A key may outlive its message.
+            // An idempotency key can outlive its message.
             Err(error) if matches!(error.root(), EngineError::NotFound { .. }) => Vec::new(),
             // Nothing new is stored, so the sender may repeat.
             Err(error) => return Err(error),
         };
     }
+
     // An error here would make the sender believe that the message is lost.
     if let Err(error) = add_state(engine, &mut sent, wait).await {
         tracing::debug!(
@@ -131,6 +155,7 @@ async fn answer(
     Ok(sent)
 }
 
+/// Adds the message's current state to the response. For an ask, it first waits, and also adds the outcome.
 async fn add_state(engine: &EngineHandle, sent: &mut SentMessage, wait: Option<&Wait>) -> EngineResult<()> {
     let mut found = None;
     if let Some(wait) = wait.filter(|wait| !wait.most.is_zero()) {
@@ -143,6 +168,7 @@ async fn add_state(engine: &EngineHandle, sent: &mut SentMessage, wait: Option<&
             () = wait.over(engine.env.clock.as_ref()) => {}
         }
     }
+
     if found.is_none() && sent.duplicate {
         found = engine.find(OP, sent.execution_id).await?;
     }

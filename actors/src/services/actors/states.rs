@@ -17,7 +17,7 @@ const READ_STATES: usize = 16;
 /// The bytes of states after which a call reads no more.
 const READ_BYTES_MAX: usize = 64 << 20;
 
-/// Shows each mailbox of a page with its state to `visit`, until that breaks. Returns the cursor of the rest.
+/// Calls `visit` with each mailbox of a page and its state, until it breaks. Returns the cursor for the next call.
 pub(super) async fn walk(
     engine: &EngineHandle,
     op: &'static str,

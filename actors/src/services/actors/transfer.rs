@@ -1,4 +1,7 @@
-//! Exports the states of actors, and imports them.
+//! Implements `export_actors` and `import_actors`, which copy the states of durable actors.
+//!
+//! An export contains only states. It counts the reminders, messages and pauses that it leaves out. An import reads
+//! each stored state, and writes the new one only if the version is still the same.
 
 use super::order::submit_all;
 use super::states::{self, MAILBOXES_MAX};
@@ -20,6 +23,7 @@ pub(crate) async fn export_actors(engine: &EngineHandle, args: ExportActors) -> 
     list.prefix = args.prefix;
     list.cursor = args.cursor;
     list.limit = Some(MAILBOXES_MAX);
+
     let mut page = ActorExport::default();
     let mut bytes = 0;
     let next = states::walk(engine, "export_actors", &list, |mailbox, state| {
@@ -41,7 +45,7 @@ pub(crate) async fn export_actors(engine: &EngineHandle, args: ExportActors) -> 
     Ok(page)
 }
 
-/// An item of an import with its place and its address.
+/// An item of an import: its index in the request, its address, and its state.
 type Item<'a> = (u32, MailboxAddress, &'a ExportedActor);
 
 pub(crate) async fn import_actors(engine: &EngineHandle, args: ImportActors) -> EngineResult<ActorsImported> {
@@ -51,15 +55,18 @@ pub(crate) async fn import_actors(engine: &EngineHandle, args: ImportActors) -> 
             args.items.len()
         )));
     }
+
+    // Validate all items before anything is written.
     let mut rounds: Vec<Vec<Item<'_>>> = Vec::new();
     for (index, item) in (0..).zip(&args.items) {
         let address = item.checked().map_err(|fault| EngineError::invalid_input(format!("items[{index}]: {fault}")))?;
-        // A second state of an address must see the first.
+        // The items of a round run concurrently, so a repeated address starts a new round.
         match rounds.last_mut().filter(|round| round.len() < ROUND_ITEMS && round.iter().all(|one| one.1 != address)) {
             Some(round) => round.push((index, address, item)),
             None => rounds.push(vec![(index, address, item)]),
         }
     }
+
     let mut report = ActorsImported::default();
     for round in rounds {
         import_round(engine, &args, round, &mut report).await?;
@@ -77,6 +84,8 @@ async fn import_round(
 ) -> EngineResult<()> {
     let reads =
         round.iter().map(|(_, address, _)| ReadMailbox { address: address.clone(), with_state: true }).collect();
+
+    // `written` has an entry for each edit: the item's index, and whether the actor already had a state.
     let mut edits = Vec::new();
     let mut written = Vec::new();
     for (read, (index, address, item)) in submit_all(engine, reads).await.into_iter().zip(round) {
@@ -101,6 +110,7 @@ async fn import_round(
             });
         }
     }
+
     let outcomes =
         if args.dry_run { vec![Ok(ActorSnapshot::default()); edits.len()] } else { submit_all(engine, edits).await };
     for ((index, had_state), outcome) in written.into_iter().zip(outcomes) {

@@ -1,7 +1,11 @@
-//! Follows the states of actors.
+//! Implements `watch_actor`, which streams the changing state of a durable actor.
 //!
-//! A node runs one *relay* for an actor, however many watch it there. The owner only reports that the state may have
-//! changed, and the relay then reads it. Reads follow each other, so versions keep their order through any move.
+//! All watchers of one actor on a node share a *relay*, whose `Reader` task does the reading. The partition's owner
+//! only reports that the state may have changed, and the reader then reads it. Reads never overlap, so watchers see
+//! versions in order, even if the partition moves.
+//!
+//! A new watcher *joins* the relay, which triggers another read. Each read is labelled with the number of joins before
+//! it, so a watcher never starts with a state that was read before it arrived.
 
 use super::records::state_of;
 use crate::cluster::Peer;
@@ -21,9 +25,10 @@ use uuid::Uuid;
 const OUTAGE_PAUSE: Duration = Duration::from_secs(1);
 /// The failures in a row after which a relay gives up.
 const FAILURES_MAX: u32 = 30;
-/// The most reports of changes that one read answers.
+/// The most change reports that are combined into one read.
 const CHANGES_AT_ONCE: usize = 1024;
 
+/// The task that reads one actor's state for its relay.
 struct Reader {
     engine: EngineHandle,
     address: MailboxAddress,
@@ -39,9 +44,11 @@ impl Reader {
                 error.unwrap_or_else(|_| EngineError::StreamDisconnected { cursor: Vec::new() })
             }
         };
+        // The label `u64::MAX` is later than every join.
         self.reads.latest.change(|latest| *latest = Some((u64::MAX, Err(error))));
     }
 
+    /// Follows the actor from owner to owner, and returns the error that ends the relay.
     async fn follow_owners(&self) -> EngineError {
         let mut failures = 0;
         loop {
@@ -57,7 +64,7 @@ impl Reader {
         }
     }
 
-    /// Listens to the present owner before it reads, so that it misses no change.
+    /// Reads the state after each change or join. It subscribes before the first read, so that it misses no change.
     async fn follow(&self, failures: &mut u32) -> EngineResult<Infallible> {
         let Self { engine, address, reads: Reads { joins, latest } } = self;
         let open = |peer: Option<Arc<Peer>>| async move {
@@ -85,17 +92,19 @@ impl Reader {
     }
 }
 
-/// Returns an unused id in the partition of an actor.
+/// Returns an unused execution id in the actor's partition, for calls that are routed by id.
 fn id_in_partition_of(engine: &EngineHandle, address: &MailboxAddress) -> ExecutionId {
     address.place(Uuid::nil(), &engine.env.options.partitions)
 }
 
 /// Yields an item whenever the state of an actor of this node may have changed. Fails once its partition has gone.
 pub(crate) async fn changes_here(engine: &EngineHandle, address: MailboxAddress) -> EngineResult<Feed<()>> {
-    let (id, router) = (id_in_partition_of(engine, &address), engine.router.clone());
+    let id = id_in_partition_of(engine, &address);
+    let router = engine.router.clone();
     let permit = engine.env.tails.open_actor(id.home(), &address)?;
     let version = permit.version();
-    // An answer proves that the partition's actor lives, and its end changes the version.
+    // This call is only a ping. A response proves that the partition's actor runs here, and if that actor stops later,
+    // the version changes.
     router.lease_expires_here(id).await?;
     Ok(Feed::new(stream::try_unfold((router, permit, version), move |(router, permit, seen)| async move {
         let version = permit.changed(seen).await;
@@ -107,12 +116,12 @@ pub(crate) async fn changes_here(engine: &EngineHandle, address: MailboxAddress)
 /// One caller's share of a relay.
 struct Watcher {
     relay: Arc<Relay>,
-    /// Counts it against the node's bound of tails.
+    /// Counts the watcher toward the node's limit on stream readers.
     _permit: TailPermit,
 }
 
 impl Watcher {
-    /// Waits for a read that is wanted, given the joins before it.
+    /// Waits for an error, or for a read that `is_wanted` accepts, given the number of joins before that read.
     async fn read(&self, is_wanted: impl Fn(u64, &ActorSnapshot) -> bool) -> EngineResult<ActorSnapshot> {
         let read = self.relay.reads.latest.until(|latest| match latest.as_ref()? {
             (joins, Ok(stored)) if !is_wanted(*joins, stored) => None,
@@ -129,9 +138,11 @@ pub(crate) async fn watch_actor(engine: &EngineHandle, args: WatchActor) -> Engi
         engine.env.tasks.hold(Role::Request, Reader { engine: engine.clone(), address, reads }.run())
     });
     let watcher = Watcher { relay, _permit: permit };
+
     watcher.relay.reads.joins.note();
     let joined = watcher.relay.reads.joins.count();
     let first = watcher.read(|joins, _| joins >= joined).await?;
+
     let later = stream::try_unfold((watcher, first.version), |(watcher, seen)| async move {
         let stored = watcher.read(|_, stored| stored.version != seen).await?;
         let version = stored.version;

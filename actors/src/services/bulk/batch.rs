@@ -1,8 +1,16 @@
-//! Finds the targets of one turn, and the order in which they are changed.
+//! Finds the targets of a bulk job's next turn, and the order in which to change them.
 //!
-//! A job takes all matches of a flow when it meets the first. It replays them upstreams first, so that each can wait
-//! for those before it. It cancels them downstreams first, so that no end lets another target start.
-//! A replay takes the messages of mailboxes separately, oldest first.
+//! Targets are changed in numbered *waves*, and each wave finishes before the next starts. When the search meets a
+//! member of a flow, the job takes all matches in that flow, and the flow's dependencies give the waves:
+//!
+//! * A replay goes upstreams first, so that each member can wait for the replayed ones before it. A member that needs
+//!   only some of its dependencies does not wait if enough have already succeeded.
+//! * A cancel goes downstreams first, so that no cancellation lets another target start. It does not keep a member that
+//!   always runs from starting, unless that member matches too.
+//!
+//! A replay takes the messages of mailboxes separately, oldest first. See `messages.rs`.
+//!
+//! A stopped job first finishes its current batch: up to 256 executions, and any other matches in their flows.
 
 use super::messages::Messages;
 use super::unless_transient;
@@ -31,14 +39,16 @@ const AT_ONCE: usize = 8;
 #[derive(Default)]
 pub(super) struct Batch {
     pub targets: Vec<Target>,
+    /// Where the search continues after these targets, or `None` at its end.
     pub next: Option<SearchCursor>,
-    /// The flows with a missing member that is no target of a replay.
+    /// The flows that will still be incomplete, because the replay leaves out an unsuccessful member that they need.
     pub incomplete: Vec<FlowId>,
     /// The last message that the job has taken, with these targets.
     pub last_message: Option<MessageOrder>,
     /// The wave of each member and message. Other targets are in the first.
     waves: BTreeMap<ExecutionId, u32>,
-    /// The flows that the job has taken, each with the place of its last match. The search meets refused ones again.
+    /// The flows that the job has already taken, each with the place of its last match. A member whose change was
+    /// rejected still matches, so the search meets its flow again.
     taken: BTreeMap<FlowId, SearchCursor>,
 }
 
@@ -50,7 +60,7 @@ struct Match {
     is_message: bool,
 }
 
-/// Returns the flow of an execution if the job must mind its dependencies.
+/// Returns the execution's flow, unless the job only changes priorities, for which order does not matter.
 fn flow_of(job: &BulkJob, execution: &Execution) -> Option<FlowId> {
     execution.flow_id.filter(|_| job.order.action != BulkAction::Priority)
 }
@@ -59,11 +69,12 @@ fn is_replayed_message(job: &BulkJob, execution: &Execution) -> bool {
     job.order.action == BulkAction::Replay && execution.is_message()
 }
 
+/// Returns each member of a flow with its wave.
 fn waves_of<'g>(job: &BulkJob, graph: &'g Graph) -> impl Iterator<Item = (&'g Execution, u32)> {
     graph.distances(job.order.action == BulkAction::Replay)
 }
 
-/// Returns `None` for a read that will never succeed. One damaged flow must not stop a job.
+/// Converts a permanent error to `None`, because one damaged flow must not stop a job.
 fn readable<T>(read: EngineResult<T>) -> EngineResult<Option<T>> {
     let note = |error: &EngineError| {
         tracing::warn!(
@@ -75,7 +86,7 @@ fn readable<T>(read: EngineResult<T>) -> EngineResult<Option<T>> {
 }
 
 impl Batch {
-    /// Orders the stored targets of a job anew, after a failure or on another node.
+    /// Rebuilds the waves for a job's stored targets, after a failure or on another node.
     pub async fn recover(engine: &EngineHandle, job: &BulkJob) -> EngineResult<Self> {
         let mut batch = Self { targets: job.targets.clone(), ..Self::default() };
         batch.read_waves(engine, job).await?;
@@ -109,7 +120,7 @@ impl Batch {
         Ok(())
     }
 
-    /// Returns the places of the targets, in groups. A group must be through before the next begins.
+    /// Returns the indexes of the targets, grouped by wave, in the order in which they must be changed.
     pub fn waves(&self) -> Vec<Vec<usize>> {
         let mut waves = BTreeMap::<_, Vec<_>>::new();
         for (place, target) in self.targets.iter().enumerate() {
@@ -124,6 +135,7 @@ impl Batch {
         if job.next.is_none() || job.state == BulkState::Stopping {
             return Ok(batch);
         }
+
         batch.taken.retain(|_, last| Some(*last) < job.next);
         let limit = job.room().min(TURN as u64) as usize;
         messages.advance(job)?;
@@ -132,6 +144,8 @@ impl Batch {
             return batch.take_messages(engine, job, messages, limit).await;
         }
 
+        // Meeting the first message of a replay switches the job to `messages`. Once that is done, messages are
+        // skipped.
         let convert = |found: &Execution| {
             let is_message = is_replayed_message(job, found);
             let target = job.target(found).filter(|_| !(is_message && messages.is_done()))?;
@@ -142,10 +156,12 @@ impl Batch {
             return batch.take_messages(engine, job, messages, limit).await;
         }
 
+        // Read each new flow's graph once, ahead of its use. The stream has one item for each match.
         let mut asked: BTreeSet<_> = batch.taken.keys().copied().collect();
         let first_met = found.items.iter().map(|item| item.flow_id.filter(|flow_id| asked.insert(*flow_id)));
         let graphs = first_met.map(|flow_id| OptionFuture::from(flow_id.map(|flow_id| engine.graph(OP, flow_id))));
         let mut graphs = stream::iter(graphs.collect::<Vec<_>>()).buffered(AT_ONCE);
+
         for Match { target, place, flow_id, .. } in found.items {
             if batch.targets.len() >= limit {
                 return Ok(batch);
@@ -176,7 +192,7 @@ impl Batch {
         Ok(self)
     }
 
-    /// Takes the matches of a flow that the search has met at a place.
+    /// Adds all remaining matches of a flow, whose first match the search has met at `met_at`.
     fn take_flow(&mut self, job: &BulkJob, flow_id: FlowId, graph: &Graph, met_at: SearchCursor) {
         let is_match =
             |member: &Execution| job.order.filter.matches(member) && Some(SearchCursor::of(member)) < job.next;
@@ -185,14 +201,17 @@ impl Batch {
             flow_id,
             matches.iter().map(|(member, _)| SearchCursor::of(member)).fold(met_at, SearchCursor::min),
         );
-        // An earlier turn has taken it. A member that matches only through that turn is no target.
+
+        // An earlier turn has already taken this flow. Its members may match only because of that turn's changes.
         if waves_of(job, graph).any(|(member, _)| job.has_changed(member)) {
             return;
         }
+
         matches.sort_by_key(|(_, wave)| *wave);
         matches.truncate(usize::try_from(job.room()).unwrap_or(usize::MAX) - self.targets.len());
         self.targets.extend(matches.iter().filter_map(|(member, _)| job.target(member)));
         self.waves.extend(matches.iter().map(|(member, wave)| (member.id, *wave)));
+
         let is_replayed = |member: &Execution| self.waves.contains_key(&member.id);
         if job.order.action == BulkAction::Replay && !graph.missing_members().all(is_replayed) {
             self.incomplete.push(flow_id);

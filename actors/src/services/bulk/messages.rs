@@ -26,7 +26,7 @@ const WINDOW: usize = 100_000;
 /// The progress of one job through its messages. It outlives a failed turn, which may repeat any call.
 #[derive(Default)]
 pub(super) struct Messages {
-    /// The last message that was dealt with.
+    /// The last message that has been handled, or `MessageOrder::MAX` once all have been.
     pub last: Option<MessageOrder>,
     window: Option<Window>,
 }
@@ -34,6 +34,7 @@ pub(super) struct Messages {
 /// The oldest messages after the last one.
 struct Window {
     oldest: BTreeMap<MessageOrder, Target>,
+    /// True if newer messages were dropped to stay within `WINDOW`, so another window must follow.
     is_truncated: bool,
     /// The place where reading continues, or `None` once all matches are read.
     cursor: Option<SearchCursor>,

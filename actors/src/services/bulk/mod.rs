@@ -1,4 +1,9 @@
 //! Starts, shows and cancels bulk jobs, and runs the duty that carries them out.
+//!
+//! A job is a record in the system partition, whose owner advances it in *turns*. A turn changes the targets that the
+//! job has stored, finds the next ones, and stores those together with the results. Targets are stored before they are
+//! changed, because a changed execution may no longer match the filter. Each change records the job's id, so repeating
+//! a turn after a crash changes nothing.
 
 mod batch;
 mod messages;
@@ -35,10 +40,13 @@ pub(crate) async fn start_bulk(engine: &EngineHandle, args: StartBulk) -> Engine
     if !dry_run {
         return update_job(engine, bulk_id, KeepBulk::Start(Arc::new(job))).await;
     }
+
+    // A dry run counts one page of matches, and stores nothing.
     let limit = job.room().min(SEARCH_READ_MAX as u64) as usize;
     let found =
         scan(engine, &job.order.filter, Filter::matches, job.next, limit, |execution| job.target(execution)).await?;
-    (job.state, job.matched) = (BulkState::Preview, found.items.len() as u64);
+    job.state = BulkState::Preview;
+    job.matched = found.items.len() as u64;
     job.next = found.next.filter(|_| job.room() > 0);
     Ok(BulkReport::from(&job))
 }
@@ -48,14 +56,17 @@ pub(crate) async fn cancel_bulk(engine: &EngineHandle, args: CancelBulk) -> Engi
 }
 
 pub(crate) async fn describe_bulk(engine: &EngineHandle, args: DescribeBulk) -> EngineResult<BulkReport> {
-    let (clock, wait_ms) = (&engine.env.clock, args.wait_ms.unwrap_or(0));
+    let clock = &engine.env.clock;
+    let wait_ms = args.wait_ms.unwrap_or(0);
     if wait_ms > BULK_WAIT_MS_MAX {
         return Err(EngineError::invalid_input(format!(
             "wait_ms: must be at most {BULK_WAIT_MS_MAX}, but is {wait_ms}"
         )));
     }
+
     let deadline = clock.monotonic() + Duration::from_millis(wait_ms);
     loop {
+        // Subscribe before the read, so that an end in between is not missed.
         let ended = engine.env.search.bulk_ended.notified();
         let job =
             engine.load_named::<BulkJob>("describe_bulk", Partition::SYSTEM, BulkJob::key_of(args.bulk_id)).await?;
@@ -88,6 +99,7 @@ pub(crate) async fn list_bulks(engine: &EngineHandle, args: ListBulks) -> Engine
     Ok(reports)
 }
 
+/// Sends a command about a job, and wakes `describe_bulk` callers if the job has ended.
 async fn update_job(engine: &EngineHandle, bulk_id: BulkId, step: KeepBulk) -> EngineResult<BulkReport> {
     let job = engine.router.submit(step).await?.pop().ok_or_else(|| bulk::unknown(bulk_id))?;
     if !job.state.is_open() {
@@ -119,11 +131,14 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
 /// The state that this node keeps for a job between its turns.
 #[derive(Default)]
 struct JobState {
+    /// The number of the last turn that this node started.
     turn: u64,
+    /// The stored targets, with their waves.
     batch: Option<Batch>,
     messages: Messages,
 }
 
+/// Gives each open job one turn. A job that fails does not keep the others from theirs.
 async fn round(engine: &EngineHandle, states: &mut BTreeMap<BulkId, JobState>) -> EngineResult<()> {
     if engine.env.cluster.is_some() && !engine.owns_system_partition() {
         // The next owner of the system partition continues the jobs.
@@ -136,7 +151,7 @@ async fn round(engine: &EngineHandle, states: &mut BTreeMap<BulkId, JobState>) -
 
     let mut result = Ok(());
     for job in jobs {
-        // Before the turn, so that the next round comes even after a panic.
+        // Request the next round first, so that it comes even if this turn panics.
         engine.env.search.bulk_open.notify_one();
         result = turn(engine, &job, states.entry(job.bulk_id).or_default()).await.and(result);
     }
@@ -155,7 +170,8 @@ async fn turn(engine: &EngineHandle, job: &BulkJob, state: &mut JobState) -> Eng
         Some(last) => last,
         None => Batch::recover(engine, job).await?,
     };
-    // Each command carries the job, and needs no target but its own.
+
+    // Each command carries a copy of the job, so leave out the long list of targets.
     let bare = Arc::new(BulkJob { targets: Vec::new(), ..job.clone() });
     let mut acted = vec![Ok(false); job.targets.len()];
     for wave in last.waves() {
@@ -167,6 +183,8 @@ async fn turn(engine: &EngineHandle, job: &BulkJob, state: &mut JobState) -> Eng
             }
         }
     }
+
+    // A permanent error of the search is stored with the turn, in `found`.
     let next = unless_transient(last.next_batch(engine, job, &mut state.messages).await)?;
     let found = next.as_ref().map(|next| (next.targets.clone(), next.next)).map_err(Clone::clone);
     let next = next.unwrap_or_default();
@@ -178,19 +196,21 @@ async fn turn(engine: &EngineHandle, job: &BulkJob, state: &mut JobState) -> Eng
     Ok(())
 }
 
-/// Passes on a result that belongs in the report. Fails with an error of the machinery, which repeats the turn.
-pub(super) fn lasting<T>(result: EngineResult<T>) -> EngineResult<EngineResult<T>> {
-    let passes = |error: &EngineError| match error.root() {
+/// Separates temporary errors of the store or the cluster from final results.
+///
+/// The outer error is temporary, and the caller should try again. The inner result is final, and may be a rejection.
+pub(super) fn unless_transient<T>(result: EngineResult<T>) -> EngineResult<EngineResult<T>> {
+    let is_transient = |error: &EngineError| match error.root() {
         EngineError::Transport { .. } => error.is_retryable(),
         EngineError::Timeout { .. }
         | EngineError::ResourceExhausted { .. }
         | EngineError::OutcomeUnknown { .. }
         | EngineError::PartitionUnavailable { .. } => true,
-        // Refusals by a rule may be retryable too, but repeating them would never end the job.
+        // A rule's rejection may be marked as retryable too, but retrying it could keep the job open for ever.
         other => other.code() == "retry_exhausted",
     };
     match result {
-        Err(error) if passes(&error) => Err(error),
+        Err(error) if is_transient(&error) => Err(error),
         result => Ok(result),
     }
 }

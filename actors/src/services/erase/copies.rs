@@ -1,6 +1,22 @@
-//! Lists the executions that may hold copies of another one's values.
+//! Lists the executions that may hold copies of an erased execution's values.
 //!
-//! An erasure keeps every link that this follows, so a repeat lists the same copies.
+//! | Related execution | What it contains |
+//! |---|---|
+//! | The parent, or the workflow that sent the `ask` | The result or the error, in its journal |
+//! | Children, undos and messages sent with `ask` | Their payloads and results |
+//! | Messages and tasks that an actor's method sent with `tell` | Their payloads |
+//! | The method call that sent the erased message with `tell` | That call's arguments |
+//! | The `after_failure` task | The error |
+//! | Other members of the flow | The result, if they received it as their payload |
+//!
+//! An erasure keeps all these links, so a repeated call lists the same copies. The list omits messages that reminders
+//! created, messages from steps that were dropped as duplicates, and children that a workflow started before it
+//! restarted.
+//!
+//! `actor delete --purge` finds copies through the actor's finished messages, but a completed message without steps is
+//! usually deleted after an hour. To keep copies traceable, a linked message is kept under the normal rules instead. A
+//! message is linked if it has a parent workflow, came from another actor's `tell`, or itself sent a `tell` to a task
+//! or another actor.
 
 use super::OP;
 use super::records::PAGE;
@@ -13,7 +29,7 @@ use leasehold_core::record::{Execution, Named, Record, RecordKey, RecordKind};
 use leasehold_core::steps::StoredStep;
 use std::collections::BTreeSet;
 
-/// Adds the copies that are stored and not erased. `is_taken` names those that the same call erases.
+/// Adds the copies that exist and are not erased to `item`. `is_taken` is true for those that this call also erases.
 pub(super) async fn list(
     engine: &EngineHandle,
     execution: &Execution,
@@ -28,6 +44,7 @@ pub(super) async fn list(
         linked.extend((0..=execution.replay_count).map(|replays| execution.hook_id(replays)));
     }
     linked.extend(neighbours(engine, execution).await?);
+
     let mut linked: Vec<_> = linked.into_iter().filter(|id| !is_taken(*id)).collect();
     linked.sort_unstable_by_key(|id| (id.home(), id.uuid()));
     for ids in linked.chunk_by(|one, two| one.home() == two.home()).flat_map(|ids| ids.chunks(PAGE)) {
@@ -50,7 +67,8 @@ pub(super) async fn list(
 
 /// Returns the children, the undos and the receivers of messages that its journal names.
 async fn children(engine: &EngineHandle, execution: &Execution) -> EngineResult<BTreeSet<ExecutionId>> {
-    let (id, mut children) = (execution.id, BTreeSet::new());
+    let id = execution.id;
+    let mut children = BTreeSet::new();
     let mut after = None;
     let mut has_more = execution.journal()?.is_some();
     while has_more {
@@ -66,6 +84,7 @@ async fn children(engine: &EngineHandle, execution: &Execution) -> EngineResult<
 /// Returns the members of its flow whose result is its payload, or whose payload is its result.
 async fn neighbours(engine: &EngineHandle, execution: &Execution) -> EngineResult<Vec<ExecutionId>> {
     let Some(flow_id) = execution.flow_id else { return Ok(Vec::new()) };
+    // A member with this encoding receives the results of all its upstreams.
     let takes_all = |member: &Execution| member.spec.payload_encoding.as_deref() == Some(ENCODING);
     let mut found = Vec::new();
     let edges = engine.list_edges(flow_id, EdgeDirection::Incoming(execution.id)).await;

@@ -22,13 +22,14 @@ pub(super) async fn blank(engine: &EngineHandle, executions: &[&Execution]) -> E
     Ok(())
 }
 
-/// Reads each part of one log at most once. The executions are in the order of their creation.
+/// Scans one partition's log, and reads no part of it twice. The executions must be sorted by creation time.
 async fn blank_partition(engine: &EngineHandle, executions: &[&Execution]) -> EngineResult<()> {
     let backend = &engine.env.backend;
     let mut after = EventId { epoch: 0, number: 0 };
     let mut read_until = TimestampMs(i64::MIN);
     for execution in executions {
-        let (home, created_at) = (execution.id.home(), execution.spec.created_at);
+        let home = execution.id.home();
+        let created_at = execution.spec.created_at;
         if read_until < created_at {
             after = after.max(seek(engine, home, created_at).await?);
         }
@@ -40,7 +41,7 @@ async fn blank_partition(engine: &EngineHandle, executions: &[&Execution]) -> En
             after = last.id;
             read_until = last.event.at;
             for LoggedEvent { id, mut event } in page {
-                // An id may return after a removal, even in another namespace.
+                // An id can be reused after a removal, even in another namespace.
                 let is_own = |one: &&Execution| one.id == event.execution_id && one.spec.created_at <= event.at;
                 if executions.iter().any(is_own) && event.blank() {
                     backend.blank_event(home, id).await.map_err(engine.store_failed(OP))?;

@@ -1,11 +1,21 @@
-//! Erases the values of settled executions.
-//! See `docs/design/data.md#erasure`.
+//! Implements `erase_executions`, which removes the values of settled executions. See `docs/design/data.md#erasure`.
 //!
 //! ```text
-//! mark and blank each execution ─▶ its other records ─▶ its events ─▶ losses, audit, samples ─▶ note the end
+//! mark and blank each execution ─▶ its other records ─▶ its events ─▶ losses, audit, samples ─▶ mark as complete
 //! ```
 //!
-//! No stage keeps a position. A call that was cut off is simply made again, and passes over what is blank.
+//! No stage stores its progress. After an interruption, the caller repeats the call, which skips what is already blank.
+//!
+//! Events are found by their time, so some may be missed if the store's clock was set back during the execution's
+//! lifetime.
+//!
+//! A database's own files can keep erased data until they are rewritten:
+//!
+//! * SQLite keeps it in its WAL until the server stops, and can leave fragments when it moves rows between pages.
+//! * PostgreSQL keeps it in its WAL and in dead rows.
+//! * Valkey keeps it in its AOF. A deleted stream entry also stays in memory and in RDB files until retention has
+//!   deleted the events around it.
+//! * Django's outbox on SQLite keeps a sent task's arguments for a minute, or for an hour in WAL mode.
 
 mod copies;
 mod log;
@@ -30,7 +40,7 @@ const OP: &str = "erase_executions";
 /// The most executions that are worked on together. Their steps share commits.
 const AT_ONCE: usize = 8;
 
-/// An execution with the stage that its first step has answered.
+/// An execution, with the stage of its erasure after the first step.
 type Target = (Arc<Execution>, EraseStage);
 
 pub(crate) async fn erase_executions(engine: &EngineHandle, args: EraseExecutions) -> EngineResult<ExecutionsErased> {
@@ -41,6 +51,7 @@ pub(crate) async fn erase_executions(engine: &EngineHandle, args: EraseExecution
         );
         return Err(EngineError::invalid_input(detail));
     }
+
     let ids = Vec::from_iter(BTreeSet::from_iter(&args.execution_ids));
     let mut targets = BTreeMap::new();
     for ids in ids.chunks(AT_ONCE) {
@@ -50,6 +61,8 @@ pub(crate) async fn erase_executions(engine: &EngineHandle, args: EraseExecution
     if !args.dry_run {
         complete(engine, &targets).await?;
     }
+
+    // Report in the caller's order, including any repeated ids.
     let is_taken = |id: ExecutionId| targets.get(&id).is_some_and(|(_, stage)| *stage != EraseStage::Unsettled);
     let mut items = Vec::with_capacity(count);
     for id in &args.execution_ids {
@@ -80,7 +93,8 @@ async fn step(engine: &EngineHandle, execution: &Execution, part: ErasePart) -> 
     engine.router.submit(Erase { execution_id: execution.id, created_at: execution.spec.created_at, part }).await
 }
 
-/// Takes the first step. Returns `None` if the caller has no such execution.
+/// Marks an execution as erased, or only looks in a dry run. Returns `None` if the caller's namespace has no such
+/// execution.
 async fn begin(engine: &EngineHandle, id: ExecutionId, args: &EraseExecutions) -> EngineResult<Option<Target>> {
     let is_own = |found: &Arc<Execution>| args.namespace.as_ref().is_none_or(|own| *own == found.spec.namespace);
     let Some(seen) = engine.find(OP, id).await?.filter(is_own) else { return Ok(None) };
@@ -93,7 +107,7 @@ async fn begin(engine: &EngineHandle, id: ExecutionId, args: &EraseExecutions) -
     Ok(Some((marked.unwrap_or(seen), stage)))
 }
 
-/// Removes all that lies outside the records of the marked executions.
+/// Blanks the values that are stored outside the executions' own records, and then marks the erasures as complete.
 async fn complete(engine: &EngineHandle, targets: &BTreeMap<ExecutionId, Target>) -> EngineResult<()> {
     let in_stages = |stages: &[EraseStage]| -> Vec<&Execution> {
         targets.values().filter(|(_, stage)| stages.contains(stage)).map(|(execution, _)| &**execution).collect()
@@ -103,7 +117,7 @@ async fn complete(engine: &EngineHandle, targets: &BTreeMap<ExecutionId, Target>
         try_join_all(some.iter().map(|execution| records::blank(engine, execution))).await?;
     }
     log::blank(engine, &begun).await?;
-    // The note of a loss travels as an intent, so it may have arrived after an earlier call.
+    // A `Loss` record is written through an intent, so it may have arrived after an earlier erasure completed.
     notes::blank(engine, &in_stages(&[EraseStage::Begun, EraseStage::Complete])).await?;
     try_join_all(begun.iter().map(|execution| step(engine, execution, ErasePart::Finish))).await.map(drop)
 }

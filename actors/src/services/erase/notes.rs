@@ -1,4 +1,6 @@
-//! Removes the reasons that lie outside an execution's partition: in losses, in the audit, and in the nodes' memory.
+//! Removes the failure and cancellation reasons that are kept outside an execution's partition.
+//!
+//! They are in `Loss` records (accepted work that did not run), in the audit log, and in each node's error samples.
 
 use super::OP;
 use super::records::PAGE;
@@ -33,6 +35,7 @@ pub(crate) fn forget_samples_here(engine: &EngineHandle, ids: &[ExecutionId]) {
     engine.env.meters.failures.forget(ids);
 }
 
+/// Scans one kind of record in the system partition, and blanks those with a reason of these executions.
 async fn blank_kind(
     engine: &EngineHandle,
     kind: RecordKind,
@@ -47,7 +50,7 @@ async fn blank_kind(
         for keys in keys.chunks(PAGE) {
             engine.router.submit(EraseReasons { execution_ids: ids.to_vec(), keys: keys.to_vec() }).await?;
         }
-        // The audit begins with its newest entry.
+        // The audit log is stored newest first, so its scan can stop at entries older than the executions.
         let is_recent = |last: &&Record| last.named::<AuditEntry>().is_none_or(|entry| entry.at >= since);
         after = page.get(PAGE_MAX - 1).filter(is_recent).map(Record::key);
         if after.is_none() {

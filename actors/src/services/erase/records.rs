@@ -10,7 +10,8 @@ use leasehold_core::record::{Execution, Record};
 pub(super) const PAGE: usize = 64;
 
 pub(super) async fn blank(engine: &EngineHandle, execution: &Execution) -> EngineResult<()> {
-    let (backend, id) = (&engine.env.backend, execution.id);
+    let backend = &engine.env.backend;
+    let id = execution.id;
     let mut after = None;
     let mut has_more = execution.total_attempt_count > 1;
     while has_more {
@@ -19,6 +20,7 @@ pub(super) async fn blank(engine: &EngineHandle, execution: &Execution) -> Engin
         has_more = page.len() == PAGE;
         blank_page(engine, execution, page.into_iter().map(Record::Attempt).collect()).await?;
     }
+
     // In this order a record is blank before the bytes that it refers to are deleted.
     for kind in execution.ranges() {
         let mut after = None;
@@ -35,6 +37,7 @@ pub(super) async fn blank(engine: &EngineHandle, execution: &Execution) -> Engin
     Ok(())
 }
 
+/// Stores the blank version of each record that still has a value. A record without such a version is deleted.
 async fn blank_page(engine: &EngineHandle, execution: &Execution, page: Vec<Record>) -> EngineResult<()> {
     let mut records = Vec::new();
     for record in page {

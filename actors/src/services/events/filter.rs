@@ -24,7 +24,7 @@ pub(super) fn concerns(args: &Subscribe, partition: Partition) -> bool {
         && (partition == Partition::SYSTEM || args.family != Some(Audit))
 }
 
-/// Returns true if a notice of an entry matches all filters.
+/// Returns true if one event (a `Notice`) of a log entry matches all filters.
 pub(super) fn accepts(args: &Subscribe, tag: Option<&(String, String)>, entry: &LogEntry, notice: &Notice) -> bool {
     let labels = entry.labels.as_ref();
     let lane = match notice {
@@ -32,7 +32,7 @@ pub(super) fn accepts(args: &Subscribe, tag: Option<&(String, String)>, entry: &
         _ => labels.map(|labels| &labels.lane_id),
     };
     let namespace = labels.map(|labels| &labels.namespace).or(notice.namespace());
-    // A subscriber to a tag also receives the loss of that tag.
+    // A subscriber to a tag also receives the event that removes that tag.
     let has = |tag: &(String, String)| {
         entry.has_tag(&tag.0, &tag.1)
             || matches!(notice, Notice::TagCleared { key, value } if *key == tag.0 && *value == tag.1)

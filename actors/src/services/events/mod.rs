@@ -1,4 +1,15 @@
 //! Implements subscriptions to the event log, and its trimming.
+//!
+//! Each partition has its own log, which it writes in the commits that cause the events. An *entry* of a log contains
+//! one or more events, which the code calls *notices*. Its id is the partition's epoch and a number that counts from 1
+//! within that epoch. A log's *head* is its last durable entry, or number 0 if the current epoch has none yet. A
+//! subscriber's cursor has one place for each log.
+//!
+//! A create without tags logs nothing, and a renewal logs nothing until it is stored. Tags beyond 1,024 bytes are
+//! logged as 64-bit digests, or each renewal would repeat them. That is safe because tag filters do not control access.
+//!
+//! Ids jump between epochs, so a reader cannot detect a gap from them. A trim therefore stores the last id that it has
+//! removed, in the record `LogStart`.
 
 mod filter;
 mod positions;
@@ -39,6 +50,7 @@ pub(crate) async fn subscribe_instance_tags(
     subscribe_events(engine, only(EventFamily::Tag, args.0)?).await
 }
 
+/// Restricts a subscription to one family of events.
 fn only(family: EventFamily, mut args: Subscribe) -> EngineResult<Subscribe> {
     if *args.family.get_or_insert(family) != family {
         return Err(EngineError::invalid_input(

@@ -1,7 +1,10 @@
-//! Ties the places of a cursor to stored entries, so that a restore of the store is noticed.
+//! Checks a subscriber's cursor against the stored logs, to detect that the store was restored from a backup.
 //!
-//! An epoch without entries leaves no trace in a log, so a cursor stays at the last entry before it. A restored store
-//! goes on in a new epoch. A place in an earlier epoch is therefore good only if the log has or had its entry.
+//! A restored store continues in a higher epoch, so comparing ids with the head cannot show that entries were lost. A
+//! place in an earlier epoch is therefore valid only if the log has its entry, or has trimmed it.
+//!
+//! For that to work, a cursor must only point at real entries. The head of an epoch without entries is not one, so it
+//! is replaced by the last entry before it.
 
 use super::filter;
 use crate::engine::EngineHandle;
@@ -15,7 +18,7 @@ use std::collections::BTreeMap;
 
 const OP: &str = "subscribe_events";
 
-/// Moves the heads of the wanted logs back to their last entries. Refuses a cursor with a place that they never had.
+/// Replaces the head of each relevant log by its last real entry. Rejects a cursor with a place that the log never had.
 pub(super) async fn checked_ends(
     engine: &EngineHandle,
     args: &Subscribe,
@@ -46,13 +49,14 @@ async fn checked_end(
     if is_held { Ok((partition, end)) } else { Err(CursorRolledBack::default().into()) }
 }
 
-/// Returns the last entry up to a head. The subscribers of a node read it once for each epoch.
+/// Returns the last entry up to a head. The result is cached, so a node's subscribers read it once for each epoch.
 async fn last_entry(engine: &EngineHandle, partition: Partition, head: EventId) -> EngineResult<EventId> {
     let log = &engine.env.log;
     if let Some(last) = log.last_entry(partition, head) {
         return Ok(last);
     }
     let _turn = log.reads.acquire().await;
+    // Another subscriber may have read it while this one waited for the permit.
     if let Some(last) = log.last_entry(partition, head) {
         return Ok(last);
     }

@@ -30,10 +30,12 @@ const PAGE: usize = 256;
 /// The items that wait for the consumer.
 const QUEUE: usize = 64;
 
+/// A checkpoint, which carries the cursor, is sent after this many events.
 const CHECKPOINT_EVENTS: u32 = 100;
+/// A checkpoint is also sent this long after the cursor has moved.
 const CHECKPOINT_TIME: Duration = Duration::from_secs(1);
 
-/// A subscription outlasts so many failures in a row, with a pause after each.
+/// A subscription survives this many consecutive failures, with a pause after each.
 const RETRIES: u32 = 60;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
@@ -43,28 +45,39 @@ struct Subscriber {
     args: Subscribe,
     tag: Option<(String, String)>,
     items: mpsc::Sender<EngineResult<EventItem>>,
+    /// The entries of all partitions, as they become durable.
     pushes: broadcast::Receiver<Push>,
     /// The partitions to read from the store, each up to a head.
     behind: VecDeque<(Partition, EventId)>,
+    /// True if a push did not continue the cursor, so entries may have been missed.
     must_compare: bool,
+    /// True once the subscriber has first reached the end of all logs.
     caught_up: bool,
     /// The events since the last checkpoint.
     since_checkpoint: u32,
+    /// The monotonic time of the next checkpoint, if the cursor has moved since the last one.
     checkpoint_at: Option<Duration>,
 }
 
 /// Checks the arguments and starts the task.
 pub(crate) async fn open(engine: &EngineHandle, mut args: Subscribe) -> EngineResult<EventFeed> {
-    let (log, tag) = (&engine.env.log, filter::tag(&args)?);
+    let log = &engine.env.log;
+    let tag = filter::tag(&args)?;
     let store = *log.store.get().ok_or(EngineError::Unavailable { op: OP })?;
     let permit = log.permits.clone().try_acquire_owned().map_err(|_| EngineError::ResourceExhausted {
         pool: "subscriptions",
         max: SUBSCRIPTIONS_MAX as u64,
         retry_after_ms: Some(1000),
     })?;
+
+    // Subscribe to pushes before taking the heads, so that no entry falls between the two.
     let attending = log.audience.attend();
     crate::cluster::relay::learn_heads(engine).await?;
-    let (pushes, heads) = (log.pushes.subscribe(), heads(engine)?);
+    let pushes = log.pushes.subscribe();
+    let heads = heads(engine)?;
+
+    // Tie the cursor to this store. A given cursor is tied first, so that it can be checked. `NOW` must wait for the
+    // checked ends, which become its places.
     let is_from_now = args.cursor == EventCursor::NOW;
     if !is_from_now {
         args.cursor = args.cursor.bound(store, &heads)?;
@@ -77,6 +90,8 @@ pub(crate) async fn open(engine: &EngineHandle, mut args: Subscribe) -> EngineRe
     if is_from_now {
         args.cursor = args.cursor.bound(store, &heads)?;
     }
+
+    // Reject a cursor that trimming has overtaken now, so that the call fails instead of the stream.
     let behind = behind(&mut args, heads);
     let known = behind.iter().filter_map(|(partition, _)| Some((*partition, args.cursor.after(*partition)?)));
     let checks: Vec<_> = known.map(|(partition, after)| start_before(engine, partition, Some(after))).collect();
@@ -90,7 +105,8 @@ pub(crate) async fn open(engine: &EngineHandle, mut args: Subscribe) -> EngineRe
     }
 
     let (items, mut queue) = mpsc::channel(QUEUE);
-    let (engine, caught_up) = (engine.clone(), behind.is_empty());
+    let engine = engine.clone();
+    let caught_up = behind.is_empty();
     let first = Ok(EventItem::Checkpoint { cursor: args.cursor.clone(), caught_up });
     let subscriber = Subscriber {
         engine,
@@ -117,8 +133,9 @@ fn disconnected(args: &Subscribe) -> EngineError {
     EngineError::StreamDisconnected { cursor: args.cursor.to_string().into_bytes() }
 }
 
-/// Returns the head of each log. Refuses while a node outside a cluster may write one,
-/// because no push would report that.
+/// Returns the head of each log.
+///
+/// Outside a cluster, it fails if this node does not own every partition. No push would report another owner's entries.
 fn heads(engine: &EngineHandle) -> EngineResult<BTreeMap<Partition, EventId>> {
     let tips = engine.env.log.tips();
     match tips.iter().find(|(_, tip)| tip.owners == 0 && engine.env.cluster.is_none()) {
@@ -140,7 +157,7 @@ fn behind(args: &mut Subscribe, heads: BTreeMap<Partition, EventId>) -> VecDeque
     behind
 }
 
-/// Returns the last removed entry of a log, and refuses a place before it.
+/// Returns the last trimmed entry of a log. Fails with `CursorTooOld` if `after` is before that entry.
 async fn start_before(
     engine: &EngineHandle,
     partition: Partition,
@@ -157,8 +174,10 @@ async fn start_before(
 }
 
 impl Subscriber {
+    /// Delivers events until an error or a shutdown, which becomes the stream's last item.
     async fn run(mut self, permit: (OwnedSemaphorePermit, SubscriberGuard)) {
-        let (items, stopped) = (self.items.clone(), self.engine.node.stopped.clone());
+        let items = self.items.clone();
+        let stopped = self.engine.node.stopped.clone();
         let tasks = self.engine.env.tasks.clone();
         let refusal = tokio::select! {
             biased;
@@ -166,6 +185,7 @@ impl Subscriber {
             refusal = tasks.catch(Role::Request, self.deliver()) => refusal.unwrap_or_default(),
         };
         let error = refusal.unwrap_or_else(|| disconnected(&self.args));
+        // Release the permits first, because the last send may wait for a consumer that has stopped reading.
         drop((self, permit));
         // It fails only if the consumer has gone.
         drop(items.send(Err(error)).await);
@@ -173,7 +193,8 @@ impl Subscriber {
 
     /// Delivers until it fails. Returns `None` if a later subscription may succeed.
     async fn deliver(&mut self) -> Option<EngineError> {
-        let (mut failures, mut timer) = (0, None);
+        let mut failures = 0;
+        let mut timer = None;
         loop {
             match self.step(&mut timer).await {
                 Ok(()) => failures = 0,
@@ -190,6 +211,7 @@ impl Subscriber {
         }
     }
 
+    /// Does one unit of work: sends a page from the store if the cursor is behind, and otherwise waits for a push.
     async fn step(&mut self, timer: &mut Option<Sleep>) -> EngineResult<()> {
         if self.must_compare {
             self.pushes = self.pushes.resubscribe();
@@ -197,18 +219,22 @@ impl Subscriber {
             self.behind = behind(&mut self.args, ends);
             self.must_compare = false;
         }
+
         let has_caught_up = self.behind.is_empty() && !std::mem::replace(&mut self.caught_up, true);
         if has_caught_up || self.checkpoint_at.is_some_and(|at| at <= self.engine.env.clock.monotonic()) {
             self.checkpoint().await;
         }
+
         if let Some(&(partition, head)) = self.behind.front() {
             self.read(partition, head).await?;
-            // A log that was left near its old end would soon be trimmed behind the cursor.
+            // Finish one log before starting the next. A cursor that stayed near a log's old end would soon be trimmed
+            // away.
             if self.args.cursor.after(partition) >= Some(head) {
                 self.behind.pop_front();
             }
             return Ok(());
         }
+
         if timer.is_none() {
             *timer = self.checkpoint_at.map(|at| self.engine.env.clock.sleep_until(at));
         }
@@ -222,6 +248,7 @@ impl Subscriber {
             Some(Ok(Some(new))) if new.continues(self.args.cursor.after(new.partition)) => {
                 self.send_entry(new.partition, &new.logged).await;
             }
+            // There is a gap, or the channel has overflowed.
             Some(_) => self.must_compare = true,
         }
         Ok(())
@@ -229,11 +256,12 @@ impl Subscriber {
 
     /// Sends one page. Entries beyond `head` may not be durable yet, and arrive as pushes.
     async fn read(&mut self, partition: Partition, head: EventId) -> EngineResult<()> {
-        let (engine, after) = (&self.engine, self.args.cursor.after(partition));
+        let engine = &self.engine;
+        let after = self.args.cursor.after(partition);
         let turn = engine.env.log.reads.acquire().await;
         let page = engine.env.backend.read_events(partition, after, PAGE).await.map_err(engine.store_failed(OP))?;
         drop(turn);
-        // This follows the read, so it notices any trim that the page has suffered.
+        // This check comes after the read, so it notices a trim that removed part of the page.
         if let Some(removed) = start_before(engine, partition, after).await? {
             self.pass(partition, removed);
         }
@@ -246,6 +274,8 @@ impl Subscriber {
         Ok(())
     }
 
+    /// Sends the wanted events of an entry. The cursor may be inside the entry, so events that it has passed are
+    /// skipped.
     async fn send_entry(&mut self, partition: Partition, logged: &LoggedEvent) {
         let notices: Vec<_> = logged.event.all_notices().collect();
         let count = notices.len();
@@ -265,18 +295,20 @@ impl Subscriber {
         self.pass(partition, logged.id);
     }
 
+    /// Moves the cursor past an entry, and schedules a checkpoint.
     fn pass(&mut self, partition: Partition, entry: EventId) {
         self.args.cursor.pass_entry(partition, entry);
         self.checkpoint_at.get_or_insert_with(|| self.engine.env.clock.monotonic() + CHECKPOINT_TIME);
     }
 
     async fn checkpoint(&mut self) {
-        (self.since_checkpoint, self.checkpoint_at) = (0, None);
+        self.since_checkpoint = 0;
+        self.checkpoint_at = None;
         self.send(EventItem::Checkpoint { cursor: self.args.cursor.clone(), caught_up: self.caught_up }).await;
     }
 
     async fn send(&self, item: EventItem) {
-        // `run` notices a consumer that has gone.
+        // If the consumer has gone, it has dropped the feed, which stops this task.
         drop(self.items.send(Ok(item)).await);
     }
 }

@@ -1,9 +1,14 @@
-//! Trims the old end of the logs by age and by their total length.
+//! Trims the old end of the event logs, by age and by their total length.
 //!
-//! The length follows from the ids, because the entries of an epoch are numbered without gaps. It stays in memory
-//! with the time of each log's oldest entry, so a turn that has nothing to remove does not call the store.
+//! One call of `trim_log` is a *turn*, which removes a bounded number of entries. A log's length follows from its ids,
+//! because the entries of an epoch are numbered without gaps. The length and the time of the oldest entry stay in
+//! memory as an `Extent`, so a turn with nothing to remove does not call the store.
 //!
-//! In a cluster each node trims its own logs by age. Under a count, the owner of the system partition trims them all.
+//! Finding exactly the oldest entries would mean reading every log. Instead, a turn estimates a cutoff time by assuming
+//! that the entries are spread evenly, and widens the estimate if it finds too few.
+//!
+//! In a cluster, each node trims its own logs by age. If there is a limit on the count, the owner of the system
+//! partition trims all logs, because that needs their total.
 
 use super::trimmer::{Extent, Trimmer};
 use crate::engine::EngineHandle;
@@ -17,13 +22,14 @@ use leasehold_core::partition::Partition;
 use leasehold_core::retention::Keep;
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 const OP: &str = "trim_log";
 
 /// The most entries that one turn removes.
 const TURN_MAX: u64 = 4000;
 
-/// The pages that one turn reads of one log. Most logs have little to remove.
+/// The sizes of the pages that one turn reads of one log. They start small, because most logs have little to remove.
 const PAGES: [u64; 3] = [64, 200, 736];
 
 /// The logs whose first page is read at once. Under load each read waits behind a commit.
@@ -49,43 +55,26 @@ impl EngineHandle {
         }
         let mut trimmer = self.log_trimmer.lock().await;
         let (partitions, max_entries) = self.logs_to_trim(&mut trimmer, max_entries).await;
-        let (now, mut logs) = (self.env.time.now(), Vec::new());
+        let now = self.env.time.now();
         let began = self.env.clock.monotonic();
-        for (partition, (after, _)) in trimmer.damaged.clone().into_iter().filter(|(_, (_, at))| *at <= began) {
-            let page = self.log_page(partition, after, PAGE_MAX as u64).await;
-            if trimmer.unless_corrupt(partition, after, began, page)?.is_some() {
-                trimmer.damaged.remove(&partition);
-            }
-        }
-        for (partition, tip) in self.env.log.tips() {
-            if partitions.contains(&partition) && !trimmer.damaged.contains_key(&partition) {
-                let empty = tip.born.map(|(epoch, oldest_at)| Extent {
-                    removed_through: None,
-                    head: EventId { epoch, number: 0 },
-                    count: 0,
-                    oldest_at,
-                });
-                let known = trimmer.extents.get(&partition).copied().unwrap_or(empty);
-                let extent = self.log_extent(partition, tip.head, known).await;
-                let Some(extent) = trimmer.unless_corrupt(partition, None, began, extent)? else { continue };
-                trimmer.extents.insert(partition, Some(extent));
-                logs.extend((extent.count > 0).then_some((partition, extent)));
-            }
-        }
-        logs.sort_by_key(|(_, extent)| extent.oldest_at);
+
+        self.retry_damaged_logs(&mut trimmer, began).await?;
+        let logs = self.measure_logs(&mut trimmer, &partitions, began).await?;
+
+        // An entry is removed if it is too old, or if the logs are too long and it is among the oldest. The limit on
+        // the shift only prevents an overflow.
         let total: u64 = logs.iter().map(|(_, extent)| extent.count).sum();
         let excess = max_entries.map_or(0, |max| total.saturating_sub(max));
         let oldest = logs.first().map_or(now, |(_, extent)| extent.oldest_at);
-        let crowded = cutoff(oldest, now, excess.saturating_mul(1 << trimmer.misses.min(40)), total);
+        let count_cutoff = cutoff(oldest, now, excess.saturating_mul(1 << trimmer.misses.min(40)), total);
         let aged = max_age_ms.map(|age| now.minus(age));
-        let goes = move |at: TimestampMs, removed: u64| Some(at) <= aged || (removed < excess && at <= crowded);
+        let is_due = move |at: TimestampMs, removed: u64| Some(at) <= aged || (removed < excess && at <= count_cutoff);
 
-        let (mut removed, mut more, mut cuts) = (0, false, Vec::new());
-        // The pages that are read ahead hold about as many entries as the turn may remove.
+        // Read the first pages concurrently, but only about as many entries as the turn may remove.
         let mut asked = 0;
         let logs = futures::stream::iter(logs)
             .map(move |(partition, extent)| {
-                let is_reached = asked < TURN_MAX && goes(extent.oldest_at, asked);
+                let is_reached = asked < TURN_MAX && is_due(extent.oldest_at, asked);
                 asked += extent.count.min(PAGES[0]) * u64::from(is_reached);
                 let page = self.log_page(partition, extent.removed_through, PAGES[0].min(extent.count));
                 async move { (partition, extent, if is_reached { Some(page.await) } else { None }) }
@@ -93,15 +82,21 @@ impl EngineHandle {
             .buffered(READ_AHEAD)
             .collect::<Vec<_>>()
             .await;
+
+        // Find each log's new start.
+        let mut removed = 0;
+        let mut more = false;
+        let mut cuts = Vec::new();
         let mut is_miscounted = false;
         for (partition, mut extent, mut ahead) in logs {
             if is_miscounted {
                 more = true;
                 break;
             }
+
             let mut start = None::<LogStart>;
             for size in PAGES {
-                if extent.count == 0 || removed == TURN_MAX || !goes(extent.oldest_at, removed) {
+                if extent.count == 0 || removed == TURN_MAX || !is_due(extent.oldest_at, removed) {
                     break;
                 }
                 let page = match ahead.take() {
@@ -116,17 +111,22 @@ impl EngineHandle {
                 if page.is_empty() {
                     extent.count = 0;
                 }
+
                 for LoggedEvent { id, event } in page {
                     extent.oldest_at = event.at;
-                    if removed == TURN_MAX || !goes(event.at, removed) {
+                    if removed == TURN_MAX || !is_due(event.at, removed) {
                         break;
                     }
                     let removed_until = start.map_or(event.at, |start| start.removed_until.max(event.at));
                     start = Some(LogStart { removed_through: id, removed_until });
-                    (extent.removed_through, extent.count, removed) = (Some(id), extent.count - 1, removed + 1);
+                    extent.removed_through = Some(id);
+                    extent.count -= 1;
+                    removed += 1;
                 }
             }
-            more |= extent.count > 0 && goes(extent.oldest_at, removed);
+
+            more |= extent.count > 0 && is_due(extent.oldest_at, removed);
+            // The new extent is valid only once its trim has committed. Until then it is unknown.
             trimmer.extents.insert(partition, start.is_none().then_some(extent));
             if let Some(start) = start {
                 cuts.push(async move {
@@ -134,17 +134,60 @@ impl EngineHandle {
                 });
             }
         }
+
         trimmer.extents.extend(futures::future::try_join_all(cuts).await?);
         trimmer.misses = if removed < excess { trimmer.misses + u32::from(!more) } else { 0 };
         Ok(LogTrimmed { removed, more: more || removed < excess, damaged: trimmer.damaged.keys().next().copied() })
     }
 
+    /// Reads the corrupt logs again once their pause is over, and restores those that have become readable.
+    async fn retry_damaged_logs(&self, trimmer: &mut Trimmer, began: Duration) -> EngineResult<()> {
+        for (partition, (after, _)) in trimmer.damaged.clone().into_iter().filter(|(_, (_, at))| *at <= began) {
+            let page = self.log_page(partition, after, PAGE_MAX as u64).await;
+            if trimmer.unless_corrupt(partition, after, began, page)?.is_some() {
+                trimmer.damaged.remove(&partition);
+            }
+        }
+        Ok(())
+    }
+
+    /// Updates the extents of these partitions' logs. Returns those that have entries, oldest first.
+    async fn measure_logs(
+        &self,
+        trimmer: &mut Trimmer,
+        partitions: &BTreeSet<Partition>,
+        began: Duration,
+    ) -> EngineResult<Vec<(Partition, Extent)>> {
+        let mut logs = Vec::new();
+        for (partition, tip) in self.env.log.tips() {
+            if partitions.contains(&partition) && !trimmer.damaged.contains_key(&partition) {
+                // If this node was the partition's first owner, it knows without a read that the log began empty.
+                let empty = tip.born.map(|(epoch, oldest_at)| Extent {
+                    removed_through: None,
+                    head: EventId { epoch, number: 0 },
+                    count: 0,
+                    oldest_at,
+                });
+                let known = trimmer.extents.get(&partition).copied().unwrap_or(empty);
+                let extent = self.log_extent(partition, tip.head, known).await;
+                let Some(extent) = trimmer.unless_corrupt(partition, None, began, extent)? else { continue };
+                trimmer.extents.insert(partition, Some(extent));
+                logs.extend((extent.count > 0).then_some((partition, extent)));
+            }
+        }
+
+        logs.sort_by_key(|(_, extent)| extent.oldest_at);
+        Ok(logs)
+    }
+
     /// Returns the logs that this node trims, and the limit of their total length.
     async fn logs_to_trim(&self, trimmer: &mut Trimmer, max: Option<u64>) -> (BTreeSet<Partition>, Option<u64>) {
-        let (heads, all) = (self.env.log.own_heads(), self.router.routes().partitions());
+        let heads = self.env.log.own_heads();
+        let all = self.router.routes().partitions();
         let own: BTreeSet<_> = heads.iter().map(|(partition, _)| *partition).collect();
         let swept_in = trimmer.sweeps_in.take();
         let Some(max) = max.filter(|_| self.env.cluster.is_some()) else { return (own, max) };
+
         let epoch = heads.iter().find(|(partition, _)| *partition == Partition::SYSTEM).map(|(_, head)| head.epoch);
         if epoch.is_none() || epoch != swept_in {
             // Another node trims or has trimmed these logs.
@@ -154,7 +197,8 @@ impl EngineHandle {
         (if epoch.is_some() { crate::cluster::relay::ask_heads(self).await } else { BTreeSet::new() }, Some(max))
     }
 
-    /// Counts the entries of all logs that exceed the limits. Also returns true if it stopped after `read_max`.
+    /// Counts the entries that a rule would remove, for a dry run. The flag is true if it stopped reading at
+    /// `read_max`.
     pub(crate) async fn count_beyond(&self, keep: Keep, read_max: usize) -> EngineResult<(u64, bool)> {
         let extents = self.env.options.partitions.all().map(|partition| async move {
             let last = self.env.backend.last_event_before(partition, u64::MAX).await.map_err(self.store_failed(OP))?;
@@ -163,15 +207,21 @@ impl EngineHandle {
         });
         let extents = futures::stream::iter(extents.collect::<Vec<_>>()).buffered(READ_AHEAD);
         let logs: Vec<_> = extents.try_collect().await?;
+
         let total: u64 = logs.iter().flatten().map(|(_, extent)| extent.count).sum();
         let excess = keep.max_count.map_or(0, |max| total.saturating_sub(max));
-        let (aged, mut old) = (keep.max_age_ms.map(|age| self.env.time.now().minus(age)), 0);
+
+        let aged = keep.max_age_ms.map(|age| self.env.time.now().minus(age));
+        let mut old = 0;
         for (partition, extent) in logs.into_iter().flatten() {
-            let (mut after, mut has_more) = (extent.removed_through, Some(extent.oldest_at) <= aged);
+            let mut after = extent.removed_through;
+            let mut has_more = Some(extent.oldest_at) <= aged;
             while has_more && old < read_max {
                 let page = self.log_page(partition, after, PAGE_MAX as u64).await?;
                 let count = page.iter().take_while(|logged| Some(logged.event.at) <= aged).count();
-                (after, has_more, old) = (page.last().map(|last| last.id), count == PAGE_MAX, old + count);
+                after = page.last().map(|last| last.id);
+                has_more = count == PAGE_MAX;
+                old += count;
             }
         }
         Ok((excess.max(old as u64), old >= read_max))
@@ -186,16 +236,19 @@ impl EngineHandle {
         self.env.backend.read_events(partition, after, size as usize).await.map_err(self.store_failed(OP))
     }
 
-    /// Brings an extent up to the head. Reads the store only for an epoch that it has not seen.
+    /// Brings an extent up to the head. It reads the store only if `known` is missing or from another epoch.
     async fn log_extent(&self, partition: Partition, head: EventId, known: Option<Extent>) -> EngineResult<Extent> {
         if let Some(known) = known.filter(|known| known.head.epoch == head.epoch) {
             return Ok(Extent { head, count: known.count + head.number - known.head.number, ..known });
         }
+
         let start = self.load_named::<LogStart>(OP, partition, LogStart::only_key()).await?;
         let removed_through = start.map(|start| start.removed_through);
         let mut extent = Extent { removed_through, head, count: 0, oldest_at: self.env.time.now() };
         let Some(first) = self.log_page(partition, removed_through, 1).await?.pop() else { return Ok(extent) };
         extent.oldest_at = first.event.at;
+
+        // Go back one epoch at a time. The number of an epoch's last entry is that epoch's length.
         let mut last = Some(head);
         while let Some(id) = last.filter(|id| *id >= first.id) {
             if id.epoch == first.id.epoch {

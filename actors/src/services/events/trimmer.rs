@@ -1,4 +1,4 @@
-//! Holds what one turn of trimming knows of the logs, for the next turn.
+//! Holds what one trim of the event logs remembers for the next, so that it need not read the store again.
 
 use leasehold_contract::EngineResult;
 use leasehold_core::event::EventId;
@@ -13,6 +13,7 @@ const DAMAGE_PAUSE: Duration = Duration::from_secs(60);
 /// The stored part of one log.
 #[derive(Clone, Copy)]
 pub(super) struct Extent {
+    /// The last entry that has been trimmed.
     pub(super) removed_through: Option<EventId>,
     pub(super) head: EventId,
     pub(super) count: u64,
@@ -23,11 +24,12 @@ pub(super) struct Extent {
 /// The knowledge that one turn leaves to the next.
 #[derive(Default)]
 pub(crate) struct Trimmer {
-    /// `None` stands for a trim whose outcome is open.
+    /// The extent of each log. `None` means that it must be read again, for example because a trim's outcome is
+    /// unknown.
     pub(super) extents: BTreeMap<Partition, Option<Extent>>,
     /// The epoch of the system partition in which this node last trimmed the logs of all nodes.
     pub(super) sweeps_in: Option<u64>,
-    /// The turns in a row that found too few entries before their cutoff.
+    /// The consecutive turns that found too few entries before their cutoff. Each one doubles the next estimate.
     pub(super) misses: u32,
     /// The corrupt logs, each with the start of its unreadable page and the monotonic time of the next try.
     pub(super) damaged: BTreeMap<Partition, (Option<EventId>, Duration)>,

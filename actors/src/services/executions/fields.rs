@@ -8,9 +8,9 @@ pub(super) fn shows_lease_expiry(name: &str) -> bool {
     name == "lease_expires_at"
 }
 
-/// A field by its name; none when it is unset, empty or unknown.
+/// Returns a field by name, or `None` if it is unset, empty or unknown.
 ///
-/// `lease_expires_at` is what the owner of the lease promised.
+/// `lease_expires_at` is the expiry that the partition's owner has promised, which may be later than the stored one.
 pub(crate) fn field(execution: &Execution, name: &str, lease_expires_at: Option<TimestampMs>) -> Option<String> {
     let text = identity(execution, name)
         .or_else(|| state(execution, name))
@@ -42,7 +42,7 @@ fn identity(execution: &Execution, name: &str) -> Option<String> {
     }
 }
 
-/// The state vector and what stands beside it.
+/// Returns a field about the execution's current state.
 fn state(execution: &Execution, name: &str) -> Option<String> {
     let vector = execution.vector();
     let wire = match name {
@@ -62,7 +62,7 @@ fn state(execution: &Execution, name: &str) -> Option<String> {
     Some(wire.to_owned())
 }
 
-/// The attempt that runs or ran, and the one to come.
+/// Returns a field about the current attempt or the next one.
 fn attempts(execution: &Execution, name: &str) -> Option<String> {
     match name {
         "total_attempt_count" => Some(execution.total_attempt_count.to_string()),
@@ -71,11 +71,12 @@ fn attempts(execution: &Execution, name: &str) -> Option<String> {
         "retry_count" => Some(execution.retry_count.to_string()),
         "replay_count" => Some(execution.replay_count.to_string()),
         "lease_reclaim_count" => Some(execution.lease_reclaim_count.to_string()),
-        _ => execution.pending.as_ref().and_then(|pending| to_come(pending, name)),
+        _ => execution.pending.as_ref().and_then(|pending| pending_attempt(pending, name)),
     }
 }
 
-fn to_come(pending: &Pending, name: &str) -> Option<String> {
+/// Returns a field about a pending retry or replay.
+fn pending_attempt(pending: &Pending, name: &str) -> Option<String> {
     match (pending, name) {
         (Pending::Retry { reason, .. }, "pending_retry_reason")
         | (Pending::Replay { reason, .. }, "pending_replay_reason") => Some(reason.clone()),
@@ -90,7 +91,7 @@ fn to_come(pending: &Pending, name: &str) -> Option<String> {
     }
 }
 
-/// The lease in force, or the one that was lost and not yet replaced.
+/// Returns a field about the current lease, or about a lost one that has not been replaced yet.
 fn lease(execution: &Execution, name: &str, expires_at: Option<TimestampMs>) -> Option<String> {
     match name {
         "current_lease_epoch" => Some(execution.lease_epoch.to_string()),

@@ -16,6 +16,7 @@ use leasehold_macros::async_impl;
 use tracing::instrument;
 
 impl EngineHandle {
+    /// Runs the work that a flow has left for later commits, until none remains.
     async fn advance_to_end(&self, flow_id: FlowId) -> EngineResult<()> {
         while self.submit_to_flow(flow_id, AdvanceFlow { flow_id }).await?.more {}
         Ok(())
@@ -27,6 +28,7 @@ impl Operator for EngineHandle {
     async fn reschedule_execution(&self, args: RescheduleExecution) -> EngineResult<Rescheduled> {
         let execution_id = args.execution_id;
         let mut moved = self.submit(execution_id, args).await?;
+        // Rescheduling to "now" leaves the execution delayed. Promote it, so that the response shows it as ready.
         if moved.delay_until.is_none() && moved.public_state == PublicState::Delayed {
             self.submit(execution_id, PromoteDelayed { execution_id }).await?;
             moved.public_state = self.get("reschedule_execution", execution_id).await?.vector().public_state();
@@ -69,7 +71,7 @@ impl Operator for EngineHandle {
         let (execution, mut blobs) = self.load("compare_execution", existing, &[payload]).await?;
         let execution = execution.ok_or_else(EngineError::execution_not_found)?;
 
-        // Nobody can tell whether an erased payload was another, and a repeat must stay a plain duplicate.
+        // An erased payload cannot be compared, so it counts as equal. A repeated submit then stays a plain duplicate.
         let is_same_payload = execution.is_erased()
             || blobs
                 .pop()
@@ -88,7 +90,7 @@ impl Operator for EngineHandle {
         let flow_id = args.flow_id;
         loop {
             if let ReplayFlowOutcome::Replayed(members) = self.submit_to_flow(flow_id, args.clone()).await? {
-                // The partition would finish by itself; the caller's next read is to show all of the replay.
+                // The partition would finish the replay by itself, but the caller's next read should see all of it.
                 if let Err(error) = self.advance_to_end(flow_id).await {
                     // The replay is stored. After an error, the client's retry would run the members once more.
                     tracing::debug!(%flow_id, %error, "the replay of a flow continues in the background");

@@ -96,6 +96,7 @@ impl Reads for EngineHandle {
         if self.flow_partition(partition)? != execution_id.home() {
             return Err(EngineError::invalid_input(format!("{execution_id} is not in partition {partition}")));
         }
+
         let Some(execution) = self.find("read_exec_core_fields", execution_id).await? else {
             return Ok(names.iter().map(|name| (name.clone(), None)).collect());
         };
@@ -134,6 +135,7 @@ impl Reads for EngineHandle {
             let detail = format!("cursor {foreign} is not in partition {partition}; use a cursor from its own pages");
             return Err(EngineError::invalid_input(detail));
         }
+
         let backend = &self.env.backend;
         let after = cursor.map(|id| id.uuid());
         let page = paging::page(
@@ -183,7 +185,7 @@ impl Reads for EngineHandle {
     }
 }
 
-/// A result that lies in its record; none where it lies beside it.
+/// Returns a result that is stored inside the execution's record, or `None` if it is a separate blob.
 pub(crate) fn in_record(result: &ResultRef) -> Option<Bytes> {
     match result {
         ResultRef::Inline(bytes) => Some(Bytes::copy_from_slice(bytes)),
@@ -191,10 +193,9 @@ pub(crate) fn in_record(result: &ResultRef) -> Option<Bytes> {
     }
 }
 
-/// A page of the ended attempts and the one the execution's record holds.
+/// Builds a page from the finished attempts and the current one, which is part of the execution's record.
 ///
-/// The record was loaded first. What followed it since is left out, so that
-/// the page shows the execution as it was then.
+/// That record was loaded first. Attempts that were stored since are left out, so the page is consistent with it.
 fn attempt_page(ended: &[Arc<Attempt>], current: &Attempt, limit: usize) -> AttemptPage {
     let before = ended.iter().map(Arc::as_ref).filter(|attempt| attempt.index < current.index);
     let attempts: Vec<_> = before.chain([current]).take(limit).map(attempt_view).collect();

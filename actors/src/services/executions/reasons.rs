@@ -43,7 +43,7 @@ fn own_reason(execution: &Execution) -> Option<String> {
     }
 }
 
-/// Returns the verb and the dependencies that explain the state, if dependencies do.
+/// If dependencies explain the state, returns the verb for the message and the state of the dependencies to name.
 fn caused_by(execution: &Execution) -> Option<(&'static str, SlotState)> {
     match execution.vector().public_state() {
         PublicState::WaitingChildren => Some(("waits for", SlotState::Unsatisfied)),
@@ -52,11 +52,11 @@ fn caused_by(execution: &Execution) -> Option<(&'static str, SlotState)> {
     }
 }
 
-/// A member, its execution and its inbound dependencies by slot.
+/// A flow member, its execution and its dependencies. A dependency's index in the list is called its *slot*.
 pub(crate) type MemberRow = (Arc<Member>, Arc<Execution>, Vec<InEdge>);
 
 impl EngineHandle {
-    /// Returns `blocking_detail` as readers see it. A named member names the upstreams that it waits for.
+    /// Returns `blocking_detail` for a response. For an open flow member with a name, it lists the awaited upstreams.
     pub(super) async fn detail_of(&self, op: &'static str, execution: &Arc<Execution>) -> EngineResult<Option<String>> {
         if !execution.vector().is_terminal()
             && let Some(row) = self.row_of(op, execution).await?.filter(|(member, ..)| member.name.is_some())
@@ -91,6 +91,7 @@ impl EngineHandle {
         let keys: BTreeSet<_> = shown.map(|id| FlowKey::Member(first.flow_id, id.uuid())).collect();
         let upstreams = self.read_required::<Member>(op, first.execution_id.home(), keys).await?;
         let names: HashMap<_, _> = upstreams.iter().map(|member| (member.execution_id, member.label())).collect();
+
         let reasons = rows.iter().zip(causes).map(|((_, execution, _), causes)| match causes {
             Some((verb, ids)) => {
                 Some(format!("{verb} {}", name_list(ids.iter().filter_map(|id| names.get(id).cloned()), ids.len())))

@@ -1,4 +1,6 @@
-//! Replays with warnings. These are read first, because a replay changes the journal that they describe.
+//! Implements the replays that return warnings.
+//!
+//! The warnings are computed before the replay, because the replay changes the journal that they describe.
 
 use crate::engine::EngineHandle;
 use crate::services::search::replay_warnings;
@@ -26,7 +28,7 @@ pub(crate) async fn replay_keeping_steps(
     Ok(answer(engine, engine.submit(args.execution_id, args).await?, warnings).await)
 }
 
-/// Adds a warning if a message has lost its place in the order.
+/// Builds the response. Adds a warning if the execution is a message that now waits at the end of its mailbox.
 async fn answer(engine: &EngineHandle, replayed: Replayed, mut warnings: Vec<String>) -> ReplayAnswer {
     if replayed.public_state == PublicState::WaitingChildren {
         match engine.get("replay_execution", replayed.execution_id).await.and_then(|execution| execution.message()) {

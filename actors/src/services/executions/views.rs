@@ -6,8 +6,8 @@ use leasehold_core::record::{Attempt, Execution};
 use leasehold_core::state::BlockingReason;
 use leasehold_core::time::TimestampMs;
 
-/// An execution as `describe_execution` shows it. `lease_expires_at` is what
-/// the owner of its lease promised.
+/// Builds the response of `describe_execution`. `lease_expires_at` is the expiry that the partition's owner has
+/// promised.
 pub(crate) fn snapshot(execution: &Execution, lease_expires_at: Option<TimestampMs>) -> ExecutionSnapshot {
     let vector = execution.vector();
     ExecutionSnapshot {

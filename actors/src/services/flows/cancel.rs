@@ -1,7 +1,7 @@
-//! Implements `cancel_flow`: cancels the header and can wait for the members to end.
+//! Implements `cancel_flow`, which marks a flow as cancelled and can wait for its members to finish.
 //!
-//! The first commit ends as many members as fit and records the rest. The partition's owner ends those in
-//! later commits, even if no caller waits.
+//! The first commit cancels as many members as fit, and records the rest. The partition's owner cancels those in later
+//! commits, even if no caller waits.
 
 use crate::engine::EngineHandle;
 use futures::{StreamExt, stream};
@@ -16,7 +16,7 @@ use std::time::Duration;
 /// Members that are watched at the same time.
 const AT_ONCE: usize = 64;
 
-/// When a partition that moves between owners is asked again.
+/// The pause before a failed watch is retried, for example while the partition moves.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 
 impl EngineHandle {
@@ -58,7 +58,7 @@ impl EngineHandle {
     async fn until_one_ended(&self, id: ExecutionId) -> EngineResult<()> {
         loop {
             match self.router.watch(id).await {
-                // What does not exist needs no ending.
+                // A member that no longer exists is not running.
                 Ok(_) | Err(EngineError::NotFound { entity: Entity::Execution }) => return Ok(()),
                 Err(error) if error.is_retryable() => self.env.clock.sleep(ASK_AGAIN).await,
                 Err(error) => return Err(error),

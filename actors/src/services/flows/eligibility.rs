@@ -1,4 +1,7 @@
 //! Implements `evaluate_flow_eligibility` on stored records, without involving the partition's owner.
+//!
+//! It runs the core's rule as a partition would: the rule names the records that it lacks, and is run again once they
+//! are loaded. Nothing is committed.
 
 use crate::engine::EngineHandle;
 use leasehold_contract::EngineResult;
@@ -35,11 +38,11 @@ impl EngineHandle {
         let Some(execution) = self.find(EvaluateFlowEligibility::NAME, execution_id).await? else {
             return Ok(FlowEligibility::NotFound);
         };
-        // The rule looks at the execution for its flow; a standalone one has
-        // none to look at.
+        // The rule takes the flow from the execution itself, so a placeholder will do for one without a flow.
         let flow_id = execution.flow_id.unwrap_or(FlowId::from_uuid(Uuid::nil()));
         let command = EvaluateFlowEligibility { flow_id, execution_id }.into_command();
         let context = Context { now: self.router.partition_time(), random: 0.0, promised_until: None };
+
         let mut read = Read::default();
         let mut needs: Vec<Need> = command.keys().into_iter().map(Need::Record).collect();
         loop {

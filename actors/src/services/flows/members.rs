@@ -12,8 +12,7 @@ use leasehold_core::record::flow::{Flow, FlowKey, InEdge, InPage, Member};
 use leasehold_core::record::{Execution, RecordKey};
 use std::sync::Arc;
 
-/// Dependencies one page shows at most, unless its first member alone has
-/// more.
+/// The most dependencies on one page, unless its first member alone has more.
 const PAGE_INBOUND: usize = 10_000;
 
 impl EngineHandle {
@@ -40,6 +39,7 @@ impl EngineHandle {
         Ok(MemberStatusPage { members: members.collect::<EngineResult<_>>()?, next_cursor })
     }
 
+    /// Reads a page of members. The cursor is the last member's *ordinal*, its position in the flow.
     async fn row_page(
         &self,
         op: &'static str,
@@ -49,6 +49,7 @@ impl EngineHandle {
     ) -> EngineResult<(Vec<MemberRow>, Option<u32>)> {
         let flow = self.read_flow::<Flow>(op, FlowKey::Flow(flow_id)).await?;
         let flow = flow.ok_or_else(|| EngineError::not_found(Entity::Flow))?;
+
         let start = cursor.map_or(0, |last| last.saturating_add(1)).min(flow.node_count);
         let end = start.saturating_add(limit.min(PAGE_MAX) as u32).min(flow.node_count);
         let mut members = self.members(op, &flow, start..end).await?;
@@ -81,6 +82,7 @@ impl EngineHandle {
         members: Vec<Arc<Member>>,
     ) -> EngineResult<Vec<MemberRow>> {
         let keys = members.iter().map(|member| RecordKey::Execution(member.execution_id.uuid()));
+        // A missing execution is corruption, unless retention has deleted the whole flow meanwhile.
         let executions = self.read_required::<Execution>(op, partition, keys).await;
         if let (Err(_), Some(member)) = (&executions, members.first()) {
             self.check_flow_exists(op, member.flow_id).await?;
@@ -91,7 +93,8 @@ impl EngineHandle {
         Ok(rows.map(|((member, execution), edges)| (member, execution, edges)).collect())
     }
 
-    /// Reads the inbound dependencies of each member, by slot.
+    /// Reads the dependencies of each member. The first ones are in the member's record, and the rest in separate
+    /// pages.
     pub(crate) async fn in_edges(
         &self,
         op: &'static str,

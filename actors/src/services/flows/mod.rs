@@ -173,8 +173,7 @@ impl Flows for EngineHandle {
 }
 
 impl EngineHandle {
-    /// Sends a write to the owner of a flow and waits until the answer is
-    /// durable.
+    /// Sends a command to the owner of a flow's partition, and waits until the outcome is durable.
     pub(crate) async fn submit_to_flow<O: Operation>(&self, flow_id: FlowId, op: O) -> EngineResult<O::Outcome> {
         let span = tracing::debug_span!("engine", op = O::NAME, %flow_id);
         self.router.submit(op).instrument(span).await

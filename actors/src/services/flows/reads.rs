@@ -1,4 +1,7 @@
 //! Reads flows directly from the store.
+//!
+//! A flow's *header* is the `Flow` record. Its summary, its members and its dependencies (*edges*) are separate records
+//! in the same partition.
 
 use super::views::{flow_snapshot, group};
 use crate::engine::records::{required, typed, unless_removed};
@@ -42,7 +45,7 @@ impl EngineHandle {
             return Ok(by_counts);
         }
         let members = self.members(op, flow, 0..flow.node_count).await?;
-        // Only a join that tolerates a loss can make up for one.
+        // If every member needs all of its dependencies, no failure can have been tolerated.
         if members.iter().all(|member| member.inbound.policy() == EdgeGroupPolicy::AllOf) {
             return Ok(by_counts);
         }
@@ -57,7 +60,7 @@ impl EngineHandle {
         Graph::new(self.rows(op, Partition::flow(flow.partition), members).await?)
     }
 
-    /// Members of a flow by their ordinals, all below the count of its header.
+    /// Returns the ids of the members at these positions, which must be below `flow.node_count`.
     pub(super) async fn member_ids(
         &self,
         op: &'static str,
@@ -93,6 +96,7 @@ impl EngineHandle {
         if member.execution_id != end {
             return Ok(Vec::new());
         }
+
         let mut ids: Vec<EdgeId> = match direction {
             EdgeDirection::Outgoing(_) => {
                 let pages: Vec<Arc<OutPage>> = self.read_required(OP, home, member.out_pages()).await?;
@@ -123,6 +127,7 @@ impl EngineHandle {
             let detail = format!("cursor {foreign} is not in partition {partition}; use a cursor from its own pages");
             return Err(EngineError::invalid_input(detail));
         }
+
         let backend = &self.env.backend;
         let page = paging::page(
             cursor,
@@ -135,6 +140,8 @@ impl EngineHandle {
             },
         );
         let (flows, next_cursor) = page.await.map_err(self.store_failed(OP))?;
+
+        // Retention may delete a flow after the scan. Its status is then unknown.
         let keys: Vec<RecordKey> = flows.iter().map(|flow| FlowKey::Summary(flow.flow_id).into()).collect();
         let summaries = self.read(OP, index, &keys).await?;
         let mut entries = Vec::with_capacity(flows.len());

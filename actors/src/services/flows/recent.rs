@@ -1,7 +1,8 @@
 //! Implements `list_recent_flows`, which lists the flows of all partitions, newest first.
 //!
-//! Each owner knows the newest flows of its partitions. A partition is scanned once after a takeover, for a page
-//! that reaches beyond what its owner keeps, and while no owner answers for it.
+//! There is no index by time. Instead, each owner remembers the newest flows of its partitions, and this module merges
+//! them. It scans a partition only the first time after a takeover, when a page reaches beyond what the owner
+//! remembers, or when no owner responds.
 
 use super::reads::header;
 use crate::engine::records::unless_removed;
@@ -22,7 +23,7 @@ use std::sync::Arc;
 
 const OP: &str = "list_recent_flows";
 
-/// The question to each node.
+/// The request to each node: the newest `count` flows before a cursor, optionally of `only` one namespace.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Wanted {
     only: Option<Namespace>,
@@ -33,11 +34,13 @@ pub(crate) struct Wanted {
 /// The newest wanted flows of some partitions.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Newest {
+    /// The partitions that `places` covers.
     partitions: BTreeSet<u16>,
     places: BTreeSet<FlowCursor>,
 }
 
 impl Newest {
+    /// Adds a flow if it is wanted, and drops the oldest one if there are then too many.
     fn offer(&mut self, wanted: &Wanted, place: FlowCursor, namespace: &Namespace) {
         if wanted.before.is_none_or(|end| place < end) && wanted.only.as_ref().is_none_or(|only| only == namespace) {
             self.places.insert(place);
@@ -63,7 +66,10 @@ impl EngineHandle {
             let flow = flow.ok_or_else(|| EngineError::invalid_input(format!("cursor: there is no flow {id}")))?;
             wanted.before = Some((flow.created_at, id));
         }
-        let (newest, mut flows) = (self.newest_flows(&wanted).await?, Vec::new());
+
+        // Skip the flows that retention has deleted meanwhile.
+        let newest = self.newest_flows(&wanted).await?;
+        let mut flows = Vec::new();
         for &(_, flow_id) in newest.iter().rev().take(limit) {
             let Some(flow) = self.read_flow::<Flow>(OP, FlowKey::Flow(flow_id)).await?.filter(is_own) else { continue };
             let Some(summary) = self.read_flow::<FlowSummary>(OP, FlowKey::Summary(flow_id)).await? else { continue };
@@ -100,13 +106,16 @@ impl EngineHandle {
 
     /// Returns the wanted flows of this node's partitions.
     pub(crate) async fn newest_flows_here(&self, wanted: &Wanted) -> EngineResult<Newest> {
-        let (mut tallies, mut newest) = (self.env.meters.tallies(), Newest::default());
+        let mut tallies = self.env.meters.tallies();
+        let mut newest = Newest::default();
         tallies.retain(|partition, _| partition.holds_executions());
-        // A copy, so that the places and their bound are of one moment.
+        // Copy each list, so that the flows offered here and the completeness check below see the same state.
         let kept: Vec<_> = tallies.values().map(|tally| lock(tally).flows.clone()).collect();
         for (place, namespace) in kept.iter().flat_map(NewestFlows::iter) {
             newest.offer(wanted, *place, namespace);
         }
+
+        // Scan a partition unless its list is complete back to the oldest flow of a full page.
         for ((partition, tally), kept) in tallies.into_iter().zip(kept) {
             newest.partitions.insert(partition.index);
             if !kept.is_whole_after(newest.places.first().copied().filter(|_| newest.places.len() >= wanted.count)) {
@@ -125,7 +134,8 @@ impl EngineHandle {
         wanted: &Wanted,
         newest: &mut Newest,
     ) -> EngineResult<BTreeMap<FlowCursor, Namespace>> {
-        let (mut after, mut scanned) = (None, BTreeMap::new());
+        let mut after = None;
+        let mut scanned = BTreeMap::new();
         loop {
             let page = self.env.backend.scan_kept(partition, RecordKind::Flow.into(), after.as_ref(), PAGE_MAX).await;
             let page = page.map_err(self.store_failed(OP))?;

@@ -12,18 +12,22 @@ use leasehold_core::record::{RecordKey, RecordKind};
 
 const OP: &str = "reconcile_flow_counters";
 
-/// A page ends with the flow that reaches so many members.
+/// A page ends once its flows have this many members.
 const MEMBERS_MAX: u32 = 10_000;
 
 pub(crate) async fn reconcile_flow_counters(
     engine: &EngineHandle,
     args: ReconcileFlowCounters,
 ) -> EngineResult<CountersReconciled> {
-    let (mut left, cursor) = (page_limit(args.limit)?, page_cursor(args.cursor.as_deref())?.map(FlowId::from_uuid));
+    let mut left = page_limit(args.limit)?;
+    let cursor = page_cursor(args.cursor.as_deref())?.map(FlowId::from_uuid);
     let mut after = cursor.map(|last| RecordKey::from(FlowKey::Flow(last)));
-    let (mut counts, mut members) = (CountersReconciled::default(), 0);
+    let mut counts = CountersReconciled::default();
+    let mut members = 0;
+
     for index in cursor.map_or(0, |last| engine.flow_home(last).index)..engine.partition_count() {
-        let (home, after) = (Partition::flow(index), after.take());
+        let home = Partition::flow(index);
+        let after = after.take();
         let page = engine.env.backend.scan_kept(home, RecordKind::Flow.into(), after.as_ref(), left as usize).await;
         for record in page.map_err(engine.store_failed(OP))? {
             let flow = header(record)?;
@@ -48,7 +52,9 @@ pub(crate) async fn reconcile_flow_counters(
                     counts.errors += 1;
                 }
             }
-            (left, members) = (left - 1, members + flow.node_count);
+
+            left -= 1;
+            members += flow.node_count;
             if left == 0 || members >= MEMBERS_MAX {
                 counts.next = Some(flow.flow_id.to_string());
                 return Ok(counts);

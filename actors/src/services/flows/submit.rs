@@ -1,6 +1,8 @@
-//! Implements `submit_flow`, which stores a declared flow in parts.
+//! Implements `submit_flow`, which stores a whole flow in as many commits as it needs.
 //!
-//! The split is deterministic. A retry therefore finds the stored parts and continues with the first missing one.
+//! The flow is split into *parts*, each sent as one `BuildFlow` command. The last part *seals* the flow, and only then
+//! may its members run. The split is deterministic, so a retry finds the stored parts and continues with the first
+//! missing one. A digest of the whole flow tells a retry from a different flow with the same id.
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineResult, FlowSpec, SubmitFlowOutcome};
@@ -9,12 +11,10 @@ use leasehold_core::command::flow::{BuildFlow, BuildOutcome, NewEdge, NewNode};
 use leasehold_core::error::{BugKind, EngineError};
 use leasehold_core::flow::Shape;
 
-/// Nodes and dependencies of one part at most: about as many rows as one
-/// change set takes.
+/// The most nodes and dependencies in one part, so that it fits into one commit.
 const PART_ITEMS: usize = 96;
 
-/// Bytes of payloads of one part at most, unless its first node alone has
-/// more.
+/// The most payload bytes in one part, unless its first node alone has more.
 const PART_BYTES: usize = 2 << 20;
 
 /// The additions that one part makes to the flow.
@@ -39,20 +39,22 @@ impl Part {
 fn parts(spec: FlowSpec, shape: &Shape) -> Vec<Part> {
     let mut parts = Vec::new();
     let mut open = Part::default();
-    let mut room = |open: &mut Part, bytes: usize| {
+    let mut make_room = |open: &mut Part, bytes: usize| {
         if !open.has_room_for(bytes) {
             parts.push(std::mem::take(open));
         }
         open.bytes += bytes;
     };
+
     let ids: Vec<_> = spec.nodes.iter().map(|node| node.execution.execution_id).collect();
     for (node, policy) in spec.nodes.into_iter().zip(&shape.policies) {
-        room(&mut open, node.execution.input_payload.len());
+        make_room(&mut open, node.execution.input_payload.len());
         let policy = node.policy.is_some().then_some(*policy);
         open.nodes.push(NewNode { name: node.name, create: node.execution, policy });
     }
+
     for (edge, ends) in spec.edges.into_iter().zip(&shape.edges) {
-        room(&mut open, 0);
+        make_room(&mut open, 0);
         open.edges.push(NewEdge {
             edge_id: edge.edge_id,
             upstream: ids[ends.upstream as usize],
@@ -74,8 +76,7 @@ fn ends(parts: &[Part]) -> Vec<usize> {
 }
 
 impl EngineHandle {
-    /// Submits a flow whose id and whose nodes' ids were minted for this call:
-    /// nothing can be stored under them, and nothing is looked for.
+    /// Submits a flow whose own id and node ids were generated for this call, which saves looking them up.
     ///
     /// # Errors
     ///
@@ -84,7 +85,10 @@ impl EngineHandle {
         self.build(spec, true).await
     }
 
-    /// Drops digests from the front until one is that of the stored flow.
+    /// Stores one part of a flow that may already exist.
+    ///
+    /// An earlier submit may have computed its digest with another codec key or store format. So this tries each digest
+    /// in turn, and removes the rejected ones for the following parts.
     async fn build_part(&self, mut build: BuildFlow, digests: &mut Vec<u64>) -> EngineResult<BuildOutcome> {
         while digests.len() > 1 {
             match self.submit_to_flow(build.flow_id, build.clone()).await {
@@ -96,16 +100,19 @@ impl EngineHandle {
         self.submit_to_flow(build.flow_id, build).await
     }
 
+    /// Stores all parts. `minted` means that the ids were generated for this call.
     pub(super) async fn build(&self, spec: FlowSpec, minted: bool) -> EngineResult<SubmitFlowOutcome> {
         let partition = self.flow_home(spec.flow_id).index;
         let (shape, _) = spec.check(partition)?;
         let flow_id = spec.flow_id;
         let mut digests = spec.digests(self.env.format.in_force());
-        let (flow_kind, namespace) = (spec.flow_kind.clone(), spec.namespace.clone());
+        let flow_kind = spec.flow_kind.clone();
+        let namespace = spec.namespace.clone();
         let parts = parts(spec, &shape);
         let last = parts.len() - 1;
-        // Keys change the length of envelopes, and with it the cuts between large payloads.
-        let (ends, mut built) = (ends(&parts), None);
+        let ends = ends(&parts);
+
+        let mut built = None;
         for (number, part) in parts.into_iter().enumerate() {
             let build = BuildFlow {
                 flow_id,
@@ -127,12 +134,16 @@ impl EngineHandle {
             if outcome.sealed {
                 break;
             }
+
+            // The stored flow must end where one of our parts does. Another codec key changes the size of encrypted
+            // payloads, so an earlier submit may have split the flow differently.
             if !ends[number..].contains(&((outcome.node_count + outcome.edge_count) as usize)) {
                 let detail = "flow_id: this flow was partly submitted with different codec keys, and has not started; \
                      use a new id";
                 return Err(EngineError::invalid_input(detail));
             }
         }
+
         let built = built.ok_or_else(|| EngineError::bug(BugKind::Panic, "a declared flow has no part"))?;
         let BuildOutcome { node_count, edge_count, repeated, .. } = built;
         Ok(if repeated {

@@ -30,7 +30,7 @@ pub(super) fn flow_snapshot(
     }
 }
 
-/// The join of a member; none when nothing was ever to come before it.
+/// Describes how a member's dependencies stand, or returns `None` if it has none.
 pub(super) fn group(member: &Member) -> Option<EdgeGroupSnapshot> {
     let group = &member.inbound;
     (group.staged() > 0).then(|| EdgeGroupSnapshot {
@@ -45,7 +45,7 @@ pub(super) fn group(member: &Member) -> Option<EdgeGroupSnapshot> {
     })
 }
 
-/// A dependency as its downstream sees it. `slot` is its place there.
+/// Describes one dependency of a member. `slot` is its index among that member's dependencies.
 pub(super) fn inbound(member: &Member, slot: u32, edge: &InEdge) -> Result<InboundEdge, EngineError> {
     let no_place = || EngineError::corruption("flow_member", "inbound", &format!("no dependency at index {slot}"));
     Ok(InboundEdge {

@@ -1,4 +1,8 @@
-//! Obtains admission for the grants and claims that name their execution.
+//! Asks an execution's budgets and quota for *admission*, for the grants and claims that name one execution.
+//!
+//! The command is first sent without admission, which is enough for an execution without limits. Otherwise the
+//! partition responds with `NEEDS_ADMISSION`. This module then asks the limits, and sends the command again with the
+//! quota's *ticket*, the proof that a slot is stored for it.
 
 use crate::engine::EngineHandle;
 use crate::write::limits::ask;
@@ -8,7 +12,7 @@ use leasehold_core::command::limits::{Admitted, HoldBack, NEEDS_ADMISSION};
 use leasehold_core::error::{BugKind, ContentionKind, EngineError};
 use leasehold_core::ids::ExecutionId;
 
-/// An audit or a rival may void a ticket before its use.
+/// The most requests for admission. An audit or a competing claim can invalidate a ticket before it is used.
 const TRIES: usize = 3;
 
 impl EngineHandle {
@@ -23,6 +27,7 @@ impl EngineHandle {
             Err(error) if error == NEEDS_ADMISSION => {}
             answer => return answer,
         }
+
         let command = op.into_command();
         for _ in 0..TRIES {
             let execution = self.get(O::NAME, execution_id).await?;
@@ -38,7 +43,9 @@ impl EngineHandle {
                     break;
                 }
             };
+
             let answer = self.router.submit(Admitted { execution_id, ticket, command: command.clone() }).await;
+            // The slot was not used, so have the quota free it early.
             if let Some(quota) = ticket.and(quota).filter(|_| answer.is_err()) {
                 ask::request_audit(&self.env, &self.router, quota, execution_id).await;
             }
@@ -49,7 +56,8 @@ impl EngineHandle {
         Err(ContentionKind::ExecutionNotEligible.into())
     }
 
-    /// Waits until this node has no admission, intent or waking under way. For tests, since a busy node never has none.
+    /// Waits until this node has no admission, intent or wake-up in flight. Only for tests, since a busy node always
+    /// has some.
     #[doc(hidden)]
     pub async fn limits_settled(&self) {
         self.env.outbound.closed().await;

@@ -1,4 +1,7 @@
-//! Searches the queues for an execution to grant to a worker.
+//! Implements `claim_for_worker`, which searches the stored queues for an execution to grant to a worker.
+//!
+//! It does not use the dispatcher. It reads the first candidates of each partition from the store, and tries to issue a
+//! grant for each in turn. Other callers do the same, so losing a candidate is normal.
 
 use crate::engine::{EngineHandle, arguments};
 use leasehold_backend::{PAGE_MAX, StoreError};
@@ -10,8 +13,7 @@ use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, Record, RecordKey};
 use std::sync::Arc;
 
-/// Executions of one partition a scheduling call looks at before it goes on
-/// to the next partition. Those promised to other workers do not count.
+/// The most executions that a call tries in one partition. Those already granted to other workers do not count.
 const CANDIDATES: usize = 10;
 
 /// Partitions whose queues are read ahead of the one being looked at.
@@ -20,11 +22,11 @@ const READ_AHEAD: usize = 4;
 /// The effect of one failed candidate on the whole call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
-    /// Somebody else was faster, or this one record is unusable.
+    /// Another caller was faster, or this record is unusable.
     NextCandidate,
     /// Nothing can be had from this partition now.
     NextPartition,
-    /// The caller must know.
+    /// The error is returned to the caller.
     Fail,
 }
 
@@ -32,35 +34,34 @@ enum Verdict {
 enum Found {
     /// A grant.
     Grant(ClaimGrant),
-    /// Nothing.
+    /// The partition is empty or unavailable, or the candidates that were tried have failed.
     Nothing,
-    /// Nothing but executions promised to other workers or beyond this one.
+    /// Every candidate is already granted, or needs capabilities that this worker lacks. Reading further may help.
     AllForOthers,
 }
 
 impl EngineHandle {
-    /// Promises the next execution of a lane to a worker.
+    /// Grants the next execution of a lane to a worker.
     ///
-    /// Every partition is looked at once, from a start that depends on the
-    /// worker and moves with time, so that waiting work is found by one call
-    /// however many partitions there are. The partition with the most urgent known work goes first.
-    /// A candidate that asks for more than
-    /// the worker offers stays in its queue.
+    /// One call visits every partition, so it finds waiting work wherever that is. It begins with the partition that
+    /// has the most urgent known work, and continues from a start that depends on the worker and the time.
     ///
-    /// A limit that cannot be read hides no other work. Its error is returned if nothing is granted, so that it does
-    /// not look like an empty queue.
+    /// A budget or quota that cannot be read does not hide other work. Its error is kept in `unread_limit`, and
+    /// returned only if nothing is granted, so that it does not look like an empty queue.
     pub(crate) async fn grant_next(&self, args: &ClaimForWorker) -> EngineResult<Option<ClaimGrant>> {
         arguments::grant_ttl(args.grant_ttl_ms)?;
         arguments::offered(&args.worker_capabilities)?;
         self.asks_for_work(&args.worker_instance_id, std::slice::from_ref(&args.lane_id), &args.worker_capabilities);
+
         let order = self.rotation.order(&args.worker_instance_id, self.router.partition_time(), self.partition_count());
         let urgent = self.urgent_work(&args.lane_id, &args.worker_capabilities).and_then(|(_, partition)| partition);
         let others = order.map(Partition::flow).filter(|partition| Some(*partition) != urgent);
         let order: Vec<Partition> = urgent.into_iter().chain(others).collect();
+
         let mut unread_limit = None;
         for ahead in order.chunks(READ_AHEAD) {
-            // Read to the end before a queue is looked at: a read that waits
-            // half done may hold the connection that looking needs.
+            // Finish all scans before trying a candidate. A scan that is not being polled could hold the connection
+            // that the grant needs.
             let scans = ahead.iter().map(|partition| self.candidates(args, *partition, CANDIDATES));
             let scanned = futures::future::join_all(scans).await;
             for (partition, candidates) in ahead.iter().zip(scanned) {
@@ -82,8 +83,8 @@ impl EngineHandle {
         scanned.map_err(self.store_failed("claim_for_worker"))
     }
 
-    /// Promises one execution of a partition. Looks past a head of the queue
-    /// that is promised to others or beyond this worker's capabilities.
+    /// Grants one execution of a partition. `head` is the start of its queue. If all of those are for other workers, it
+    /// reads ten times as many, up to `PAGE_MAX`.
     async fn grant_in(
         &self,
         args: &ClaimForWorker,
@@ -97,7 +98,9 @@ impl EngineHandle {
         let Some(mut executions) = self.load_candidates(partition, &args.lane_id, &head).await? else {
             return Ok(None);
         };
-        let (mut limit, mut found) = (CANDIDATES, head.len());
+
+        let mut limit = CANDIDATES;
+        let mut found = head.len();
         loop {
             match self.grant_among(args, &executions, unread_limit).await? {
                 Found::Grant(grant) => return Ok(Some(grant)),
@@ -120,7 +123,8 @@ impl EngineHandle {
         limit: usize,
     ) -> Result<Vec<Arc<Execution>>, StoreError> {
         let backend = &self.env.backend;
-        let (mut executions, mut after) = (Vec::new(), None);
+        let mut executions = Vec::new();
+        let mut after = None;
         loop {
             let mut groups = backend.ready_groups(partition, after.as_ref(), PAGE_MAX).await?;
             for group in &groups {
@@ -168,8 +172,7 @@ impl EngineHandle {
         Ok(if looked_at == 0 { Found::AllForOthers } else { Found::Nothing })
     }
 
-    /// The records of the candidates, in order. One that cannot be read must
-    /// not keep the others from being found. `None` if the lane hands out nothing.
+    /// Loads the candidates in order, and skips any that is corrupt. Returns `None` if the lane is paused or disabled.
     async fn load_candidates(
         &self,
         partition: Partition,
@@ -223,7 +226,7 @@ impl EngineHandle {
     }
 }
 
-/// Returns true for an error that stands in place of a limit's admission result.
+/// Returns true if the error may mean that a budget or quota could not be asked.
 const fn is_unanswered(error: &EngineError) -> bool {
     matches!(
         error,

@@ -1,6 +1,6 @@
-//! Implements the grant cycle: a scheduler issues a grant, and a worker claims with it.
+//! Implements claiming in two steps: a scheduler issues a *grant*, which reserves an execution, and a worker claims it.
 //!
-//! No fleet uses it. `claim` and `poll_tasks` do both steps in one commit.
+//! No fleet uses grants. `claim` and `poll_tasks` do both steps in one commit.
 
 mod admission;
 mod claim_for_worker;
@@ -31,7 +31,7 @@ impl EngineHandle {
         scanned.map_err(self.store_failed("scan_eligible_executions"))
     }
 
-    /// A new lease with the handle its worker carries.
+    /// Adds the worker's handle to a new lease.
     pub(crate) fn claimed(&self, execution: ClaimedExecution) -> Claimed {
         Claimed { handle: execution.handle(self.tag()), execution }
     }
@@ -50,9 +50,9 @@ impl EngineHandle {
         }
     }
 
-    /// Continues an interrupted attempt under a grant; none when the
-    /// execution is no longer claimable. The name of the grant is not looked
-    /// at: an execution has at most one, and that one names its worker.
+    /// Continues an interrupted attempt under a grant. Returns `None` if the execution is no longer claimable.
+    ///
+    /// The grant's key is ignored, because an execution has at most one grant, which names its worker.
     pub(crate) async fn use_resume_grant(&self, token: ResumeToken) -> EngineResult<Option<Handle>> {
         let execution_id = token.grant.execution_id;
         if token.grant.partition_key != execution_id.home().into() {

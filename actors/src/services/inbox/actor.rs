@@ -46,30 +46,30 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Entries on their way at once.
+/// The most entries that have been sent to their partitions and await a response.
 pub const IN_FLIGHT_MAX: usize = 1024;
 
-/// Entries of one partition on their way at once.
+/// The most entries in flight to one partition.
 pub const PARTITION_MAX: usize = 256;
 
-/// Entries one page has at most.
+/// The most entries in one read.
 const PAGE: usize = 256;
 
-/// The time within which an entry is found without a word from its writer.
+/// The time within which an entry must be found even if its writer does not announce it.
 const FOUND_WITHIN: Duration = Duration::from_secs(2);
 
-/// The most an entry that the store refuses for good is put off.
+/// The longest pause before an entry that failed with a permanent error is retried.
 const POSTPONE_MAX: Duration = Duration::from_mins(1);
 
 /// A message to the inbox actor.
 pub enum InboxMsg {
     /// Something new may be in the inbox.
     Hint,
-    /// Time to look without a hint.
+    /// The periodic timer has fired.
     Tick,
-    /// A page came.
+    /// A read of the inbox has finished.
     Page(StoreResult<Vec<InboxEntry>>),
-    /// Entries were dealt with, or not.
+    /// Partitions have responded. Each item has the entry's number, its execution and the response.
     Settled(Vec<(i64, ExecutionId, EngineResult<Reply>)>),
 }
 
@@ -86,7 +86,7 @@ pub struct InboxActor;
 pub struct InboxArgs {
     /// The store, time and options.
     pub env: Arc<Env>,
-    /// The way to the partitions.
+    /// Sends entries to their partitions.
     pub router: Router,
     /// The store's notifications about outside writers.
     pub hints: Hints,
@@ -95,18 +95,20 @@ pub struct InboxArgs {
 /// The stage of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// There is none.
+    /// No sweep is running.
     Resting,
     /// A page is being read.
     Reading,
-    /// Too much is on its way to read on.
+    /// Reading is paused, because too many entries are in flight.
     Full,
 }
 
-/// An entry that the store refused for good.
+/// The backoff of an entry that failed with a permanent error.
 #[derive(Clone, Copy)]
 struct RefusedEntry {
+    /// The monotonic time of the next try.
     until: Duration,
+    /// The length of the current pause.
     by: Duration,
 }
 
@@ -116,14 +118,15 @@ pub struct InboxState {
     router: Router,
     myself: ActorRef<InboxMsg>,
     stage: Stage,
+    /// The number of the last entry that this sweep has read.
     after: Option<i64>,
-    /// A hint came during a sweep.
+    /// True if a hint or tick arrived during this sweep.
     sweep_again: bool,
-    /// A sweep passed over entries for want of room.
+    /// True if this sweep has skipped entries because their partition had too many in flight.
     skipped_for_room: bool,
-    /// By number, with their partition.
+    /// The partition of each entry in flight, by the entry's number. It includes those that wait in the sequencer.
     in_flight: BTreeMap<i64, Partition>,
-    /// Entries that were answered while a page was being read.
+    /// The entries that got their response while a page was being read. That page may still contain them.
     answered_during_read: BTreeSet<i64>,
     postponed: BTreeMap<i64, RefusedEntry>,
     sequencer: Sequencer,
@@ -174,7 +177,7 @@ impl Actor for InboxActor {
     }
 }
 
-/// Passes hints on.
+/// Forwards the hints from this process (`announced`) and from the store (`told`) to the actor.
 async fn listen(mut announced: Hints, mut told: Hints, actor: ActorRef<InboxMsg>) {
     loop {
         tokio::select! {
@@ -216,12 +219,13 @@ impl InboxState {
     /// Waits for a hint or the next tick.
     fn rest(&mut self) {
         self.stage = Stage::Resting;
-        // The heartbeats of a cluster hint while the inbox has an entry.
+        // A cluster's heartbeats give a hint whenever the inbox has entries, so frequent ones replace the timer.
         let is_covered = self.env.cluster.is_some() && self.env.options.heartbeat_every <= FOUND_WITHIN;
         if !self.env.options.automatic || is_covered {
             return;
         }
-        let (sleep, myself) = (self.env.clock.sleep(self.env.options.inbox_sweep_every), self.myself.clone());
+        let sleep = self.env.clock.sleep(self.env.options.inbox_sweep_every);
+        let myself = self.myself.clone();
         let task = self.tasks.hold(Role::Intake, async move {
             sleep.await;
             if myself.cast(InboxMsg::Tick).is_err() {
@@ -233,7 +237,9 @@ impl InboxState {
 
     fn read(&mut self) {
         self.stage = Stage::Reading;
-        let (env, myself, after) = (self.env.clone(), self.myself.clone(), self.after);
+        let env = self.env.clone();
+        let myself = self.myself.clone();
+        let after = self.after;
         self.tasks.spawn(Role::Intake, async move {
             let page = env.tasks.guard(Role::Intake, env.backend.inbox(after, PAGE)).await;
             if myself.cast(InboxMsg::Page(page)).is_err() {
@@ -242,6 +248,7 @@ impl InboxState {
         });
     }
 
+    /// Sends a page's entries and continues the sweep. An empty page ends it.
     fn page(&mut self, entries: Vec<InboxEntry>) {
         let Some(last) = entries.last() else {
             self.answered_during_read.clear();
@@ -252,6 +259,7 @@ impl InboxState {
             }
             return;
         };
+
         let is_first_page = self.after.replace(last.number).is_none();
         self.send(entries, is_first_page);
         self.answered_during_read.clear();
@@ -262,20 +270,22 @@ impl InboxState {
         }
     }
 
-    /// Sends what is not on its way already, by partition.
+    /// Sends the entries that may go now, grouped by partition. The others stay in the inbox for a later sweep.
     fn send(&mut self, entries: Vec<InboxEntry>, is_first_page: bool) {
         let mut groups: BTreeMap<Partition, Vec<Item>> = BTreeMap::new();
         for InboxEntry { number, execution, create } in entries {
             if self.in_flight.contains_key(&number) || self.answered_during_read.contains(&number) {
                 continue;
             }
-            let (partition, item) = (execution.home(), (execution, Admit::new(number, execution, &create)));
+            let partition = execution.home();
+            let item = (execution, Admit::new(number, execution, &create));
             let is_early =
                 !is_first_page && self.router.routes().get(partition).is_some() && self.sequencer.is_early(&item);
             if is_early || self.sequencer.must_stay(&item) || !self.can_send(number, execution) {
                 self.sequencer.leave(&item);
                 continue;
             }
+
             self.in_flight.insert(number, partition);
             if let Some(item) = self.sequencer.enter(item) {
                 groups.entry(partition).or_default().push(item);
@@ -286,14 +296,15 @@ impl InboxState {
         }
     }
 
-    /// Returns false for an entry that is put off, or whose partition is elsewhere or has no room.
+    /// Returns false if the entry is postponed, or its partition is on another node or has too many entries in flight.
     fn can_send(&mut self, number: i64, id: ExecutionId) -> bool {
-        let (partition, now) = (id.home(), self.env.clock.monotonic());
+        let partition = id.home();
+        let now = self.env.clock.monotonic();
         if self.postponed.get(&number).is_some_and(|postponed| now < postponed.until) {
             return false;
         }
         if partition.index >= self.router.flow_count() {
-            // Written by hand: no node will ever serve it.
+            // The row was written by hand, and names a partition that does not exist.
             self.postpone(number, id, &EngineError::execution_not_found());
             return false;
         }
@@ -307,7 +318,8 @@ impl InboxState {
 
     /// Submits entries of one partition together.
     fn submit(&self, group: Vec<Item>) {
-        let (router, myself) = (self.router.clone(), self.myself.clone());
+        let router = self.router.clone();
+        let myself = self.myself.clone();
         self.tasks.spawn(Role::Intake, async move {
             let names: Vec<_> = group.iter().map(|(id, admit)| (admit.number(), *id)).collect();
             let commands = group.into_iter().map(|(_, admit)| (admit.into_command(), false)).collect();
@@ -319,8 +331,10 @@ impl InboxState {
         });
     }
 
+    /// Records the partitions' responses, and sends the entries that were waiting behind them.
     fn on_responses(&mut self, answers: Vec<(i64, ExecutionId, EngineResult<Reply>)>) {
-        let (mut moved, mut successors) = (false, Vec::new());
+        let mut has_freed_room = false;
+        let mut successors = Vec::new();
         for (number, id, reply) in answers {
             self.in_flight.remove(&number);
             if self.stage == Stage::Reading {
@@ -329,8 +343,9 @@ impl InboxState {
             let error = match reply {
                 Ok(reply) => {
                     let next = self.sequencer.succeed(number);
-                    // A sweep for each entry of a long queue would find room for only one more.
-                    moved |= next.is_none();
+                    // A successor does not count. A new sweep after each entry of a long queue would find room for only
+                    // one more.
+                    has_freed_room |= next.is_none();
                     successors.extend(next);
                     self.postponed.remove(&number);
                     log_outcome(number, id, reply);
@@ -338,6 +353,8 @@ impl InboxState {
                 }
                 Err(error) => error,
             };
+
+            // The later entries with the same key stay in the inbox too, to keep their order.
             for (_, admit) in self.sequencer.fail(number) {
                 self.in_flight.remove(&admit.number());
             }
@@ -347,17 +364,19 @@ impl InboxState {
                 self.postpone(number, id, &error);
             }
         }
+
         if !successors.is_empty() {
             self.submit(successors);
         }
         match self.stage {
             Stage::Full if self.in_flight.len() <= IN_FLIGHT_MAX / 2 => self.read(),
-            // Without anything having moved it would go round in circles.
-            Stage::Resting if self.skipped_for_room && moved => self.begin(),
+            // If only failures came back, an immediate sweep would retry them in a tight loop.
+            Stage::Resting if self.skipped_for_room && has_freed_room => self.begin(),
             _ => {}
         }
     }
 
+    /// Delays an entry's next try, and doubles the delay each time. The number of remembered entries is bounded.
     fn postpone(&mut self, number: i64, id: ExecutionId, error: &EngineError) {
         tracing::error!(number, execution = %id, %error, "the store rejected an inbox entry; it will be retried");
         let last = self.postponed.get(&number).map(|postponed| postponed.by);
@@ -368,7 +387,7 @@ impl InboxState {
     }
 }
 
-/// Leaves word of an entry that became no execution of its own.
+/// Logs an entry that did not create an execution, because it was a duplicate or was rejected.
 fn log_outcome(number: i64, id: ExecutionId, reply: Reply) {
     match Admit::outcome(reply) {
         Ok(AdmitOutcome::Admitted(CreateOutcome::Created { .. })) => {}

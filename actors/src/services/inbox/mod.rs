@@ -1,8 +1,10 @@
-//! Admits executions from the inbox on demand.
+//! Turns the rows of the store's *inbox* table into executions.
 //!
-//! An outside writer may use an execution right after committing it to the inbox. If an execution is not
-//! found, the engine therefore searches the inbox and admits it before answering. It then behaves like one
-//! created directly. The extra read happens only on a miss, and only on stores with outside writers.
+//! An *outside writer* is an application that submits work by inserting such a row in its own database transaction.
+//! `actor.rs` sweeps the table in the background, and this file admits single entries on demand.
+//!
+//! The application may use an execution right after its commit. So if an execution is not found, the engine looks in
+//! the inbox and admits it before responding. This extra read happens only on a miss, and only on stores with an inbox.
 
 pub mod actor;
 mod sequencer;
@@ -17,10 +19,10 @@ use leasehold_core::record::Execution;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The pause between two looks at an entry that is left to the sweep.
+/// The interval at which `await_sweep` checks whether its entry is gone.
 const LOOK_EVERY: Duration = Duration::from_millis(25);
 
-/// The most looks. They outlast the time between two sweeps.
+/// The most such checks. Together they take longer than the interval between two sweeps.
 const LOOKS: u32 = 100;
 
 impl EngineHandle {
@@ -32,10 +34,10 @@ impl EngineHandle {
             && !matches!(command, Command::CreateExecution(_))
     }
 
-    /// Takes an execution in, if it is in the inbox. Afterwards what can be
-    /// known of it is in its partition: if it is not in the inbox, somebody
-    /// may have taken it in since it was missed, so that it has to be looked
-    /// for again in any case.
+    /// Admits an execution if it is in the inbox.
+    ///
+    /// The caller must then look for the execution again in any case, because the sweep may have admitted it since the
+    /// miss.
     pub(crate) async fn admit_from_inbox(&self, op: &'static str, id: ExecutionId) -> EngineResult<()> {
         if id.partition() >= self.partition_count() {
             return Ok(());
@@ -43,7 +45,9 @@ impl EngineHandle {
         let entry = self.env.backend.inbox_of(id).await.map_err(self.store_failed(op))?;
         let Some(entry) = entry else { return Ok(()) };
         let admit = Admit::new(entry.number, entry.execution, &entry.create);
-        // Out of turn, it would pass an earlier entry of its key. Decided twice, it would undo a later one.
+
+        // Leave an entry whose order matters to the sweep. Admitted here, it could overtake an earlier entry with the
+        // same key, or be decided twice and so undo a later one.
         if sequencer::key_of(&admit).is_some() {
             return self.await_sweep(op, id).await;
         }
@@ -58,7 +62,7 @@ impl EngineHandle {
         Ok(())
     }
 
-    /// Waits for the sweep to take an entry in. Fails with `resource_exhausted` if that does not happen in time.
+    /// Waits until the sweep has admitted an entry. Fails with `resource_exhausted` if that takes too long.
     async fn await_sweep(&self, op: &'static str, id: ExecutionId) -> EngineResult<()> {
         self.announce();
         for _ in 0..LOOKS {
@@ -70,7 +74,7 @@ impl EngineHandle {
         Err(EngineError::ResourceExhausted { pool: "inbox", max: 0, retry_after_ms: Some(1000) })
     }
 
-    /// Waits until an execution has ended; the execution as it ended.
+    /// Waits until an execution has finished, and returns it. The execution may still be in the inbox.
     pub(crate) async fn watch(&self, id: ExecutionId) -> EngineResult<Arc<Execution>> {
         match self.router.watch(id).await {
             Err(EngineError::NotFound { entity: Entity::Execution }) if self.env.outside_writers => {

@@ -14,7 +14,7 @@ pub(super) type Item = (ExecutionId, Admit);
 /// The digest of an address or an idempotency key. Two keys with one digest only wait for each other.
 type Key = u64;
 
-/// The most messages that a sweep notes for the next.
+/// The most message numbers that a sweep remembers for the next one.
 const MET_MAX: usize = 1 << 16;
 
 /// Returns the key of an entry that is a message. The rule refuses one whose policy is invalid.
@@ -32,6 +32,7 @@ pub(super) fn key_of(admit: &Admit) -> Option<Key> {
     Some(fnv1a64(name.as_bytes()))
 }
 
+/// Tracks, for each key, the entry in flight and those that wait behind it.
 #[derive(Default)]
 pub(super) struct Sequencer {
     /// The keys of the entries that were sent, by their numbers.
@@ -42,7 +43,7 @@ pub(super) struct Sequencer {
     left: BTreeSet<Key>,
     /// The numbers of the messages that this sweep has met beyond its first page.
     met: BTreeSet<i64>,
-    /// The same of the sweep before.
+    /// The value of `met` at the end of the previous sweep.
     met_before: BTreeSet<i64>,
 }
 

@@ -1,7 +1,11 @@
-//! Gives old work of a low priority a share of its lane's claims.
+//! Keeps old, low-priority work from starving, by giving it a share of its lane's claims.
 //!
-//! Claims of a higher priority earn the share, so an idle lane or one without priorities costs nothing. A walk
-//! visits each priority of each queue in turn and ages its first executions.
+//! To *age* an execution is to move it to the front of its queue for one claim. For every `URGENT_TURNS` claims with a
+//! priority above the lowest, the lane may age one execution. So an idle lane, or one without priorities, costs
+//! nothing.
+//!
+//! A *walk* spends that share. It visits each priority of each queue in turn, and ages the first executions that have
+//! waited long enough. If the share runs out, the next walk continues at the same place.
 
 use crate::engine::EngineHandle;
 use crate::shared::workers::{Overtaking, URGENT_TURNS, rank_below};
@@ -15,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
+/// The time for which claims are counted before a walk.
 const TURN: Duration = Duration::from_secs(10);
 
 /// The most reads for one lane in one turn.
@@ -23,7 +28,7 @@ const READS_MAX: usize = 64;
 /// The executions of one read.
 const PAGE: usize = 32;
 
-/// The place at which a walk goes on: a queue, and the priority below which it is read.
+/// Where a walk continues: a queue, and the priority below which that queue has not been visited yet.
 type Cursor = ((Arc<ReadyGroup>, Partition), i32);
 
 /// Takes a turn whenever a lane has earned one.
@@ -46,15 +51,18 @@ pub(crate) async fn run(engine: EngineHandle) {
 /// Walks once around the lane's queues. Returns the place at which its share or its reads ran out.
 async fn walk(engine: &EngineHandle, lane: &LaneId, overtaking: Overtaking, from: Option<Cursor>) -> Option<Cursor> {
     engine.router.read_lanes(std::slice::from_ref(lane)).ended(&*engine.env.clock).await;
-    // A queue whose aged work is still there has no worker for it.
+    // Skip the queues that still begin with aged work. No worker is taking it, so ageing more would not help.
     let queues = engine.node.dispatcher.get().queues(lane, rank_below(engine.env.time.now(), PRIORITY_MAX + 1));
     let mut places: Vec<Cursor> = queues.into_iter().map(|queue| (queue, overtaking.priority)).collect();
+    // Finish the queue at which the last walk stopped, and then go round from the next one.
     if let Some((queue, below)) = from {
         let passed = places.partition_point(|place| place.0 <= queue);
         places.rotate_left(passed);
         places.insert(0, (queue, below.min(overtaking.priority)));
     }
-    let (mut share, mut reads) = ((overtaking.claims / URGENT_TURNS) as usize, 0);
+
+    let mut share = (overtaking.claims / URGENT_TURNS) as usize;
+    let mut reads = 0;
     for mut place in places {
         while place.1 > 0 {
             reads += 1;
@@ -70,13 +78,15 @@ async fn walk(engine: &EngineHandle, lane: &LaneId, overtaking: Overtaking, from
     None
 }
 
-/// Ages what is due in one page. Returns the lowest priority that has had its turn.
+/// Ages the due executions of one page, and deducts them from `share`. Returns the priority below which to continue, or
+/// 0 at the end of the queue.
 async fn age(engine: &EngineHandle, place: &Cursor, share: &mut usize) -> EngineResult<i32> {
     let ((group, partition), below) = place;
     let after = Some((rank_below(engine.env.time.now(), *below), Uuid::nil()));
     let page = engine.env.backend.scan_ready(*partition, group, after, PAGE).await;
     let mut page = page.map_err(engine.store_failed("age"))?;
     let page_end = page.get(PAGE - 1).map_or(0, |last| last.priority);
+
     let now = engine.env.time.now();
     page.retain(|execution| Age::is_due(execution, now));
     page.truncate(*share);

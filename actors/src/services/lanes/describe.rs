@@ -1,4 +1,7 @@
-//! Describes a lane.
+//! Implements `describe_lane` and `watch_lane`.
+//!
+//! Ready work is counted in the store's index, up to a limit. The counts of all open work come from the nodes' memory,
+//! and are left out if they are not exact in time.
 
 use crate::engine::EngineHandle;
 use crate::services::stats::read_stats;
@@ -20,10 +23,10 @@ use std::time::Duration;
 /// The number of partitions that are read at once.
 const READERS: usize = 4;
 
-/// The longest wait for the counts of open work, which need a census after a restart and an answer of each node.
+/// The longest wait for the counts of open work. They need a response from each node, and a census after a restart.
 const COUNT_WAIT: Duration = Duration::from_secs(1);
 
-/// The interval at which a wait for the end of a lane's work counts it.
+/// The interval between counts while a caller waits for the lane to become empty.
 const COUNT_EVERY: Duration = Duration::from_millis(200);
 
 pub(crate) async fn describe_lane(engine: &EngineHandle, args: DescribeLane) -> EngineResult<LaneDescription> {
@@ -62,14 +65,19 @@ pub(crate) async fn watch_lane(engine: &EngineHandle, args: WatchLane) -> Engine
     if !(1..=LANE_COUNT_MAX).contains(&limit) {
         return Err(EngineError::invalid_input(format!("limit: must be from 1 to {LANE_COUNT_MAX}, but is {limit}")));
     }
-    let (limit, wait_ms) = (limit as usize, args.wait_ms.unwrap_or(0));
+    let limit = limit as usize;
+    let wait_ms = args.wait_ms.unwrap_or(0);
     if wait_ms > LANE_WAIT_MS_MAX {
         return Err(EngineError::invalid_input(format!(
             "wait_ms: must be at most {LANE_WAIT_MS_MAX}, but is {wait_ms}"
         )));
     }
+
+    // This may wait, so everything else is read after it.
     let open = count_open(engine, &lane, Duration::from_millis(wait_ms)).await?;
     let order = engine.lane_order("describe_lane", &lane).await?;
+
+    // One execution beyond the limit shows that there are more.
     let partitions = stream::iter(0..engine.partition_count());
     let mut parts = partitions
         .map(|index| ready_in(&*engine.env.backend, Partition::flow(index), &lane, limit + 1))
@@ -80,19 +88,24 @@ pub(crate) async fn watch_lane(engine: &EngineHandle, args: WatchLane) -> Engine
     {
         ready.extend(part);
     }
+
     let mut description = LaneDescription::default();
     if let Some(order) = order {
-        (description.state, description.is_changing) = (order.state, !order.settled);
+        description.state = order.state;
+        description.is_changing = !order.settled;
         description.reason.clone_from(&order.reason);
         description.state_set_at = Some(Rfc3339(order.set_at));
         if let Some(Fairness { is_off, weights }) = order.extensions.get()? {
-            (description.fair, description.weights) = (!is_off, weights);
+            description.fair = !is_off;
+            description.weights = weights;
         }
     }
     if let Some(LaneStats { states, held, .. }) = open {
-        (description.open, description.held) = (Some(states.values().sum()), held);
+        description.open = Some(states.values().sum());
+        description.held = held;
         description.states = states;
     }
+
     description.has_more = ready.len() > limit;
     ready.truncate(limit);
     description.ready = ready.len() as u32;
@@ -116,7 +129,8 @@ async fn ready_in(
 ) -> StoreResult<Vec<(CapabilitySet, TimestampMs)>> {
     // The group without requirements is the first of its lane.
     let mut group = ReadyGroup { lane_id: lane.clone(), requirements: CapabilitySet::default() };
-    let (mut found, mut after) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut after = None;
     while found.len() < limit {
         let wanted = PAGE_MAX.min(limit - found.len());
         let page = store.scan_ready(partition, &group, after, wanted).await?;

@@ -1,4 +1,7 @@
-//! Sets the state of a lane, and counts its work: the ready part in the store's index, the rest in memory.
+//! Implements the operations on lanes.
+//!
+//! A lane's settings are stored as a `LaneOrder` ("order" as in instruction). It is first written to the system
+//! partition, and then copied to every partition that holds executions. See `orders.rs`.
 
 pub(crate) mod ageing;
 mod describe;
@@ -15,15 +18,16 @@ use leasehold_core::ids::LaneId;
 use leasehold_core::state::LaneState;
 use std::time::Duration;
 
-/// The time that a caller has for its own fan-out, and the pause between tries.
+/// How long the duty leaves a new order to its caller, and the pause between the duty's tries.
 const PAUSE: Duration = Duration::from_secs(2);
 
 pub(crate) async fn set_lane_state(engine: &EngineHandle, args: SetLaneState) -> EngineResult<LaneChange> {
-    let (lane_id, state) = (args.lane_id.clone(), args.state);
-    // The order registers the lane.
+    let lane_id = args.lane_id.clone();
+    let state = args.state;
+    // Check first, because storing the order registers the lane.
     let warning = warn_if_new(&*engine.env.backend, &lane_id).await;
     let (order, previous_state) = engine.router.submit(args).await?;
-    // The order is stored and will be completed, so no later error may read as a refusal.
+    // The order is stored, and the duty will complete it. So a later error must not look like a rejection.
     engine.distribute_order(order).await.map_err(|error| {
         tracing::warn!(
             lane = %lane_id,
@@ -33,9 +37,11 @@ pub(crate) async fn set_lane_state(engine: &EngineHandle, args: SetLaneState) ->
         );
         EngineError::OutcomeUnknown { op: "set_lane_state" }
     })?;
+
     let mut change = LaneChange::default();
     change.warnings.extend(warning);
-    (change.state, change.previous_state) = (state, previous_state);
+    change.state = state;
+    change.previous_state = previous_state;
     let lane = match describe_lane(engine, DescribeLane { lane_id, limit: None }).await {
         Ok(lane) => lane,
         Err(error) => {
@@ -44,7 +50,10 @@ pub(crate) async fn set_lane_state(engine: &EngineHandle, args: SetLaneState) ->
             return Ok(change);
         }
     };
-    (change.state, change.open) = (lane.state, lane.open);
+    change.state = lane.state;
+    change.open = lane.open;
+
+    // Describe the effect in a sentence for the operator.
     let submissions = match lane.state {
         LaneState::Active | LaneState::Paused => "accepted",
         LaneState::Draining | LaneState::Disabled => "refused",
@@ -58,7 +67,8 @@ pub(crate) async fn set_lane_state(engine: &EngineHandle, args: SetLaneState) ->
     change.effect = if lane.state.hands_out() {
         format!("Submissions are {submissions}. Workers claim the queued executions ({ready}).")
     } else {
-        (change.stranded, change.has_more) = (lane.ready, lane.has_more);
+        change.stranded = lane.ready;
+        change.has_more = lane.has_more;
         format!("Submissions are {submissions}. Nothing starts ({ready}); running attempts and deadlines continue.")
     };
     Ok(change)
@@ -68,7 +78,8 @@ pub(crate) async fn set_lane_state(engine: &EngineHandle, args: SetLaneState) ->
 async fn warn_if_new(store: &dyn Backend, lane: &LaneId) -> Option<String> {
     let mut stem = lane.as_str().chars();
     stem.next_back();
-    // The lane sorts close behind its stem. Without a valid stem, the list is read from its start.
+    // The list is exclusive of its cursor, so start at the name without its last character. If that is not a valid
+    // name, start at the beginning.
     let mut after = LaneId::try_new(stem.as_str()).ok();
     loop {
         match store.list_lanes(after.as_ref(), PAGE_MAX).await {

@@ -1,4 +1,7 @@
-//! Carries the ordered state of a lane to every partition, also after a crash or a caller that hung up.
+//! Copies a lane's settings, its `LaneOrder`, from the system partition to all other partitions.
+//!
+//! The caller that changes a lane does this itself, and then marks the order as `settled`. If it crashes or disconnects
+//! first, the duty in this file completes the order.
 
 use super::{PAUSE, shares};
 use crate::engine::EngineHandle;
@@ -16,7 +19,8 @@ impl EngineHandle {
         self.load_named(op, Partition::SYSTEM, LaneOrder::key_of(lane)).await
     }
 
-    /// Stores an order in every partition, and settles it unless it owes rounds.
+    /// Stores an order in every partition. It then marks the order as settled, unless `shares::give_rounds` has yet to
+    /// run.
     pub(super) async fn distribute_order(&self, order: Arc<LaneOrder>) -> EngineResult<()> {
         let apply = |partition| (ApplyLaneOrder { partition, order: order.clone() }.into_command(), false);
         let commands = self.env.options.partitions.flows().map(apply).collect();
@@ -35,11 +39,12 @@ impl EngineHandle {
     }
 }
 
-/// Completes the orders that some partition may lack, and those that a first fair key implies.
+/// The duty: completes unsettled orders, and makes a lane fair when it receives its first fair key.
 pub(crate) async fn complete(engine: EngineHandle) {
     futures::future::join(complete_stored(&engine), shares::start_turns(&engine)).await;
 }
 
+/// Retries unsettled orders until none is left. Only the owner of the system partition does so.
 async fn complete_stored(engine: &EngineHandle) {
     if !engine.env.options.automatic {
         return;
@@ -64,15 +69,18 @@ async fn complete_one(engine: &EngineHandle, order: Arc<LaneOrder>) -> EngineRes
     shares::give_rounds(engine, &order).await
 }
 
+/// Completes every order that needs it. One failure does not stop the others.
 async fn complete_all(engine: &EngineHandle) -> EngineResult<()> {
-    let (mut after, mut outcome) = (None, Ok(()));
+    let mut after = None;
+    let mut outcome = Ok(());
     loop {
         let range = RecordKind::LaneOrder.into();
         let page: Vec<Arc<LaneOrder>> =
             engine.scan_named("set_lane_state", Partition::SYSTEM, range, after.as_ref(), PAGE_MAX).await?;
         after = page.get(PAGE_MAX - 1).map(|last| last.key());
         for order in page {
-            // After a restart, a partition offers a closed lane until it loads the record. A repeat makes it load that.
+            // After a restart, a partition offers the work of a paused lane until it has loaded the lane's record.
+            // Repeating the order makes it load that record.
             let is_offered = !engine.node.dispatcher.get().queues(&order.lane_id, i64::MIN).is_empty();
             if (!order.settled || is_offered && !order.state.hands_out())
                 && let Err(error) = complete_one(engine, order).await

@@ -1,4 +1,7 @@
-//! Starts and ends the fair turns of a lane, and gives rounds to the work that was ready before.
+//! Turns fair sharing on or off for a lane.
+//!
+//! A fair lane orders its queue by *round* instead of by age, and each fair key gets its share of a round. Work that
+//! was ready before the lane became fair has no round, so this module rewrites those executions to give them one.
 
 use super::{PAUSE, warn_if_new};
 use crate::engine::EngineHandle;
@@ -26,8 +29,9 @@ pub(crate) async fn set_lane_shares(engine: &EngineHandle, args: SetLaneShares) 
     let mut set = LaneSharesSet::default();
     set.warnings.extend(warn_if_new(&*engine.env.backend, &lane_id).await);
     let order = engine.router.submit(OrderShares { lane_id, off: Some(off), weights }).await?;
-    (set.fair, set.weights) = (!off, order.extensions.get::<Fairness>()?.unwrap_or_default().weights);
-    // The order is stored and will be completed, so no later error may read as a refusal.
+    set.fair = !off;
+    set.weights = order.extensions.get::<Fairness>()?.unwrap_or_default().weights;
+    // The order is stored, and the duty will complete it. So a later error must not look like a rejection.
     set.is_changing = !carry_out(engine, &order).await.map_err(|error| {
         tracing::warn!(
             lane = %order.lane_id,
@@ -40,7 +44,8 @@ pub(crate) async fn set_lane_shares(engine: &EngineHandle, args: SetLaneShares) 
     Ok(set)
 }
 
-/// Stores an order in every partition. Returns false if a long backlog is left to the duty for orders.
+/// Stores an order in every partition, and assigns rounds. Returns false if that takes too long and is left to the
+/// duty.
 async fn carry_out(engine: &EngineHandle, order: &Arc<LaneOrder>) -> EngineResult<bool> {
     if order.settled {
         return Ok(true);
@@ -53,7 +58,7 @@ async fn carry_out(engine: &EngineHandle, order: &Arc<LaneOrder>) -> EngineResul
     }
 }
 
-/// Orders fair turns for each lane in which a partition has met the first fair key.
+/// Makes a lane fair when a partition reports its first execution with a fair key.
 pub(super) async fn start_turns(engine: &EngineHandle) {
     loop {
         engine.env.workers.fair.notified().await;
@@ -68,7 +73,7 @@ pub(super) async fn start_turns(engine: &EngineHandle) {
     }
 }
 
-/// Gives the rounds that a spread order owes, and settles it.
+/// Gives a round to each ready execution that lacks one, and then marks the order as settled.
 pub(super) async fn give_rounds(engine: &EngineHandle, order: &Arc<LaneOrder>) -> EngineResult<()> {
     if order.owes_rounds() {
         let give = |index| give_rounds_in(engine, Partition::flow(index), &order.lane_id);
@@ -81,7 +86,8 @@ pub(super) async fn give_rounds(engine: &EngineHandle, order: &Arc<LaneOrder>) -
 async fn give_rounds_in(engine: &EngineHandle, partition: Partition, lane: &LaneId) -> EngineResult<()> {
     let store = &engine.env.backend;
     // The group without requirements is the first of its lane.
-    let (mut group, mut after) = (ReadyGroup { lane_id: lane.clone(), requirements: CapabilitySet::EMPTY }, None);
+    let mut group = ReadyGroup { lane_id: lane.clone(), requirements: CapabilitySet::EMPTY };
+    let mut after = None;
     loop {
         let mut page = store.scan_ready(partition, &group, after, PAGE).await.map_err(engine.store_failed(OP))?;
         after = page.get(PAGE - 1).map(|last| (last.rank(), last.id.uuid()));
@@ -90,6 +96,7 @@ async fn give_rounds_in(engine: &EngineHandle, partition: Partition, lane: &Lane
         for reply in engine.router.submit_bulk(commands).await {
             reply?;
         }
+
         if after.is_none() {
             match store.ready_groups(partition, Some(&group), 1).await.map_err(engine.store_failed(OP))?.pop() {
                 Some(next) if next.lane_id == *lane => group = next,

@@ -1,4 +1,8 @@
-//! Claims one execution of a lane.
+//! Implements `claim`, which leases one execution of a lane.
+//!
+//! A claim that may wait is a poll for one task. A claim without a wait first polls for urgent work, because only the
+//! dispatcher knows the order across partitions. It then asks the local partitions in turn, and finally the other
+//! nodes.
 
 use crate::cluster::protocol::Claim;
 use crate::cluster::remote_claims;
@@ -17,9 +21,12 @@ use std::time::Duration;
 const URGENT_TRIES: usize = 64;
 
 impl EngineHandle {
-    /// Returns the best rank of a lane if its priority is above 0 or it is fair, with its partition if this node has it.
+    /// Returns the lowest rank among a lane's ready work, and its partition if that is on this node.
+    ///
+    /// Returns `None` if order does not matter, because the lane is not fair and no priority is above 0.
     pub(crate) fn urgent_work(&self, lane: &LaneId, offered: &CapabilitySet) -> Option<(i64, Option<Partition>)> {
-        let (dispatcher, urgent) = (self.node.dispatcher.get(), rank_below(self.env.time.now(), 1));
+        let dispatcher = self.node.dispatcher.get();
+        let urgent = rank_below(self.env.time.now(), 1);
         dispatcher.best(lane, offered).filter(|(rank, _)| *rank < urgent || dispatcher.is_fair(lane))
     }
 
@@ -33,6 +40,7 @@ impl EngineHandle {
         let lease_ttl_ms = u64::from(policy.lease_ttl_ms);
         arguments::lease_ttl("lease_ttl_ms", lease_ttl_ms)?;
         arguments::offered(capabilities)?;
+
         let poll = |wait_ms| PollTasks {
             lanes: vec![lane_id.clone()],
             worker_id: policy.worker_id.clone(),
@@ -43,10 +51,11 @@ impl EngineHandle {
             max_wait: Duration::from_millis(wait_ms),
             request_id: policy.request_id,
         };
+
         let task = if let Some(wait_ms) = policy.max_wait_ms.filter(|ms| *ms > 0) {
             self.poll_assignments(poll(wait_ms)).await?.into_iter().next()
         } else {
-            // Only the dispatcher knows the order across partitions. A limit may refuse its choice.
+            // A budget or quota may reject the dispatcher's choice. Keep polling while that brings up different work.
             let mut tried = None;
             for _ in 0..URGENT_TRIES {
                 let best = self.urgent_work(lane_id, capabilities);
@@ -57,6 +66,7 @@ impl EngineHandle {
                     return Ok(Some(task.claimed.handle(self.tag())));
                 }
             }
+
             self.asks_for_work(&policy.worker_instance_id, std::slice::from_ref(lane_id), capabilities);
             let worker = WorkerSpec {
                 lanes: vec![lane_id.clone()],
@@ -67,11 +77,13 @@ impl EngineHandle {
                 lease_ttl_ms,
                 request_id: policy.request_id,
             };
+            // A retried request gets the task that it claimed before.
             if let Some(request_id) = policy.request_id
                 && let Some(task) = self.claimed_before(request_id, &worker, 1).await?.into_iter().next()
             {
                 return Ok(Some(task.claimed.handle(self.tag())));
             }
+
             let start = rotation::home(&policy.worker_instance_id, self.partition_count());
             match self.router.claim_one(start, worker.request(None, 1)).await? {
                 None if self.env.cluster.is_some() => {

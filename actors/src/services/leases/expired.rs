@@ -22,12 +22,10 @@ const LIMIT_DEFAULT: usize = 1000;
 /// The most entries of a page.
 const LIMIT_MAX: usize = 10_000;
 
-/// The least that is asked of the store at once, so that a filter that drops
-/// nearly all does not cost a round trip an entry.
+/// The minimum size of a read, so that a filter that drops most entries does not cost one round trip for each.
 const FETCH_MIN: usize = 100;
 
-/// Store pages one call reads at most; a page that is short because of it
-/// says where to go on.
+/// The most reads in one call. A page that ends early for this reason still has a cursor.
 const FETCHES_MAX: usize = 64;
 
 /// Partitions whose records are loaded at the same time.
@@ -36,14 +34,14 @@ const LOADS_AT_ONCE: usize = 8;
 /// The state of a listed execution's lease, according to its record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LeaseStatus {
-    /// It ran out and was marked.
+    /// The lease has expired, and the record says so.
     Marked,
-    /// Only its owner knows whether it ran out.
+    /// The stored expiry has passed, but the owner may have confirmed a renewal.
     AskOwner {
-        /// Until when it may have been promised at most.
+        /// The latest expiry that the owner can have promised.
         promised_until_at_most: TimestampMs,
     },
-    /// It is not an expired lease (any more), or of another namespace.
+    /// The lease has ended in another way or been replaced, or belongs to another namespace.
     Out,
 }
 
@@ -53,6 +51,7 @@ impl EngineHandle {
         if limit == 0 {
             return Ok(ExpiredLeasesPage::default());
         }
+
         let as_of = args.as_of.unwrap_or_else(|| self.router.partition_time());
         let mut after = args.after.map(|(expires_at, execution_id)| ExpiredLeaseCursor { expires_at, execution_id });
         let mut entries = Vec::new();
@@ -71,8 +70,7 @@ impl EngineHandle {
         Ok(cut(entries, limit, after.filter(|_| !ended)))
     }
 
-    /// Appends the entries that are expired leases of the namespace, in their
-    /// order.
+    /// Appends the listed leases that have really expired and belong to the namespace, in their order.
     async fn keep_expired(
         &self,
         listed: Vec<ExpiredLease>,
@@ -138,8 +136,7 @@ fn status_by_ownership(ownership: OwnershipState, lease: &Lease) -> LeaseStatus 
     }
 }
 
-/// Cuts the entries to a page. Without a surplus entry the page goes on
-/// behind what the store was read up to, if it was not read to its end.
+/// Truncates the entries to a page. If they all fit, the cursor is `read_up_to`, where the scan of the store stopped.
 fn cut(mut entries: Vec<ExpiredLeaseEntry>, limit: usize, read_up_to: Option<ExpiredLeaseCursor>) -> ExpiredLeasesPage {
     let next = if entries.len() > limit {
         entries.truncate(limit);

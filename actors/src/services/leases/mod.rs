@@ -1,6 +1,7 @@
-//! Implements grants, claims, leases and the operations that end a lease.
+//! Implements grants, claims, renewals and the operations that end a lease.
 //!
-//! An operation that takes a handle decodes it, then follows the same path as its service form.
+//! Many operations have two forms. One takes a worker's opaque handle, and only decodes it. The other takes the
+//! execution's id and fence, and does the work.
 
 mod claim;
 mod expired;

@@ -1,4 +1,10 @@
-//! Finds the tasks of a repeated poll.
+//! Finds the tasks that a poll has already claimed, when a worker repeats it because the response was lost.
+//!
+//! Each lease records the id of the request that claimed it. A repeat asks the partitions for those leases, rebuilds
+//! the tasks from the store, and marks them as delivered, so that they are not also returned to their queue.
+//!
+//! If the request id contains a `PollId`, `recover` handles the repeat: it has time limits, never fails, and renews the
+//! leases. For any other id, an error fails the poll.
 
 use crate::cluster::remote_claims;
 use crate::engine::EngineHandle;
@@ -16,15 +22,14 @@ use leasehold_core::ids::{ExecutionId, PollId, RequestId, WorkerInstanceId};
 use leasehold_core::record::{BlobKey, BlobKind, Execution};
 use std::time::Duration;
 
-/// The time that a marked repeat has to find its leases. A stalled partition must not keep a worker from the others.
+/// The time that `recover` has to find its leases. A stalled partition must not keep a worker from the others.
 const LOOKUP_MAX: Duration = Duration::from_secs(5);
 
 /// The tasks of an unanswered poll that are read at once.
 const RECOVERY_READS: usize = 8;
 
 impl EngineHandle {
-    /// Tasks that an earlier delivery of the same request has claimed and
-    /// that are still leased.
+    /// Returns the tasks that an earlier delivery of the same request has claimed, and that are still leased.
     pub(crate) async fn claimed_before(
         &self,
         request_id: RequestId,
@@ -37,6 +42,7 @@ impl EngineHandle {
         if PollId::of(request_id).is_some() {
             return Ok(Box::pin(self.recover(request_id, worker, most)).await);
         }
+
         let mut ids = Vec::new();
         if self.env.cluster.is_some() {
             ids = Box::pin(remote_claims::leased_anywhere(self, request_id)).await.executions;
@@ -51,7 +57,8 @@ impl EngineHandle {
         self.deliver_again(self.tasks_of(ids, request_id, worker, most).await?, worker).await
     }
 
-    /// Returns the tasks that a repeated request may hand out, with the timeouts that the redelivery has restarted.
+    /// Marks tasks as delivered, and drops those whose lease has ended. Redelivery restarts an attempt's timeout, so
+    /// the new one is read for workers that enforce it.
     async fn deliver_again(&self, tasks: Vec<Assignment>, worker: &WorkerSpec) -> EngineResult<Vec<Assignment>> {
         let tasks = redeliver(&self.router, tasks).await?;
         if !worker.capabilities.contains(TIMEOUTS_CAPABILITY) {
@@ -76,6 +83,7 @@ impl EngineHandle {
             leased = remote_claims::leased_anywhere(self, request_id) => leased.executions,
             () = self.env.clock.sleep(LOOKUP_MAX) => Vec::new(),
         };
+
         // On a distant store, reading all of them could take longer than their leases.
         let reads = stream::iter(ids).map(|id| self.tasks_of(vec![id], request_id, worker, 1).boxed());
         let reads = reads.buffered(RECOVERY_READS).take(most).take_until(self.env.clock.sleep(CLAIMS_WAIT_MAX));
@@ -88,6 +96,7 @@ impl EngineHandle {
             tracing::debug!(%error, "could not recover the tasks of a poll whose response was lost");
             Vec::new()
         });
+
         join_all(tasks.into_iter().map(|task| self.renewed(task))).await.into_iter().flatten().collect()
     }
 
@@ -124,6 +133,7 @@ impl EngineHandle {
                     tasks.push(task.with_terms(Some(TaskTerms::of(&execution))));
                 }
             }
+
             let fitting = count_fitting(&tasks);
             if tasks.len() >= most || fitting < tasks.len() {
                 tasks.truncate(fitting);
@@ -134,7 +144,7 @@ impl EngineHandle {
     }
 }
 
-/// The lease of an execution as it was claimed, if this worker's request did.
+/// Returns the execution's lease, if this request of this worker has claimed it.
 fn held_by(execution: &Execution, request_id: RequestId, worker: &WorkerInstanceId) -> Option<ClaimedExecution> {
     let attempt = execution.attempt.as_ref()?;
     let lease = execution

@@ -29,6 +29,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 impl EngineHandle {
     /// Starts the search in the background, once.
     pub(crate) fn requeue_stranded(&self, offered: &CapabilitySet) {
+        // Only a store that was created before format 3 can contain such executions.
         if offered.is_empty() || self.env.retention.born_format() >= 3 || self.stranded.swap(true, Ordering::Relaxed) {
             return;
         }
@@ -51,6 +52,7 @@ impl EngineHandle {
         });
     }
 
+    /// Returns true until the node's actor begins to stop.
     pub(crate) fn runs(&self) -> bool {
         self.node.actor.as_ref().is_some_and(|node| node.get_status() < ractor::ActorStatus::Draining)
     }
@@ -71,6 +73,7 @@ impl EngineHandle {
                 break;
             }
             let page = page.map_err(self.store_failed("unblock_execution"))?;
+
             for execution in &page {
                 if execution.vector().blocking_reason() == reason
                     && execution.blocking_detail.as_deref() == Some(DETAIL)
@@ -83,6 +86,7 @@ impl EngineHandle {
                 }
                 *after = Some(execution.id.uuid());
             }
+
             if page.len() < PAGE {
                 break;
             }

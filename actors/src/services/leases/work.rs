@@ -1,4 +1,8 @@
-//! Claims work through the dispatcher and waits for executions to end.
+//! Implements polls for tasks, and waits for an execution's result.
+//!
+//! A poll registers with the dispatcher, with one *credit* for each task that the worker can accept. The dispatcher
+//! asks partitions to claim, and the claimed tasks arrive in the poll's `PollInbox`. `prefetch` is how many of the
+//! credits are for the worker's prefetch queue instead of a free slot.
 
 use crate::cluster::protocol::Claim;
 use crate::cluster::remote_claims;
@@ -39,8 +43,11 @@ impl Work for EngineHandle {
         if prefetch > args.credits {
             return Err(EngineError::invalid_input(format!("prefetch: must not exceed credits, but is {prefetch}")));
         }
+
         self.router.admit_claims()?;
         self.asks_for_work(&args.worker_instance_id, &args.lanes, &args.capabilities);
+
+        // Record the polls that get nothing, for the finding `work_stalled`.
         let unserved = &self.env.workers.unserved;
         let lanes = args.lanes.clone();
         unserved.polled(&lanes, &args.capabilities, self.env.clock.monotonic());
@@ -62,25 +69,33 @@ impl Work for EngineHandle {
 }
 
 impl EngineHandle {
+    /// Waits up to `max_wait` for the first task, and then collects the claims that are still in flight.
     async fn claim_for_poll(&self, args: PollTasks, prefetch: u32) -> EngineResult<Vec<Assignment>> {
         let PollTasks { credits, max_wait, lease_ttl_ms, .. } = args;
         let spec = worker_spec(args, Holder::Remote);
         let clock = self.env.clock.as_ref();
+
+        // A partition reads a lane's queue only when the lane's first worker arrives.
         let reads = self.router.read_lanes(&spec.lanes);
         let until = clock.monotonic() + max_wait;
+
+        // A repeated poll gets the tasks that it claimed before, and no new ones.
         if let Some(request_id) = spec.request_id {
             let again = self.claimed_before(request_id, &spec, credits as usize).await?;
             if !again.is_empty() {
                 return Ok(again);
             }
         }
+
+        // Give those reads a moment, so that the first partition to finish does not overtake more urgent work.
         reads.ordered(clock).await;
         let dispatcher = self.node.dispatcher.get();
-        let guest = self.env.cluster.as_ref().filter(|_| credits > prefetch).map(|_| spec.clone());
+        let worker_for_peers = self.env.cluster.as_ref().filter(|_| credits > prefetch).map(|_| spec.clone());
         let offered = max_wait.is_zero().then(|| spec.capabilities.clone());
-        // Leaving in any way closes the inbox; what was claimed for it and not
-        // taken is given back.
+        // Dropping the inbox gives back any task that was claimed for it but not taken, even if the caller disconnects.
         let mut inbox = PollInbox::open(self.router.clone(), dispatcher.clone(), spec, credits, prefetch);
+
+        // Before giving up, wait for work that is about to become ready: an actor's next message, and unread queues.
         let given_up = async {
             clock.sleep_until(until).await;
             if let Some(offered) = &offered {
@@ -94,11 +109,13 @@ impl EngineHandle {
             () = inbox.first() => {}
             () = given_up => {}
         }
+
         let least = if max_wait.is_zero() { IMMEDIATE_CLAIMS_WAIT } else { CLAIMS_WAIT };
         inbox.collect(least, lease_ttl_ms).await;
+
         let has_time = clock.monotonic() < until + CLAIMS_WAIT_MAX;
-        match (inbox.take(), guest) {
-            // The news of work that was answered before this poll may still be on its way.
+        match (inbox.take(), worker_for_peers) {
+            // A peer may have acknowledged new work without this node knowing yet, so ask the peers directly.
             (tasks, Some(worker)) if tasks.is_empty() && has_time => {
                 let claim = Claim { worker, credits: credits - prefetch, searches: false, floors: None };
                 Ok(Box::pin(remote_claims::claim_elsewhere(self, claim)).await)
@@ -107,8 +124,7 @@ impl EngineHandle {
         }
     }
 
-    /// [`Work::wait_terminal`] with the result: a small one has come with the
-    /// end, and needs no read of its own.
+    /// Waits like [`Work::wait_terminal`], and also returns the result. A small result needs no further read.
     ///
     /// # Errors
     ///
@@ -135,13 +151,13 @@ impl EngineHandle {
         Ok(Some((execution.vector().public_state(), result)))
     }
 
-    /// An execution as it ended; none when it has not within this time.
+    /// Returns the execution once it has finished, or `None` after `max_wait`.
     async fn wait_ended(&self, execution_id: ExecutionId, max_wait: Duration) -> EngineResult<Option<Arc<Execution>>> {
         tokio::select! {
             biased;
             ended = self.watch(execution_id) => ended.map(Some),
             () = self.env.clock.sleep(max_wait) => {
-                // Whoever does not wait is told of an end all the same.
+                // With a very short wait, the watch may not have responded yet, although the execution has finished.
                 let execution = self.get("wait_terminal", execution_id).await?;
                 Ok(execution.has_ended_for_good().then_some(execution))
             }

@@ -1,4 +1,6 @@
-//! Implements the operations on budgets.
+//! Implements the operations on budgets. The [parent module](super) explains the terms that limits share.
+//!
+//! Reporting, recording, reserving and settling an amount are all one command, which `spend` sends.
 
 use super::names;
 use super::pages::{LimitKind, check_partition_exists};
@@ -27,10 +29,12 @@ use std::sync::Arc;
 const BUDGETS: LimitKind<Budget> =
     LimitKind { limit: |id| LimitId::Budget(id.into()), head: |budget| (budget.id.as_uuid(), budget.head) };
 
+/// Returns the partition that stores a budget.
 fn partition_of(engine: &EngineHandle, id: BudgetId) -> Partition {
     LimitId::Budget(id).home(&engine.env.options.partitions)
 }
 
+/// Reads a budget. Returns an unused one without a definition if there is no record.
 pub(crate) async fn load(engine: &EngineHandle, id: BudgetId) -> EngineResult<Arc<Budget>> {
     let stored = engine.load_named("get_budget_status", partition_of(engine, id), LimitId::Budget(id).key()).await?;
     Ok(stored.unwrap_or_else(|| Arc::new(Budget::unused(id))))
@@ -69,7 +73,11 @@ pub(crate) async fn create_budget_with_warnings(
     let name = names::check(engine, LimitId::Budget(args.budget_id), args.name.as_deref())?;
     let finish_started = args.finish_started;
     let (args, cron, time_zone) = args.into_parts();
-    let (id, home, terms) = (args.budget_id, partition_of(engine, args.budget_id), terms(args));
+    let id = args.budget_id;
+    let home = partition_of(engine, args.budget_id);
+    let terms = terms(args);
+
+    // `SetResetCalendar` wraps the plain command to add the newer options, including `finish_started`.
     let define = DefineBudget { home, id, terms: terms.clone() };
     let (outcome, calendar) = if cron.is_none() && time_zone.is_none() && finish_started.is_none() {
         (engine.router.submit(define).await?, None)
@@ -79,14 +87,18 @@ pub(crate) async fn create_budget_with_warnings(
         let is_new = engine.router.submit(step).await?;
         (if is_new { LimitOutcome::Created } else { LimitOutcome::AlreadySatisfied }, calendar)
     };
+
     let mut answer = LimitAnswer::from(outcome);
     answer.warnings = budget_zeros(&terms.hard_limits, &terms.soft_limits);
+    // An existing budget keeps its terms, so warn about each difference.
     if answer.outcome == LimitOutcome::AlreadySatisfied {
         let stored = load(engine, id).await?;
         answer.warnings.extend(budget_differences(&stored.terms, terms));
         answer.warnings.extend(calendar_differences(stored.reset_calendar()?.as_ref(), calendar.as_ref()));
         answer.warnings.extend(finishing_differences(stored.finishes_started(), finish_started == Some(true)));
     }
+
+    // The name is stored last, so that repeating an interrupted create adds it.
     if let Some(name) = name {
         engine.router.submit(name).await?;
     }
@@ -104,7 +116,9 @@ pub(crate) async fn update_budget_with_calendar(
     let finish_started = args.finish_started;
     let (args, cron, time_zone) = args.into_parts();
     let UpdateBudget { budget_id: id, hard_limits, soft_limits, reset_interval_ms, stop_work } = args;
-    let (home, warnings) = (partition_of(engine, id), budget_zeros(&hard_limits, &soft_limits));
+    let home = partition_of(engine, id);
+    let warnings = budget_zeros(&hard_limits, &soft_limits);
+
     let adjust = AdjustBudget { home, id, hard_limits, soft_limits, reset_interval_ms, stop_work };
     let mut status = if cron.is_none() && time_zone.is_none() && finish_started.is_none() {
         status(&*engine.router.submit(adjust).await?)?
@@ -145,10 +159,13 @@ pub(crate) async fn read_budget_usage_and_limits(
     engine: &EngineHandle,
     args: ReadBudgetUsageAndLimits,
 ) -> EngineResult<BudgetUsage> {
-    let (budget, mut read) = (load(engine, args.budget_id).await?, BudgetUsage::default());
+    let budget = load(engine, args.budget_id).await?;
+    let mut read = BudgetUsage::default();
     read.refused = budget.refused()?;
     let Budget { usage, terms, .. } = Arc::unwrap_or_clone(budget);
-    (read.usage, read.hard_limits, read.soft_limits) = (usage, terms.hard_limits, terms.soft_limits);
+    read.usage = usage;
+    read.hard_limits = terms.hard_limits;
+    read.soft_limits = terms.soft_limits;
     Ok(read)
 }
 
@@ -165,27 +182,39 @@ pub(crate) async fn reset_budget(engine: &EngineHandle, args: ResetBudget) -> En
     status(&*engine.router.submit(ResetUsage { home: partition_of(engine, args.budget_id), id: args.budget_id }).await?)
 }
 
+/// The execution on whose behalf an amount is counted, if any.
+struct Spender {
+    execution_id: Option<ExecutionId>,
+    /// Identifies the execution's lease.
+    lease_epoch: Option<LeaseEpoch>,
+}
+
+/// Counts or reserves amounts. If the budget then stops the spender, this ends its lease before returning.
 async fn spend(
     engine: &EngineHandle,
     id: BudgetId,
     spending: Spending,
     amounts: Amounts,
     key: Option<String>,
-    (execution_id, lease_epoch): (Option<ExecutionId>, Option<LeaseEpoch>),
+    Spender { execution_id, lease_epoch }: Spender,
 ) -> EngineResult<UsageAnswer> {
     execution_id.map_or(Ok(()), |id| check_partition_exists(engine, id))?;
-    let (home, key) = (partition_of(engine, id), key.unwrap_or_default());
+    let home = partition_of(engine, id);
+    let key = key.unwrap_or_default();
     let spend = SpendBudget { home, id, spending, amounts, key, execution_id, lease_epoch };
     let counted = *engine.router.submit(CountAmounts { home, spend }).await?;
+
     if let Some(stop) = counted.stop {
-        // Its intent is on the way too. The reporter must not get its answer and end the execution first.
+        // An intent will stop the lease too, but the worker could get this response and complete the task first.
         engine.router.submit(StopLease(stop)).await.map_err(|error| {
             // The amounts are counted, and a client would retry a 429 as if the call had done nothing.
             if is_overload(&error) { EngineError::OutcomeUnknown { op: "report_usage" } } else { error }
         })?;
     }
+
     let mut answer = UsageAnswer::from(counted.outcome);
-    (answer.retry_at, answer.warnings) = (counted.retry_at.map(Rfc3339), counted.warnings);
+    answer.retry_at = counted.retry_at.map(Rfc3339);
+    answer.warnings = counted.warnings;
     Ok(answer)
 }
 
@@ -198,7 +227,7 @@ pub(crate) async fn report_usage_with_warnings(
     args: ReportUsageWithWarnings,
 ) -> EngineResult<UsageAnswer> {
     let args = ReportUsage::from(args);
-    let spender = (Some(args.execution_id), Some(args.lease_epoch));
+    let spender = Spender { execution_id: Some(args.execution_id), lease_epoch: Some(args.lease_epoch) };
     spend(engine, args.budget_id, Spending::Report, args.dimensions, args.dedup_key, spender).await
 }
 
@@ -211,7 +240,8 @@ pub(crate) async fn report_usage_admin_with_warnings(
     args: ReportUsageAdminWithWarnings,
 ) -> EngineResult<UsageAnswer> {
     let args = ReportUsageAdmin::from(args);
-    spend(engine, args.budget_id, Spending::Report, args.dimensions, args.dedup_key, (None, None)).await
+    let spender = Spender { execution_id: None, lease_epoch: None };
+    spend(engine, args.budget_id, Spending::Report, args.dimensions, args.dedup_key, spender).await
 }
 
 pub(crate) async fn record_spend(engine: &EngineHandle, args: RecordSpend) -> EngineResult<UsageOutcome> {
@@ -223,7 +253,7 @@ pub(crate) async fn record_spend_with_warnings(
     args: RecordSpendWithWarnings,
 ) -> EngineResult<UsageAnswer> {
     let args = RecordSpend::from(args);
-    let spender = (Some(args.execution_id), args.lease_epoch);
+    let spender = Spender { execution_id: Some(args.execution_id), lease_epoch: args.lease_epoch };
     spend(engine, args.budget_id, Spending::Record, args.dimensions, args.idempotency_key, spender).await
 }
 
@@ -236,6 +266,7 @@ pub(crate) async fn reserve_budget_with_warnings(
     args: ReserveBudgetWithWarnings,
 ) -> EngineResult<UsageAnswer> {
     let args = ReserveBudget::from(args);
+    // If the caller names an execution but no lease, use its current lease.
     let lease_epoch = match (args.execution_id, args.lease_epoch) {
         (Some(id), None) => {
             check_partition_exists(engine, id)?;
@@ -243,7 +274,7 @@ pub(crate) async fn reserve_budget_with_warnings(
         }
         (_, given) => given,
     };
-    let spender = (args.execution_id, lease_epoch);
+    let spender = Spender { execution_id: args.execution_id, lease_epoch };
     spend(engine, args.budget_id, Spending::Reserve(args.ttl_ms), args.dimensions, Some(args.key), spender).await
 }
 
@@ -256,7 +287,7 @@ pub(crate) async fn settle_budget_with_warnings(
     args: SettleBudgetWithWarnings,
 ) -> EngineResult<UsageAnswer> {
     let args = SettleBudget::from(args);
-    let spender = (args.execution_id, args.lease_epoch);
+    let spender = Spender { execution_id: args.execution_id, lease_epoch: args.lease_epoch };
     spend(engine, args.budget_id, Spending::Settle, args.dimensions, Some(args.key), spender).await
 }
 

@@ -1,4 +1,6 @@
-//! Implements the operations on the keys of a quota policy, and brings a change of the policy to its keys.
+//! Implements the operations on the keys of a quota policy, and tells the keys when their policy has changed.
+//!
+//! The [parent module](super) explains keys and pooled slots.
 
 use super::pages::{page_cursor, page_limit};
 use super::quota_record::{load, of_key, partition_of, pooled};
@@ -16,12 +18,13 @@ use leasehold_core::record::limits::{KeyRange, LimitId, OwnTerms, Quota, QuotaKe
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The keys that learn of a change together.
+/// The keys that `refresh_keys` reads and updates at once.
 const PAGE: usize = 256;
 
-/// The pages of keys that an update, a stop or a resume visits. Further keys learn of it by their alarms.
+/// The pages of keys that an update, stop or resume refreshes. The remaining keys see the change at their next alarm.
 pub(super) const REFRESH_PAGES: usize = 16;
 
+/// Reads a policy, and fails if it has no definition.
 async fn load_defined(engine: &EngineHandle, id: QuotaPolicyId) -> EngineResult<Arc<Quota>> {
     let policy = load(engine, id).await?;
     policy.head.created_at.map(|_| policy).ok_or(EngineError::not_found(Entity::QuotaPolicy))
@@ -29,7 +32,7 @@ async fn load_defined(engine: &EngineHandle, id: QuotaPolicyId) -> EngineResult<
 
 /// Reads the quota of a key, under the present terms of its policy.
 pub(crate) async fn load_key(engine: &EngineHandle, key: &QuotaKey, policy: &Quota) -> EngineResult<Quota> {
-    // Slots move from the pool to a record and never back, so this order misses none.
+    // Slots move from the pool to the key's record and never back, so reading the pool first misses none.
     let pages = pooled(engine, policy).await?;
     of_key(Arc::unwrap_or_clone(load(engine, key.id()).await?), policy, &pages)
 }
@@ -40,6 +43,7 @@ pub(crate) async fn read_quota_key(engine: &EngineHandle, args: ReadQuotaKey) ->
     QuotaKeyStatus::of(&key, &load_key(engine, &key, &policy).await?, engine.env.time.now())
 }
 
+/// Sets the terms in which a key overrides its policy, or removes them with `None`.
 async fn adjust(engine: &EngineHandle, key: QuotaKey, terms: Option<OwnTerms>) -> EngineResult<QuotaKeyStatus> {
     let quota =
         engine.router.submit(AdjustKey { home: partition_of(engine, key.policy_id), key: key.clone(), terms }).await?;
@@ -48,7 +52,8 @@ async fn adjust(engine: &EngineHandle, key: QuotaKey, terms: Option<OwnTerms>) -
 
 pub(crate) async fn set_quota_key(engine: &EngineHandle, args: SetQuotaKey) -> EngineResult<QuotaKeyStatus> {
     let key = QuotaKey::new(args.quota_policy_id, "key", args.key.into())?;
-    let (rate, cap) = (args.max_requests_per_window, args.max_concurrent);
+    let rate = args.max_requests_per_window;
+    let cap = args.max_concurrent;
     let terms = OwnTerms { window_seconds: args.window_seconds, rate, cap };
     if terms == OwnTerms::default() {
         let detail = "set at least one of max_concurrent, max_requests_per_window and window_seconds";
@@ -63,7 +68,7 @@ pub(crate) async fn unset_quota_key(engine: &EngineHandle, args: UnsetQuotaKey) 
     adjust(engine, QuotaKey::new(args.quota_policy_id, "key", args.key.into())?, None).await
 }
 
-/// Reads the records of a policy's keys that follow the id of one, and the id to go on from.
+/// Reads a page of a policy's key records after the id `after`. Also returns the cursor for the next page.
 async fn scan(
     engine: &EngineHandle,
     id: QuotaPolicyId,
@@ -81,16 +86,20 @@ async fn scan(
 }
 
 pub(crate) async fn list_quota_keys(engine: &EngineHandle, args: ListQuotaKeys) -> EngineResult<QuotaKeyPage> {
-    let (id, limit) = (args.quota_policy_id, page_limit(args.limit)?);
+    let id = args.quota_policy_id;
+    let limit = page_limit(args.limit)?;
     let after = page_cursor(args.cursor.as_deref())?.map(QuotaPolicyId::from);
     if after.is_some_and(|after| !KeyRange::of(id).contains(after)) {
         return Err(EngineError::invalid_input(
             "cursor: must be the `next` value of an earlier page for this quota policy",
         ));
     }
+
     let policy = load_defined(engine, id).await?;
     let pages = pooled(engine, &policy).await?;
     let (records, _) = scan(engine, id, after, limit as usize).await?;
+
+    // A key may have pooled slots, a record, or both. Merge the two by the key's quota id.
     let slots = pages.iter().flat_map(|page| page.held.iter().map(|held| (held.quota_id, Some(page.quota_key(held)))));
     let mut keys: BTreeMap<_, _> = slots.filter(|(id, _)| Some(*id) > after).collect();
     let mut stored = BTreeMap::new();
@@ -99,8 +108,10 @@ pub(crate) async fn list_quota_keys(engine: &EngineHandle, args: ListQuotaKeys) 
         *key = quota.quota_key()?.or(key.take());
         stored.insert(quota.id, quota);
     }
+
     let next = keys.keys().nth(limit as usize - 1).copied();
-    let (now, mut page) = (engine.env.time.now(), QuotaKeyPage::default());
+    let now = engine.env.time.now();
+    let mut page = QuotaKeyPage::default();
     for (quota_id, key) in keys.into_iter().take(limit as usize) {
         if let Some(key) = key.filter(|key| key.policy_id == id) {
             let quota = stored.remove(&quota_id).map_or_else(|| Quota::unused(quota_id), Arc::unwrap_or_clone);
@@ -111,9 +122,10 @@ pub(crate) async fn list_quota_keys(engine: &EngineHandle, args: ListQuotaKeys) 
     Ok(page)
 }
 
-/// Has the chosen keys among so many pages read their changed policy.
+/// Makes the keys that `is_chosen` selects read their changed policy. It visits at most `pages` pages of keys.
 ///
-/// The change is stored, so a failure is only logged. A key also reads its policy at each admission, alarm and recount.
+/// The change is already stored, so a failure is only logged. A key also reads its policy at each admission, alarm and
+/// recount.
 pub(super) async fn refresh_keys(
     engine: &EngineHandle,
     id: QuotaPolicyId,

@@ -27,9 +27,11 @@ pub(crate) fn page_cursor(cursor: Option<&str>) -> EngineResult<Option<Uuid>> {
     cursor.map_err(|_| EngineError::invalid_input("cursor: must be the `next` value of an earlier page"))
 }
 
-/// Describes one kind of limit.
+/// Lets budgets and quota policies share the code for listing and recounting.
 pub(crate) struct LimitKind<T> {
+    /// Converts a UUID to the id of this kind of limit.
     pub limit: fn(Uuid) -> LimitId,
+    /// Returns a record's UUID, and the fields that all limits have.
     pub head: fn(&T) -> (Uuid, Head),
 }
 
@@ -45,12 +47,15 @@ impl<T: Named> LimitKind<T> {
         beyond: fn(&T) -> Option<RecordKey>,
     ) -> EngineResult<(Vec<Arc<T>>, Option<Uuid>)> {
         let limit = page_limit(limit)?;
-        let (config, last) = (&engine.env.options.partitions, (self.limit)(cursor.unwrap_or_default()));
+        let config = &engine.env.options.partitions;
+        let last = (self.limit)(cursor.unwrap_or_default());
         let Partition { family, index } = last.home(config);
-        let (mut items, mut after) = (Vec::new(), cursor.map(|_| last.key()));
+        let mut items = Vec::new();
+        let mut after = cursor.map(|_| last.key());
         for index in cursor.map_or(0, |_| index)..config.count(family) {
             loop {
-                let (home, room) = (Partition { family, index }, limit as usize - items.len());
+                let home = Partition { family, index };
+                let room = limit as usize - items.len();
                 let page = engine.scan_named::<T>("load", home, T::KEPT.into(), after.as_ref(), room).await?;
                 after = page.get(room - 1).map(|last| beyond(last).unwrap_or_else(|| last.key()));
                 items.extend(page.into_iter().filter(|record| beyond(record).is_none()));
@@ -66,7 +71,8 @@ impl<T: Named> LimitKind<T> {
         Ok((items, None))
     }
 
-    /// Recounts a page of limits, after their due upkeep.
+    /// Recounts a page of limits. Unless it is a dry run, it first runs any overdue maintenance, and repairs wrong
+    /// counts.
     pub async fn reconcile(
         &self,
         engine: &EngineHandle,
@@ -77,8 +83,10 @@ impl<T: Named> LimitKind<T> {
         let (records, next) = self.page(engine, page_cursor(cursor.as_deref())?, limit, |_| None).await?;
         let mut counts = CountersReconciled::default();
         counts.next = next.map(|id| id.to_string());
+
         for record in records {
-            let ((id, head), now) = ((self.head)(&record), engine.env.time.now());
+            let (id, head) = (self.head)(&record);
+            let now = engine.env.time.now();
             let limit = (self.limit)(id);
             let upkeep = LimitMaintenance {
                 env: &engine.env,
@@ -91,6 +99,7 @@ impl<T: Named> LimitKind<T> {
                 }
                 upkeep.recount(limit, !dry_run).await
             };
+
             match recount.await {
                 Ok(Some(wrong)) => {
                     counts.processed += 1;

@@ -8,17 +8,19 @@ use leasehold_core::record::Record;
 use leasehold_core::record::limits::{KeyRange, LimitId, PooledSlots, Quota};
 use std::sync::Arc;
 
+/// Returns the partition that stores a policy and all its keys.
 pub(super) fn partition_of(engine: &EngineHandle, id: QuotaPolicyId) -> Partition {
     LimitId::Quota(id).home(&engine.env.options.partitions)
 }
 
+/// Reads the record of a policy or key. Returns an unused quota without a definition if there is none.
 pub(crate) async fn load(engine: &EngineHandle, id: QuotaPolicyId) -> EngineResult<Arc<Quota>> {
     let stored =
         engine.load_named("read_quota_policy_limits", partition_of(engine, id), LimitId::Quota(id).key()).await?;
     Ok(stored.unwrap_or_else(|| Arc::new(Quota::unused(id))))
 }
 
-/// Reads the slots of a policy's keys that have no record. Where a key turns out to have one, that counts instead.
+/// Reads the *pooled* slots: those of the policy's keys that have no record. If a key has a record, use that instead.
 pub(crate) async fn pooled(engine: &EngineHandle, policy: &Quota) -> EngineResult<Vec<Arc<PooledSlots>>> {
     let key_of = |partition| PooledSlots::key_of(KeyRange::of(policy.id), partition);
     let keys: Vec<_> = policy.pooled_partitions()?.into_iter().map(key_of).collect();

@@ -1,4 +1,9 @@
-//! Implements the operations on quota policies.
+//! Implements the operations on quota policies. The [parent module](super) explains terms, keys, totals and alarms.
+//!
+//! Each operation sends one command to the policy's partition. Two kinds of change need further commands:
+//!
+//! * A new total must count the work that the policy's keys are already running (`load_after_counting_keys`).
+//! * Keys have their own records, so those with waiting executions are told when the policy changes (`refresh_keys`).
 
 use super::keys::{REFRESH_PAGES, refresh_keys};
 pub(crate) use super::keys::{list_quota_keys, read_quota_key, set_quota_key, unset_quota_key};
@@ -25,6 +30,7 @@ use std::sync::Arc;
 const QUOTAS: LimitKind<Quota> =
     LimitKind { limit: |id| LimitId::Quota(id.into()), head: |quota| (quota.id.as_uuid(), quota.head) };
 
+/// The length of a rate limit's window if the caller gives none.
 const WINDOW_SECONDS_DEFAULT: u64 = 60;
 
 /// Describes a policy with its total. Returns `None` if it has no definition.
@@ -35,17 +41,20 @@ fn describe(engine: &EngineHandle, quota: &Quota) -> EngineResult<Option<QuotaSt
     Ok(Some(status))
 }
 
-/// Reads a policy once its total has counted the running work. After a failure, the policy's alarm does the count.
+/// Adds the work that the keys are already running to a new total, and returns the updated policy. If this fails, the
+/// policy's alarm finishes the count.
 async fn load_after_counting_keys(engine: &EngineHandle, id: QuotaPolicyId) -> EngineResult<Arc<Quota>> {
     let upkeep = LimitMaintenance { env: &engine.env, router: &engine.router, home: partition_of(engine, id) };
     upkeep.count_keys(&*load(engine, id).await?).await?;
     load(engine, id).await
 }
 
+/// Describes a policy that must exist.
 fn status(engine: &EngineHandle, quota: &Quota) -> EngineResult<QuotaStatus> {
     describe(engine, quota)?.ok_or(EngineError::not_found(Entity::QuotaPolicy))
 }
 
+/// Returns true if executions are waiting for this key.
 const fn has_waiters(key: &Quota) -> bool {
     key.head.waiting > 0
 }
@@ -64,6 +73,8 @@ pub(crate) async fn create_quota_policy(engine: &EngineHandle, args: CreateQuota
     engine.router.submit(DefineQuota { home: partition_of(engine, id), id, terms: terms(&args) }).await
 }
 
+/// Creates a policy with an optional total and name. An existing policy keeps its terms, and each difference is a
+/// warning.
 pub(crate) async fn create_quota_policy_with_warnings(
     engine: &EngineHandle,
     args: CreateQuotaPolicyWithWarnings,
@@ -75,7 +86,9 @@ pub(crate) async fn create_quota_policy_with_warnings(
         cap: args.total_max_concurrent,
     };
     let args = CreateQuotaPolicy::from(args);
-    let (id, given) = (args.quota_policy_id, terms(&args));
+    let id = args.quota_policy_id;
+    let given = terms(&args);
+
     let has_total = total.cap.max(total.rate).max(total.window_seconds) > Some(0);
     let outcome = if has_total {
         let home = partition_of(engine, id);
@@ -86,8 +99,9 @@ pub(crate) async fn create_quota_policy_with_warnings(
     } else {
         create_quota_policy(engine, args).await?
     };
+
     let mut answer = LimitAnswer::from(outcome);
-    // One 0 is the default of a field that was left out.
+    // An omitted field is 0, which means no limit. So warn only if the policy limits nothing at all.
     if (given.rate, given.cap) == (0, 0) && !has_total {
         answer.warnings = quota_zeros(Some(0), Some(0));
     }
@@ -97,6 +111,8 @@ pub(crate) async fn create_quota_policy_with_warnings(
         answer.warnings.extend(quota_differences(stored.terms, given));
         answer.warnings.extend(total_differences(Total::of(&stored)?.terms, total));
     }
+
+    // The name is stored last, so that repeating an interrupted create adds it.
     if let Some(name) = name {
         engine.router.submit(name).await?;
     }
@@ -112,15 +128,20 @@ pub(crate) async fn update_quota_policy_with_total(
     args: UpdateQuotaPolicyWithTotal,
 ) -> EngineResult<QuotaStatus> {
     let UpdateQuotaPolicyWithTotal { quota_policy_id: id, window_seconds, jitter_ms, .. } = args;
-    let (home, rate, cap) = (partition_of(engine, id), args.max_requests_per_window, args.max_concurrent);
+    let home = partition_of(engine, id);
+    let rate = args.max_requests_per_window;
+    let cap = args.max_concurrent;
     let adjust = AdjustQuota { home, id, window_seconds, rate, cap, jitter_ms };
     let total = args.total();
+
     let quota: Arc<Quota> = if total == OwnTerms::default() {
         engine.router.submit(adjust).await?.into()
     } else {
         engine.router.submit(SetTotal { home, change: QuotaChange::Adjust(adjust), terms: total }).await?;
         load_after_counting_keys(engine, id).await?
     };
+
+    // A higher limit may let waiting executions start.
     refresh_keys(engine, id, REFRESH_PAGES, has_waiters).await;
     let mut status = status(engine, &quota)?;
     status.warnings = quota_zeros(rate, cap);
@@ -128,6 +149,7 @@ pub(crate) async fn update_quota_policy_with_total(
     Ok(status)
 }
 
+/// Stops or resumes a policy. A stopped policy admits no work.
 async fn set_stopped(engine: &EngineHandle, id: QuotaPolicyId, stops: bool) -> EngineResult<QuotaStatus> {
     engine.router.submit(StopLimit { home: partition_of(engine, id), limit: LimitId::Quota(id), stops }).await?;
     refresh_keys(engine, id, REFRESH_PAGES, has_waiters).await;
@@ -146,7 +168,7 @@ pub(crate) async fn delete_quota_policy(engine: &EngineHandle, args: DeleteQuota
     let id = args.quota_policy_id;
     let outcome =
         engine.router.submit(DeleteLimit { home: partition_of(engine, id), limit: LimitId::Quota(id) }).await?;
-    // No alarm would remove a key that has only its own terms.
+    // Visit all keys, because one that only overrides the terms has no alarm that would remove it later.
     refresh_keys(engine, id, usize::MAX, |key| has_waiters(key) || key.has_own_terms()).await;
     Ok(outcome)
 }
@@ -155,7 +177,8 @@ pub(crate) async fn read_quota_policy_limits(
     engine: &EngineHandle,
     args: ReadQuotaPolicyLimits,
 ) -> EngineResult<QuotaLimits> {
-    let (quota, mut read) = (load(engine, args.quota_policy_id).await?, QuotaLimits::default());
+    let quota = load(engine, args.quota_policy_id).await?;
+    let mut read = QuotaLimits::default();
     read.policy = describe(engine, &quota)?;
     Ok(read)
 }
@@ -164,6 +187,7 @@ pub(crate) async fn list_quota_policies(
     engine: &EngineHandle,
     args: ListQuotaPolicies,
 ) -> EngineResult<QuotaPolicyPage> {
+    // The records of keys are stored among those of the policies, and are skipped.
     let (records, next) =
         QUOTAS.page(engine, args.cursor.map(|id| id.as_uuid()), args.limit, Quota::beyond_keys).await?;
     let mut page = QuotaPolicyPage::default();
@@ -174,8 +198,10 @@ pub(crate) async fn list_quota_policies(
     Ok(page)
 }
 
+/// Takes a slot for an external scheduler, which returns it with `release_admission`.
 pub(crate) async fn check_admission(engine: &EngineHandle, args: CheckAdmission) -> EngineResult<AdmissionOutcome> {
-    let (id, execution_id) = (args.quota_policy_id, args.execution_id);
+    let id = args.quota_policy_id;
+    let execution_id = args.execution_id;
     check_partition_exists(engine, execution_id)?;
     let terms = QuotaTerms {
         window_seconds: args.window_seconds.unwrap_or(WINDOW_SECONDS_DEFAULT),
@@ -188,6 +214,7 @@ pub(crate) async fn check_admission(engine: &EngineHandle, args: CheckAdmission)
 
 pub(crate) async fn release_admission(engine: &EngineHandle, args: ReleaseAdmission) -> EngineResult<LimitOutcome> {
     let ReleaseAdmission { quota_policy_id: id, execution_id, rollback } = args;
+    // A slot from `check_admission` has the ticket 0. A rollback also removes it from the rate limit's window.
     let effect = if rollback { Effect::RollBack(id, execution_id) } else { Effect::Release(id, execution_id, 0) };
     engine.router.submit(ApplyEffects { home: partition_of(engine, id), effects: vec![effect] }).await?;
     Ok(LimitOutcome::Released)

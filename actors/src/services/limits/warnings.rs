@@ -1,4 +1,4 @@
-//! Words the warnings about definitions of limits that do less than they seem to.
+//! Builds the warnings for settings that do less than they seem to: a limit of 0, and a create of an existing limit.
 
 use leasehold_core::record::limits::{Amounts, BudgetTerms, OwnTerms, QuotaTerms, ResetCalendar};
 use serde_json::{Value, json};

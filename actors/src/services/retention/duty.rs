@@ -13,6 +13,9 @@
 //! * If the store fails, or its disk is too full even to delete, deletion is retried later.
 //!
 //! `leasehold retention show` reports the last two cases under `trouble`.
+//!
+//! Deletion starts a minute after the node does, unless the store is new, so a process that exits sooner must call
+//! `trim_retention`. At full load, the store can exceed `max_count`.
 
 use super::removal::Work;
 use super::sweep::{self, PAGE};
@@ -28,16 +31,16 @@ use std::time::Duration;
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// A step of the clock beyond this stops removal for as long, so that a wrong clock can be mended first.
+/// A forward jump of the clock by more than this pauses deletion for as long, so that a wrong clock can be corrected.
 const CLOCK_JUMP: Duration = Duration::from_secs(3600);
 
-/// A start after a longer time without a node stops removal like a step of the clock.
+/// If the store has been unused for longer than this, a start pauses deletion as a clock jump does.
 const UNUSED_MAX_MS: u64 = 86_400_000;
 
 /// A trim that removes so many entries is repeated soon.
 const BUSY_LOG: u64 = 1000;
 
-/// The pause after a turn on a backlog while executions end, in lengths of that turn.
+/// While executions are finishing, a turn on a backlog is followed by a pause this many times as long.
 const BACKLOG_PAUSE: u32 = 9;
 
 struct Duty {
@@ -46,10 +49,11 @@ struct Duty {
     work: Work,
     /// The monotonic time at which the log is trimmed next.
     log_at: Duration,
+    /// Why the last trim of the event logs failed, if it did.
     log_trouble: Option<String>,
     /// The monotonic time of the last round that followed a commit.
     busy_at: Duration,
-    /// The lead of partition time over monotonic time.
+    /// The store's time minus the monotonic time, as of the last round. A change means that the clock has jumped.
     lead_ms: i64,
 }
 
@@ -70,7 +74,7 @@ pub(crate) fn run(engine: EngineHandle) -> BoxFuture<'static, ()> {
         };
         pause_after_long_gap(&env).await;
         loop {
-            // A restart first serves its work.
+            // After a restart or takeover, leave the first minute to the waiting work.
             let settling = (now + MINUTE).saturating_sub(env.clock.monotonic());
             if env.retention.reports().inherited {
                 wait(&env, Wait::Pause(settling)).await;
@@ -87,7 +91,7 @@ enum Wait {
     Until(Duration),
     /// Ends early only for new rules.
     Pause(Duration),
-    /// Lasts in any case.
+    /// Never ends early.
     Stop(Duration),
 }
 
@@ -113,13 +117,14 @@ fn lead_ms(engine: &EngineHandle) -> i64 {
     engine.env.time.now().0 - engine.env.clock.monotonic().as_millis() as i64
 }
 
-/// Trims the log for one turn, and for more while the sweep is at work. An execution logs several entries.
+/// Trims the logs for one turn, and continues while the sweep runs. Each execution logs several entries, so the logs
+/// would otherwise fall behind.
 async fn trim(engine: &EngineHandle, keep: Keep, sweeping: &AtomicBool) -> EngineResult<LogTrimmed> {
     let mut removed = 0;
     loop {
         let mut trimmed = engine.trim_log(keep.max_age_ms, keep.max_count).await?;
         removed += trimmed.removed;
-        // A turn that removes nothing may not have waited for anything.
+        // A turn that removes nothing may never have yielded, so repeating it could starve the sweep.
         if !(trimmed.more && trimmed.removed > 0 && sweeping.load(Ordering::Acquire)) {
             trimmed.removed = removed;
             return Ok(trimmed);
@@ -127,8 +132,8 @@ async fn trim(engine: &EngineHandle, keep: Keep, sweeping: &AtomicBool) -> Engin
     }
 }
 
-/// Holds removal back if the store's clock is far ahead of its last use. Only a person can tell a wrong clock from a
-/// long stop.
+/// Pauses deletion if the store's clock is far ahead of its last use. Only a person can tell a wrong clock from a long
+/// shutdown.
 async fn pause_after_long_gap(env: &Env) {
     let Some(gap_ms) = env.retention.unused_ms.get().filter(|ms| **ms > UNUSED_MAX_MS) else { return };
     let cause = format!(
@@ -142,7 +147,7 @@ async fn pause_after_long_gap(env: &Env) {
 }
 
 impl Duty {
-    /// Does what is due.
+    /// Does what is due unless the clock has jumped, and publishes any trouble for `retention show`.
     async fn round(&mut self) -> Wait {
         let lead_ms = lead_ms(&self.engine);
         let by_ms = lead_ms - std::mem::replace(&mut self.lead_ms, lead_ms);
@@ -156,11 +161,12 @@ impl Duty {
         } else {
             match self.act().await {
                 Ok(wait) => (wait, self.log_trouble.clone()),
-                // A node that drains, or waits for its partitions, has nothing to mend.
+                // This is normal while a node drains or waits for its partitions.
                 Err(EngineError::PartitionUnavailable { .. }) => (Wait::Stop(10 * SECOND), None),
                 Err(error) => (Wait::Stop(10 * SECOND), Some(error.to_string())),
             }
         };
+
         let mut reports = self.engine.env.retention.reports();
         if let (None, Some(cause)) = (&reports.trouble, &trouble) {
             tracing::warn!(?cause, "retention is paused and will be retried; old data may pile up until it resumes");
@@ -169,12 +175,15 @@ impl Duty {
         wait
     }
 
-    /// Returns the interval between trims of the log, and true if one is due.
+    /// Returns the interval between trims of the logs, and true if one is due. A limit by count is checked every
+    /// second, and any other at least once a minute.
     fn log_turn(&mut self, log: Keep, began: Duration) -> (Duration, bool) {
         let every =
             log.max_count.map(|_| SECOND).or(log.max_age_ms.map(Duration::from_millis)).unwrap_or(MINUTE).min(MINUTE);
+        // A commit brings the next trim forward. The flag is cleared only when a trim is due.
         if self.engine.env.retention.committed.fetch_and(began < self.log_at, Ordering::AcqRel) {
-            (self.busy_at, self.log_at) = (began, self.log_at.min(began + every));
+            self.busy_at = began;
+            self.log_at = self.log_at.min(began + every);
         }
         (every, self.log_at <= began)
     }
@@ -184,7 +193,7 @@ impl Duty {
         let has_more = trimmed.as_ref().is_ok_and(|trimmed| trimmed.more);
         if !has_more {
             let is_busy = trimmed.as_ref().is_ok_and(|trimmed| trimmed.removed >= BUSY_LOG);
-            // An idle node wakes ever more rarely.
+            // The interval grows with the idle time, so an idle node wakes less and less often.
             let idle = every.max(began.saturating_sub(self.busy_at) / 8);
             self.log_at = self.engine.env.clock.monotonic() + if is_busy { SECOND / 10 } else { idle };
         }
@@ -196,11 +205,12 @@ impl Duty {
         has_more
     }
 
-    /// Reports to the node that sweeps, and trims the logs of this one.
+    /// Runs a round on a node that does not sweep: reports to the one that does, and trims this node's logs.
     async fn assist(&mut self) -> EngineResult<Wait> {
         let engine = self.engine.clone();
         let log = super::reports::send(&engine).await?;
-        let (clock, began) = (&engine.env.clock, engine.env.clock.monotonic());
+        let clock = &engine.env.clock;
+        let began = engine.env.clock.monotonic();
         let (every, trims) = self.log_turn(log, began);
         if trims && self.log_trimmed(engine.trim_log(log.max_age_ms, log.max_count).await, every, began) {
             return Ok(Wait::Pause(clock.monotonic().saturating_sub(began).min(SECOND)));
@@ -210,18 +220,24 @@ impl Duty {
         Ok(Wait::Until(self.log_at))
     }
 
+    /// Runs a turn of the sweep and a trim of the logs, as far as they are due. Returns the wait before the next round.
     async fn act(&mut self) -> EngineResult<Wait> {
         if self.engine.env.cluster.is_some() && !self.engine.owns_system_partition() {
             return self.assist().await;
         }
+
         let engine = &self.engine.clone();
         let env = &engine.env;
         let mut plan = env.retention.plan.lock().await;
         let rules = sweep::rules(engine, &mut plan).await?;
-        let (began, ended, mut pause) = (env.clock.monotonic(), env.retention.first_end(false), Duration::ZERO);
+        let began = env.clock.monotonic();
+        let ended = env.retention.first_end(false);
+        let mut pause = Duration::ZERO;
         let log = rules.events;
         let (every, trims) = self.log_turn(log, began);
         let sweeps = plan.due_at(&rules, ended).is_some_and(|at| at <= env.time.now());
+
+        // The sweep and the trim run concurrently.
         let sweeping = AtomicBool::new(sweeps);
         let sweep = async {
             let more = if sweeps { sweep::turn(engine, &mut plan, &rules, &mut self.work).await } else { Ok(false) };
@@ -232,10 +248,11 @@ impl Duty {
             join(sweep, OptionFuture::from(trims.then(|| trim(engine, log, &sweeping)))).await;
         let log_has_more = trimmed.is_some_and(|trimmed| self.log_trimmed(trimmed, every, began));
         let more = sweep_has_more? || log_has_more;
+
         if sweeps && !more {
             let Work { entries, executions, flows, .. } = std::mem::take(&mut self.work);
             tracing::debug!(entries, executions, flows, "retention has caught up");
-            // The pause gathers a batch.
+            // Let more executions become due, so that the next pass deletes them together.
             pause = if entries < PAGE { SECOND } else { SECOND / 10 };
         }
         let took = env.clock.monotonic().saturating_sub(began);
@@ -244,6 +261,7 @@ impl Duty {
         } else if log_has_more && plan.pass.is_none() && !plan.counting {
             pause = took.min(SECOND);
         }
+
         let until = match plan.due_at(&rules, env.retention.first_end(false)) {
             Some(at) if at <= env.time.now() => Duration::ZERO,
             Some(at) => env.time.reaches(at).min(self.log_at),

@@ -1,4 +1,18 @@
-//! Implements the operations on retention.
+//! Implements the operations on retention, which deletes finished work and old events.
+//!
+//! The owner of the system partition runs the *sweep* for the whole cluster:
+//!
+//! | File | Job |
+//! |---|---|
+//! | `duty.rs` | Decides when to sweep, and when to trim the event logs |
+//! | `sweep.rs` | Finds what is due, one bounded *turn* at a time |
+//! | `removal.rs` | Sends the commands that delete it |
+//! | `reports.rs` | Tells the sweeping node what has finished on the other nodes |
+//! | `preview.rs` | Counts what a rule would delete |
+//!
+//! A *rule* here is a retention setting. A *class* is the executions under one rule: the default, or a lane's own. An
+//! *end* is an execution's entry in the store's index by completion time. Whatever is due at a time of its own has a
+//! `CleanupMarker`, which some fields and commands call a *reminder*.
 //!
 //! The store does not remember deleted ids, so a 404 cannot tell you whether an id ever existed. The error message says
 //! up to what time retention has deleted finished executions in that partition. The operation `read_removal_horizon`
@@ -30,6 +44,7 @@ use std::sync::Arc;
 /// The most entries that one call of `trim_retention` looks at.
 const TRIM_MAX: u32 = 20_000;
 
+/// Describes all rules. The summary sentence is about `lane`, or about the default rule.
 fn settings(engine: &EngineHandle, rules: &RetentionRules, lane: Option<&LaneId>) -> EngineResult<RetentionSettings> {
     let mut settings = RetentionSettings::default();
     let keep = lane.and_then(|lane| rules.lanes.get(lane)).unwrap_or(&rules.executions);
@@ -43,9 +58,11 @@ fn settings(engine: &EngineHandle, rules: &RetentionRules, lane: Option<&LaneId>
     let longer = longer.map(|keep| format!(", and failed ones at least {keep}")).unwrap_or_default();
     settings.summary =
         format!("Finished executions{place} are kept {keep}{longer}; events are kept {}.{others}", rules.events);
+
     settings.keep_failed_ms = failures.of(rules, None);
     settings.lanes_keep_failed_ms.extend(failures.0.into_iter().filter_map(|(lane, ms)| Some((lane?.to_string(), ms))));
-    (settings.executions, settings.events) = (rules.executions, rules.events);
+    settings.executions = rules.executions;
+    settings.events = rules.events;
     for (lane_id, Keep { max_age_ms, max_count }) in rules.lanes.clone() {
         settings.lanes.push(LaneRetention {
             lane_id,
@@ -67,18 +84,20 @@ pub(crate) async fn set_retention(engine: &EngineHandle, args: SetRetention) -> 
     set_retention_rule(engine, args.into()).await
 }
 
-/// Runs where the sweep does, so that nothing goes by the replaced rule afterwards.
+/// Changes a rule. This runs on the sweeping node, so that no deletion starts under the old rule once it has returned.
 pub(crate) async fn set_retention_rule(
     engine: &EngineHandle,
     args: SetRetentionRule,
 ) -> EngineResult<RetentionSettings> {
-    let (args, change) = (&args, change(engine, &args)?);
+    let args = &args;
+    let change = change(engine, args)?;
     if args.dry_run {
         let rules = change.apply(&*sweep::stored_rules(engine, preview::OP).await?)?;
         let mut settings = settings(engine, &rules, args.lane_id.as_ref())?;
         settings.would_remove = Some(preview::count(engine, &rules, args).await?);
         return Ok(settings);
     }
+
     let set = |peer: Option<Arc<Peer>>| async move {
         match peer {
             Some(peer) => remote_calls::call(&peer, remote_calls::SET_RETENTION, args).await,
@@ -101,6 +120,7 @@ fn change(engine: &EngineHandle, args: &SetRetentionRule) -> EngineResult<Change
             "keep_failed_ms: requires max_age_ms or max_count, and cannot be combined with events",
         ));
     }
+
     let change = match (args.lane_id.clone(), args.events) {
         (Some(_), true) => {
             return Err(EngineError::invalid_input(
@@ -120,16 +140,21 @@ fn change(engine: &EngineHandle, args: &SetRetentionRule) -> EngineResult<Change
     Ok(ChangeRetention { born_format, change, keep_failed_ms: args.keep_failed_ms })
 }
 
+/// Changes a rule on the node that owns the system partition. The lock on the plan keeps the sweep out meanwhile.
 pub(crate) async fn set_here(engine: &EngineHandle, args: SetRetentionRule) -> EngineResult<RetentionSettings> {
-    let (shared, change) = (&engine.env.retention, change(engine, &args)?);
+    let shared = &engine.env.retention;
+    let change = change(engine, &args)?;
     let mut plan = shared.plan.lock().await;
     if engine.env.cluster.is_some() {
         engine.router.handle(Partition::SYSTEM)?;
     }
-    // The change may land even if this call fails.
-    (plan.rules, plan.stored) = (None, true);
+
+    // Discard the cached rules first, because the change may be committed even if this call fails.
+    plan.rules = None;
+    plan.stored = true;
     let rules = engine.router.submit(change).await?;
     drop(plan);
+
     // A node that misses this reads the rules before its next trim.
     remote_calls::call_all::<()>(engine, remote_calls::REREAD_RULES, &()).await;
     let settings = settings(engine, &rules, args.lane_id.as_ref())?;
@@ -146,7 +171,8 @@ pub(crate) async fn set_flow_retention(
     }
     let summary = engine.router.submit(KeepFlow { flow_id: args.flow_id, retention_ms: args.max_age_ms }).await?;
     let mut set = FlowRetentionSet::default();
-    (set.max_age_ms, set.due_at) = (args.max_age_ms, summary.kept_until().map(Rfc3339));
+    set.max_age_ms = args.max_age_ms;
+    set.due_at = summary.kept_until().map(Rfc3339);
     Ok(set)
 }
 
@@ -161,7 +187,8 @@ pub(crate) async fn trim_retention(engine: &EngineHandle, args: TrimRetention) -
     engine.router.at_owner(Partition::SYSTEM, trim).await
 }
 
-/// Has the sweep look for ends and cleanup markers that other nodes report only seconds later. False without a cluster.
+/// In a cluster, makes the sweep look in the store for ends and cleanup markers, instead of waiting seconds for the
+/// other nodes' reports. Returns false outside a cluster.
 fn force_rescan(engine: &EngineHandle) -> bool {
     let env = &engine.env;
     if env.cluster.is_some() {
@@ -171,34 +198,45 @@ fn force_rescan(engine: &EngineHandle) -> bool {
     env.cluster.is_some()
 }
 
+/// Sweeps and then trims the event logs without pausing, until nothing is due or the limit is reached.
 pub(crate) async fn trim_here(engine: &EngineHandle, args: TrimRetention) -> EngineResult<RetentionTrimmed> {
     let limit = args.limit.unwrap_or(TRIM_MAX);
     if !(1..=TRIM_MAX).contains(&limit) {
         return Err(EngineError::invalid_input(format!("limit: must be from 1 to {TRIM_MAX}, but is {limit}")));
     }
-    let (shared, mut work, mut trimmed) =
-        (&engine.env.retention, removal::Work::default(), RetentionTrimmed::default());
+
+    let shared = &engine.env.retention;
+    let mut work = removal::Work::default();
+    let mut trimmed = RetentionTrimmed::default();
     force_rescan(engine);
     shared.plan.lock().await.abandon();
-    let (mut sweeps, mut logs, mut removed) = (true, true, 0);
-    while (sweeps || logs) && work.entries < limit as usize {
+
+    let mut sweep_has_more = true;
+    let mut log_has_more = true;
+    let mut removed = 0;
+    while (sweep_has_more || log_has_more) && work.entries < limit as usize {
         let mut plan = shared.plan.lock().await;
         let rules = sweep::rules(engine, &mut plan).await?;
         // The duty must see what this turn leaves to do.
         shared.wake.notify_one();
-        if sweeps {
-            sweeps = sweep::turn(engine, &mut plan, &rules, &mut work).await?;
-            // A removal leaves cleanup markers of what remains.
-            if !sweeps && removed < work.executions + work.flows {
-                (removed, sweeps) = (work.executions + work.flows, force_rescan(engine));
+        if sweep_has_more {
+            sweep_has_more = sweep::turn(engine, &mut plan, &rules, &mut work).await?;
+            // A removal can leave cleanup markers for its remaining records, possibly on other nodes, so look again.
+            if !sweep_has_more && removed < work.executions + work.flows {
+                removed = work.executions + work.flows;
+                sweep_has_more = force_rescan(engine);
             }
         } else {
             let log = engine.trim_log(rules.events.max_age_ms, rules.events.max_count).await?;
             work.entries += 1 + log.removed as usize;
-            (logs, trimmed.events) = (log.more, trimmed.events + log.removed);
+            log_has_more = log.more;
+            trimmed.events += log.removed;
         }
     }
-    (trimmed.executions, trimmed.flows, trimmed.has_more) = (work.executions, work.flows, sweeps || logs);
+
+    trimmed.executions = work.executions;
+    trimmed.flows = work.flows;
+    trimmed.has_more = sweep_has_more || log_has_more;
     Ok(trimmed)
 }
 

@@ -11,7 +11,7 @@ pub(super) const OP: &str = "set_retention";
 /// The most executions or entries that a count reads.
 const READ_MAX: usize = 100_000;
 
-/// Counts for the rule that the arguments name. `rules` already holds that rule.
+/// Counts what the rule that the arguments name would delete. `rules` must already contain that rule.
 pub(super) async fn count(
     engine: &EngineHandle,
     rules: &RetentionRules,
@@ -25,9 +25,13 @@ pub(super) async fn count(
         (preview.events, preview.is_partial) = engine.count_beyond(*keep, READ_MAX).await?;
         return Ok(preview);
     }
-    let (now, failures, mut newer) = (engine.env.time.now(), rules.kept_failures()?, 0);
+
+    // Walk the finished executions newest first. `newer` counts those that use up `max_count`.
+    let now = engine.env.time.now();
+    let failures = rules.kept_failures()?;
+    let mut newer = 0;
     let aged = keep.max_age_ms.map(|ms| now.minus(ms));
-    // Only a limit by count needs the executions that are young enough.
+    // Without a limit by count, the walk can skip the executions that are too young.
     let mut before = aged.filter(|_| keep.max_count.is_none()).map(|at| SearchCursor::first_at(at.plus(1)));
     for _ in 0..READ_MAX / PAGE_MAX {
         let read = engine.env.backend.list_newest(true, before.map(|SearchCursor(at, id)| (at, id)), PAGE_MAX);

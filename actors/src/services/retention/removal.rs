@@ -1,4 +1,7 @@
-//! Sends the steps that remove executions, flows and what cleanup markers name.
+//! Sends the commands that delete executions and flows. The [parent module](super) explains the terms.
+//!
+//! The sweep only proposes candidates, and their partitions check each against the cutoffs. An execution with many
+//! records is first *hidden*, so that readers no longer see it, and a cleanup marker then has it *purged* page by page.
 
 use crate::engine::EngineHandle;
 use futures::future::{join_all, try_join_all};
@@ -13,20 +16,20 @@ use std::sync::Arc;
 
 pub(super) const OP: &str = "trim_retention";
 
-/// The most executions of one step, and records of one scan. A record may take 64 KiB.
+/// The most executions in one command, and the most records in one scan. A record may take 64 KiB.
 pub(super) const STEP: usize = 64;
 
-/// The most steps under way. They share a commit.
+/// The most commands in flight. They can share a commit.
 pub(super) const AT_ONCE: usize = 16;
 
-/// The work of some turns.
+/// Counts what one or more turns have done.
 #[derive(Default)]
 pub(super) struct Work {
     /// The entries and records looked at.
     pub entries: usize,
     pub executions: u64,
     pub flows: u64,
-    /// The partitions with a due cleanup marker whose subject is corrupt. Such a cleanup marker may stay.
+    /// The partitions with a due cleanup marker whose execution or flow is corrupt. Such a marker may stay due.
     pub stuck: BTreeSet<Partition>,
 }
 
@@ -45,7 +48,8 @@ pub(super) fn unless_corrupt<T: Default>(result: EngineResult<T>) -> EngineResul
     }
 }
 
-/// Judges executions and flows, and the flows of those executions.
+/// Deletes those of the candidates that are due. A flow member is deleted only with its flow, so that flow becomes a
+/// candidate too. `reminded` are the flows that cleanup markers have named.
 pub(super) async fn remove_due(
     engine: &EngineHandle,
     cuts: &Arc<Cutoffs>,
@@ -55,6 +59,7 @@ pub(super) async fn remove_due(
 ) -> EngineResult<()> {
     work.entries += ids.len();
     let mut flows = reminded.clone();
+
     ids.sort_unstable();
     let steps = ids.chunk_by(|one, two| one.home() == two.home()).flat_map(|ids| ids.chunks(STEP));
     let steps: Vec<_> =
@@ -66,6 +71,8 @@ pub(super) async fn remove_due(
             flows.extend(swept.flows);
         }
     }
+
+    // A flow's members are checked one page for each command. `checked` is the position at which to continue.
     let mut steps: Vec<_> =
         flows.into_iter().map(|flow_id| RemoveFlow { flow_id, cuts: cuts.clone(), checked: None }).collect();
     while !steps.is_empty() {
@@ -92,7 +99,9 @@ pub(super) async fn handle_markers(
     due: Vec<DismissReminders>,
     work: &mut Work,
 ) -> EngineResult<()> {
-    let (mut ids, mut flows, mut hidden) = (Vec::new(), BTreeSet::new(), Vec::new());
+    let mut ids = Vec::new();
+    let mut flows = BTreeSet::new();
+    let mut hidden = Vec::new();
     for CleanupMarker { of, .. } in due.iter().flat_map(|step| &step.reminders).map(Arc::as_ref) {
         match of {
             Reminded::Execution(id) | Reminded::Failure(id) => ids.push(*id),
@@ -101,8 +110,10 @@ pub(super) async fn handle_markers(
             Reminded::Key(_) => work.entries += 1,
         }
     }
+
     remove_due(engine, cuts, ids, flows, work).await?;
-    // The others keep their cleanup markers for the next turn.
+
+    // The remaining executions keep their cleanup markers for the next turn.
     hidden.truncate(AT_ONCE);
     for (id, purged) in hidden.iter().zip(join_all(hidden.iter().map(|id| purge(engine, *id))).await) {
         match unless_corrupt(purged.map(Some))? {
@@ -110,10 +121,11 @@ pub(super) async fn handle_markers(
             None => _ = work.stuck.insert(id.home()),
         }
     }
+
     try_join_all(due.into_iter().map(|step| engine.router.submit(step))).await.map(drop)
 }
 
-/// Deletes a page of each range of a hidden execution. Returns the number of records read.
+/// Deletes one page of each kind of record that a hidden execution has. Returns the number of records read.
 async fn purge(engine: &EngineHandle, execution_id: ExecutionId) -> EngineResult<usize> {
     let home = execution_id.home();
     let mut step = PurgeExecution { execution_id, ended_at: None, records: Vec::new(), last: true };

@@ -12,12 +12,16 @@ use serde::{Deserialize, Serialize};
 /// The reports of one node since its last ones.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Report {
+    /// The earliest time at which an execution has finished.
     first_end: Option<TimestampMs>,
+    /// The earliest new cleanup marker of each partition.
     reminders: Vec<(Partition, TimestampMs)>,
+    /// True if the node has taken a partition that had an owner before, whose last reports may be lost.
     inherited: bool,
 }
 
 impl Report {
+    /// Adds the report to this node's own.
     fn file(self, engine: &EngineHandle) {
         let shared = &engine.env.retention;
         shared.reports().inherited |= self.inherited;
@@ -42,19 +46,20 @@ pub(super) async fn send(engine: &EngineHandle) -> EngineResult<Keep> {
     };
     let rule = remote_calls::call(&peer, remote_calls::REPORT_ENDS, &report).await;
     rule.map_err(|error| {
+        // Keep the report for the next try.
         report.file(engine);
         if crate::cluster::Peer::is_routing_error(&error) { away } else { error }
     })
 }
 
-/// Takes in a peer's reports, and returns the rule of the event logs.
+/// Accepts a peer's report, and returns the rule for the event logs.
 pub(crate) async fn take_report(engine: &EngineHandle, report: Report) -> EngineResult<Keep> {
     let shared = &engine.env.retention;
     let mut plan = shared.plan.lock().await;
     engine.router.handle(Partition::SYSTEM)?;
     report.file(engine);
     let rule = sweep::rules(engine, &mut plan).await?.events;
-    // Under a count, this node trims the peer's logs too.
+    // With a limit by count, this node trims the peer's logs too.
     if rule.max_count.is_some() {
         shared.report_commit();
     }

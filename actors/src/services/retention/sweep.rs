@@ -1,4 +1,15 @@
-//! Takes one bounded turn of the sweep. The plan moves only after the work, so a turn may fail or be dropped.
+//! Runs one bounded turn of the retention sweep. The [parent module](super) explains the terms.
+//!
+//! The sweep works in *passes*, and each turn does the first of these that applies:
+//!
+//! 1. If no pass is running, it counts the new ends for the rules with a `max_count` (the *tally*). It then begins a
+//!    pass by fixing each class's *cut*, the last end that is due.
+//! 2. It handles the cleanup markers that are due.
+//! 3. It reads a page of ends for the class that is furthest behind, and deletes the executions up to the cut.
+//! 4. In a store from before format 3, it frees old idempotency keys.
+//! 5. It ends the pass.
+//!
+//! The `Plan` advances only after the work is done, so a turn may safely fail or be dropped.
 
 use super::removal::{self, AT_ONCE, OP, STEP, Work};
 use crate::engine::EngineHandle;
@@ -26,7 +37,7 @@ pub(super) const PAGE: usize = 512;
 /// The wait of a partition's cleanup markers after one of them met a corrupt record.
 const STUCK_PAUSE_MS: u64 = 60_000;
 
-/// The most entries that a restart reads again.
+/// Progress is stored once a restart would have to read this many entries again.
 const UNSAVED_MAX: usize = 2 * PAGE;
 
 pub(super) async fn stored_rules(engine: &EngineHandle, op: &'static str) -> EngineResult<Arc<RetentionRules>> {
@@ -34,7 +45,8 @@ pub(super) async fn stored_rules(engine: &EngineHandle, op: &'static str) -> Eng
     Ok(stored.unwrap_or_else(|| Arc::new(RetentionRules::initial(engine.env.retention.born_format()))))
 }
 
-/// Takes in the reports and returns the rules. Only the owner of the system partition hears of every change.
+/// Applies the reports to the plan, and returns the rules. Fails unless this node owns the system partition, because
+/// only that owner hears of every change.
 pub(super) async fn rules(engine: &EngineHandle, plan: &mut Plan) -> EngineResult<Arc<RetentionRules>> {
     engine.router.handle(Partition::SYSTEM)?;
     let shared = &engine.env.retention;
@@ -58,14 +70,17 @@ pub(super) async fn turn(
 ) -> EngineResult<bool> {
     let now = engine.env.time.now();
     plan.note_end(engine.env.retention.first_end(true));
+    // The cuts are outdated if the rules have changed, or the clock has gone back.
     if plan.progress.adapt(rules, now) || plan.pass.as_ref().is_some_and(|cuts| now < cuts.at) {
         plan.abandon();
     }
+
     let Some(cuts) = plan.pass.clone() else {
         count(engine, plan, rules, now, work).await?;
         save(engine, plan, now).await;
         return Ok(true);
     };
+
     let has_old_keys = engine.env.retention.born_format() < 3 && rules.classes().any(|keep| *keep != Keep::FOREVER);
     if plan.reminders.values().any(|at| *at <= cuts.at) {
         process_markers(engine, plan, &cuts, work).await?;
@@ -73,9 +88,11 @@ pub(super) async fn turn(
         let enough = if plan.backlog { PAGE } else { pace(plan) + PAGE };
         let (page, last) = page(engine, plan.progress.judged[class], cuts.places[class], enough).await?;
         let ids: Vec<_> = page.iter().filter(|place| plan.wants(&cuts, **place)).map(|place| place.1).collect();
-        let (wanted, before) = (ids.len(), work.executions);
+        let wanted = ids.len();
+        let before = work.executions;
         removal::remove_due(engine, &cuts, ids, BTreeSet::new(), work).await?;
         plan.advance(&cuts, &page, last);
+        // Deleted executions leave the index, so a restart would read only the others again.
         plan.unsaved += wanted.saturating_sub((work.executions - before) as usize);
     } else if has_old_keys && plan.progress.keys_walked < engine.partition_count() {
         walk_keys(engine, plan, work).await?;
@@ -83,10 +100,12 @@ pub(super) async fn turn(
         plan.pass = None;
         plan.backlog &= plan.counting && plan.progress.counted < Some(SweepCursor::behind(plan.since));
     }
+
     save(engine, plan, now).await;
     Ok(plan.pass.is_some() || plan.counting)
 }
 
+/// Returns how many ends one turn should read.
 fn pace(plan: &Plan) -> usize {
     if plan.counting && !plan.backlog { LONG_TURN } else { TURN }
 }
@@ -94,7 +113,7 @@ fn pace(plan: &Plan) -> usize {
 async fn save(engine: &EngineHandle, plan: &mut Plan, now: TimestampMs) {
     if plan.unsaved >= UNSAVED_MAX {
         plan.unsaved = 0;
-        // A store without room must go on removing.
+        // Only log a failure, because deletion must continue on a full store.
         if let Err(error) = engine.router.submit(SaveSweep(plan.to_save(now))).await {
             tracing::warn!(
                 %error,
@@ -104,7 +123,8 @@ async fn save(engine: &EngineHandle, plan: &mut Plan, now: TimestampMs) {
     }
 }
 
-/// Counts new ends and begins a pass. It does not wait for the tally, which steady load could keep behind.
+/// Counts one page of new ends, and begins a pass. It does not wait until the tally has caught up, which might never
+/// happen under steady load.
 async fn count(
     engine: &EngineHandle,
     plan: &mut Plan,
@@ -115,12 +135,16 @@ async fn count(
     let until = Some(SweepCursor::behind(now.minus(COUNT_LAG_MS)));
     let (page, last) =
         if rules.counts() { page(engine, plan.progress.counted, until, pace(plan)).await? } else { (Vec::new(), true) };
-    let (settled, young) = page.split_at(page.partition_point(|place| place.0 <= now.minus(COUNT_LAG_MS)));
+    // The youngest ends are left for later, because a commit with an earlier time may still arrive.
+    let (countable, young) = page.split_at(page.partition_point(|place| place.0 <= now.minus(COUNT_LAG_MS)));
+
+    // The index does not say which class an end belongs to, so load the executions.
     let mut keys = BTreeMap::<_, Vec<_>>::new();
-    for SweepCursor(_, id) in settled {
+    for SweepCursor(_, id) in countable {
         keys.entry(id.home()).or_default().push(RecordKey::Execution(id.uuid()));
     }
-    let (keys, mut found) = (Vec::from_iter(keys), BTreeMap::new());
+    let keys = Vec::from_iter(keys);
+    let mut found = BTreeMap::new();
     for keys in keys.chunks(4 * AT_ONCE) {
         let records = join_all(keys.iter().map(|(home, keys)| engine.read(OP, *home, keys))).await;
         let records = records.into_iter().map(removal::unless_corrupt).collect::<EngineResult<Vec<_>>>()?;
@@ -128,20 +152,21 @@ async fn count(
             found.extend(execution.ended_at().map(|at| (SweepCursor(at, execution.id), execution.clone())));
         }
     }
-    for place in settled {
+
+    for place in countable {
         plan.progress.counted = Some(*place);
         if let Some(execution) = found.get(place) {
             plan.progress.count(rules, execution);
         }
     }
-    plan.unsaved += settled.len();
-    work.entries += settled.len();
+    plan.unsaved += countable.len();
+    work.entries += countable.len();
     plan.counting = !last && young.is_empty();
-    plan.begin(rules, now, young.first().or(settled.last().filter(|_| !last)).map(|place| place.0));
+    plan.begin(rules, now, young.first().or(countable.last().filter(|_| !last)).map(|place| place.0));
     Ok(())
 }
 
-/// Attends to the due cleanup markers of some partitions.
+/// Handles one page of due cleanup markers in each of up to eight partitions.
 async fn process_markers(
     engine: &EngineHandle,
     plan: &mut Plan,
@@ -163,6 +188,7 @@ async fn process_markers(
             due.push(DismissReminders { partition, reminders });
         }
     }
+
     removal::handle_markers(engine, cuts, due, work).await?;
     // Cleanup markers go before all else, so one that stays due would stop the sweep.
     let later = engine.env.time.now().max(cuts.at).plus(STUCK_PAUSE_MS);
@@ -170,7 +196,8 @@ async fn process_markers(
     Ok(())
 }
 
-/// Frees a page of idempotency keys. Executions from before format 3 do not know theirs.
+/// Frees a page of idempotency keys. An execution from before format 3 does not record its key, so it cannot take the
+/// key with it.
 async fn walk_keys(engine: &EngineHandle, plan: &mut Plan, work: &mut Work) -> EngineResult<()> {
     let partition = Partition::flow(plan.progress.keys_walked);
     let page = engine.env.backend.scan_idempotency(partition, plan.key_cursor.as_deref(), 4 * STEP).await;
@@ -185,14 +212,15 @@ async fn walk_keys(engine: &EngineHandle, plan: &mut Plan, work: &mut Work) -> E
     Ok(())
 }
 
-/// Reads entries until one lies beyond `until` or there are `enough`. Also returns true if the index has no more.
+/// Reads ends until one is beyond `until`, or there are `enough`. The flag is true if the index has no more.
 async fn page(
     engine: &EngineHandle,
     after: Option<SweepCursor>,
     until: Option<SweepCursor>,
     enough: usize,
 ) -> EngineResult<(Vec<SweepCursor>, bool)> {
-    let (mut places, mut size) = (Vec::<SweepCursor>::new(), PAGE);
+    let mut places = Vec::<SweepCursor>::new();
+    let mut size = PAGE;
     loop {
         let from = places
             .last()

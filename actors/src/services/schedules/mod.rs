@@ -23,19 +23,20 @@ use leasehold_core::schedule::{
 use leasehold_core::time::Rfc3339;
 use std::collections::BTreeMap;
 
-/// The number of coming times in an answer.
+/// The number of upcoming run times in a response.
 const UPCOMING: usize = 5;
 
 fn or_default(namespace: Option<Namespace>) -> Namespace {
     namespace.unwrap_or_else(|| Namespace::new("default"))
 }
 
-/// Places a schedule, after checking its name.
+/// Validates a schedule's name, and returns its address, which includes its partition.
 fn address(engine: &EngineHandle, namespace: Option<Namespace>, name: String) -> EngineResult<Address> {
     check_full_name("name", &name)?;
     Ok(Address::new(engine.partition_count(), or_default(namespace), name))
 }
 
+/// Validates the arguments, and converts them to the stored form.
 fn definition(engine: &EngineHandle, args: PutSchedule) -> EngineResult<Definition> {
     let PutSchedule { cron, time_zone, every_ms, overlap, catch_up, catch_up_window_ms, jitter_ms, .. } = args;
     let [starts_at, ends_at] = [args.starts_at, args.ends_at].map(|at| at.map(|at| at.0));
@@ -46,7 +47,8 @@ fn definition(engine: &EngineHandle, args: PutSchedule) -> EngineResult<Definiti
     };
     let timing = Timing { cron, time_zone, every_ms, starts_at, ends_at };
     let definition = Definition::new(&timing, RunPolicy { overlap, catch_up, catch_up_window_ms, jitter_ms }, &target)?;
-    // An older owner would store the policy, and ignore a newer member of it.
+
+    // Reject options that the store's format does not support. An older owner would store them, but ignore them.
     let policies = match &target {
         Target::Execution(execution) => vec![&execution.policy],
         Target::Flow(flow) => flow.members.iter().map(|member| &member.policy).collect(),
@@ -58,8 +60,10 @@ fn definition(engine: &EngineHandle, args: PutSchedule) -> EngineResult<Definiti
     if args.replace_unclaimed { definition.replacing_unclaimed() } else { Ok(definition) }
 }
 
+/// Builds the response from a command's outcome, and adds the next run times.
 fn answer(engine: &EngineHandle, kept: ScheduleKept) -> EngineResult<ScheduleAnswer> {
-    let (mut answer, now) = (ScheduleAnswer::new(kept.outcome), engine.env.time.now());
+    let mut answer = ScheduleAnswer::new(kept.outcome);
+    let now = engine.env.time.now();
     if let Some(schedule) = kept.schedule {
         if schedule.is_active() {
             answer.upcoming.extend(Times::of(&schedule)?.after(schedule.cursor.max(now)).take(UPCOMING).map(Rfc3339));
@@ -72,7 +76,8 @@ fn answer(engine: &EngineHandle, kept: ScheduleKept) -> EngineResult<ScheduleAns
 pub(crate) async fn put_schedule(engine: &EngineHandle, args: PutSchedule) -> EngineResult<ScheduleAnswer> {
     let address = address(engine, args.namespace.clone(), args.name.clone())?;
     check_name("name", &address.name)?;
-    let (definition, salt) = (definition(engine, args)?, engine.env.entropy.uuid());
+    let definition = definition(engine, args)?;
+    let salt = engine.env.entropy.uuid();
     let store = StoreSchedule { address, definition, salt, set_number: None, is_rollback: None };
     answer(engine, engine.router.submit(store).await?)
 }
@@ -119,6 +124,7 @@ pub(crate) async fn trigger_schedule(engine: &EngineHandle, args: TriggerSchedul
     Ok(ScheduleTriggered::new(outcome, run))
 }
 
+/// Creates the runs for a past period, in as many commands as needed, up to `BACKFILL_TIMES_MAX` runs in one call.
 pub(crate) async fn backfill_schedule(
     engine: &EngineHandle,
     args: BackfillSchedule,
@@ -131,7 +137,8 @@ pub(crate) async fn backfill_schedule(
             BackfillRuns { address: address.clone(), from_at, until_at: args.until_at.0, again: args.again, limit };
         match engine.router.submit(step).await {
             Ok(Some(done)) => {
-                (sum.created, sum.existing) = (sum.created + done.created, sum.existing + done.existing);
+                sum.created += done.created;
+                sum.existing += done.existing;
                 sum.next = done.next.map(Rfc3339);
             }
             // The caller must learn what was created. Its next call meets the same refusal.
@@ -149,7 +156,8 @@ pub(crate) async fn declare_schedules(
     engine: &EngineHandle,
     args: DeclareSchedules,
 ) -> EngineResult<SchedulesDeclared> {
-    let (namespace, mut members) = (or_default(args.namespace), BTreeMap::new());
+    let namespace = or_default(args.namespace);
+    let mut members = BTreeMap::new();
     for (index, member) in args.schedules.into_iter().enumerate() {
         let name = member.name.clone();
         let checked = check_name("name", &name).and_then(|()| match &member.namespace {
@@ -163,12 +171,16 @@ pub(crate) async fn declare_schedules(
         });
         members.insert(name, checked.map_err(|error| within(&format!("schedules[{index}]"), error))?);
     }
+
     let warnings = members.iter().flat_map(|(name, one)| one.warnings(&format!("{}:{name}", args.owner))).collect();
-    let (partitions, salt) = (engine.partition_count(), engine.env.entropy.uuid());
+    let partitions = engine.partition_count();
+    let salt = engine.env.entropy.uuid();
     let declared = engine.router.submit(DeclareSet { namespace, owner: args.owner, members, partitions, salt }).await?;
+
     let mut answer = SchedulesDeclared::new(declared.outcome);
     answer.warnings = warnings;
-    (answer.changed, answer.retired, answer.wins_at) =
-        (declared.changed, declared.retired, declared.wins_at.map(Rfc3339));
+    answer.changed = declared.changed;
+    answer.retired = declared.retired;
+    answer.wins_at = declared.wins_at.map(Rfc3339);
     Ok(answer)
 }

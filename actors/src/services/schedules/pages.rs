@@ -31,10 +31,12 @@ async fn page(
     op: &'static str,
     args: ListSchedules,
 ) -> EngineResult<(Vec<Arc<Schedule>>, Option<String>)> {
-    let (limit, partitions) = (page_limit(args.limit)? as usize, engine.partition_count());
+    let limit = page_limit(args.limit)? as usize;
+    let partitions = engine.partition_count();
     let unreadable = || EngineError::invalid_input("cursor: must be the `next` value of an earlier page");
     let cursor = args.cursor.as_deref().map(|cursor| parse(cursor, partitions).ok_or_else(unreadable)).transpose()?;
-    // All wanted names begin with this one, so they follow it in each partition.
+
+    // The names of an owner's schedules start with `OWNER:`, so each partition's scan can start at that prefix.
     let prefix = match args.owner {
         Some(owner) => check_name("owner", &owner).map(|()| Some((or_default(args.namespace), format!("{owner}:"))))?,
         None => args.namespace.map(|namespace| (namespace, String::new())),
@@ -44,9 +46,13 @@ async fn page(
         let own = &schedule.address;
         prefix.as_ref().is_none_or(|prefix| own.namespace == prefix.namespace && own.name.starts_with(&prefix.name))
     };
-    let (mut items, mut first, mut readers) = (Vec::new(), cursor.as_ref().map_or(0, |last| last.partition), 1);
+
+    let mut items = Vec::new();
+    let mut first = cursor.as_ref().map_or(0, |last| last.partition);
+    let mut readers = 1;
     while first < partitions {
-        let (end, room) = (first.saturating_add(readers).min(partitions), limit - items.len());
+        let end = first.saturating_add(readers).min(partitions);
+        let room = limit - items.len();
         let scan = async |index: u16| {
             let after = cursor.iter().filter(|last| last.partition == index).chain(&prefix).map(Address::key).max();
             engine
@@ -59,15 +65,18 @@ async fn page(
             let next = format!("{}:{namespace}:{name}", namespace.as_str().len());
             return Ok((items, Some(next)));
         }
-        // A page that few partitions fill reads little beyond its end.
-        (first, readers) = (end, (readers * 2).min(READERS));
+
+        // Start with one partition and double, so that a page which fills early wastes few reads.
+        first = end;
+        readers = (readers * 2).min(READERS);
     }
     Ok((items, None))
 }
 
 pub(crate) async fn list_schedules(engine: &EngineHandle, args: ListSchedules) -> EngineResult<SchedulePage> {
     let (schedules, next) = page(engine, "list_schedules", args).await?;
-    let (mut page, now) = (SchedulePage::default(), engine.env.time.now());
+    let mut page = SchedulePage::default();
+    let now = engine.env.time.now();
     let sorted: std::collections::BTreeMap<_, _> = schedules.iter().map(|one| (one.address.key(), one)).collect();
     page.items.extend(sorted.into_values().map(|schedule| ScheduleView::new(schedule, now)));
     page.next = next;
@@ -78,9 +87,12 @@ pub(crate) async fn reconcile_schedules(
     engine: &EngineHandle,
     args: ReconcileSchedules,
 ) -> EngineResult<CountersReconciled> {
-    let (mut range, mut counts) = (ListSchedules::default(), CountersReconciled::default());
-    (range.cursor, range.limit) = (args.cursor, args.limit);
+    let mut range = ListSchedules::default();
+    let mut counts = CountersReconciled::default();
+    range.cursor = args.cursor;
+    range.limit = args.limit;
     let (schedules, next) = page(engine, "reconcile_schedules", range).await?;
+
     let change = ScheduleChange::Check { mend: !args.dry_run };
     for some in schedules.chunks(READERS.into()) {
         let check = |one: &Arc<Schedule>| engine.router.submit(ChangeSchedule { address: one.address.clone(), change });

@@ -23,20 +23,26 @@ const SUSPENDED_MAX: usize = 100_000;
 pub(crate) async fn list_approvals(engine: &EngineHandle, args: ListApprovals) -> EngineResult<ApprovalPage> {
     let filter = Filter { lane_id: args.lane, namespace: args.namespace, ..Filter::default() };
     filter.check()?;
-    let (limit, cursor) =
-        (page_length(args.limit)?, args.cursor.as_deref().map(str::parse::<SearchCursor>).transpose()?);
+    let limit = page_length(args.limit)?;
+    let cursor = args.cursor.as_deref().map(str::parse::<SearchCursor>).transpose()?;
     let is_wanted = |suspension: &&Suspension| {
         let waits_for = |key: &str| approval::lacking(suspension).1.iter().any(|bound| *bound.waitpoint_key == *key);
         approval::waits_for_people(&suspension.reason) && args.approver.as_deref().is_none_or(waits_for)
     };
-    let (mut page, mut first, mut seen) = (ApprovalPage::default(), BTreeMap::new(), 0);
+
+    // `first` keeps the earliest approvals after the cursor. One beyond the limit shows that another page follows.
+    let mut page = ApprovalPage::default();
+    let mut first = BTreeMap::new();
+    let mut seen = 0;
     for index in 0..engine.partition_count() {
-        let (partition, mut after) = (Partition::flow(index), None);
+        let partition = Partition::flow(index);
+        let mut after = None;
         while !page.is_partial {
             let entries = scan(engine, partition, RecordKind::Suspended.into(), after, PAGE_MAX).await?;
             after = entries.last().filter(|_| entries.len() == PAGE_MAX).map(Record::key);
             seen += entries.len();
             page.is_partial = seen > SUSPENDED_MAX;
+
             let keys = keys(entries);
             let mut records = engine.env.search.read(engine.read(OP, partition, &keys)).await?.into_iter();
             while let (Some(execution), Some(waits)) = (records.next(), records.next()) {
@@ -59,6 +65,8 @@ pub(crate) async fn list_approvals(engine: &EngineHandle, args: ListApprovals) -
             }
         }
     }
+
+    // Only the approvals on this page need their votes read.
     page.next = first.keys().nth(limit - 1).filter(|_| first.len() > limit).map(SearchCursor::to_string);
     for (execution, suspension, signal_count) in first.into_values().take(limit) {
         page.items.push(pending(engine, &execution, &suspension, signal_count > 0).await?);

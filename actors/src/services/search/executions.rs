@@ -1,6 +1,10 @@
-//! Merges the lists of open and of ended executions, newest first, and filters them.
+//! Scans the executions that match a filter, newest first. Searches, bulk jobs and group cancellations all use this.
 //!
-//! The lists come from the tag index if that can serve the filter. Otherwise they hold every execution of the store.
+//! It merges two lists: open executions by creation time, and finished (*ended*) ones by completion time. The lists
+//! come from the tag index if that can serve the filter. Otherwise they contain every execution of the store.
+//!
+//! The store's index by creation time omits claimed executions, which are few enough to sort. Redis also omits ready
+//! ones, whose queue position contains that time, so its search slows with the number of priorities.
 
 use crate::engine::EngineHandle;
 use crate::services::tag_index::TagLookup;
@@ -14,6 +18,7 @@ use std::sync::Arc;
 /// The matches of one bounded scan.
 pub(crate) struct Found<T> {
     pub items: Vec<T>,
+    /// Where the scan continues, or `None` at its end.
     pub next: Option<SearchCursor>,
     pub examined: usize,
 }
@@ -21,13 +26,16 @@ pub(crate) struct Found<T> {
 /// One of the two lists.
 struct List {
     ended: bool,
+    /// The place at which the next read starts.
     before: Option<SearchCursor>,
+    /// The entries that have been read but not merged yet. A stale entry of the tag index has no execution.
     read: VecDeque<(SearchCursor, Option<Arc<Execution>>)>,
-    /// The length of the next read; `None` after the last. With 0 the list continues on the next page.
+    /// The size of the next read, or `None` at the end of the list. `Some(0)` ends this scan, but not the list.
     chunk: Option<usize>,
 }
 
 impl List {
+    /// Reads the next `wanted` entries. Reads grow eightfold, so that a rare match needs few round trips.
     async fn refill(
         &mut self,
         engine: &EngineHandle,
@@ -51,7 +59,9 @@ impl List {
     }
 }
 
-/// Converts at most `limit` executions below the cursor that fit the filter. Stops early after [`SEARCH_READ_MAX`] executions.
+/// Returns up to `limit` executions after the cursor that `fits` accepts and `convert` maps to a value.
+///
+/// It stops early, with a cursor, once it has read [`SEARCH_READ_MAX`] executions.
 pub(crate) async fn scan<T>(
     engine: &EngineHandle,
     filter: &Filter,
@@ -72,6 +82,7 @@ pub(crate) async fn scan<T>(
     let examined_max = found.examined + SEARCH_READ_MAX;
     let mut seen = BTreeSet::new();
     loop {
+        // The merge needs the next entry of both lists.
         for list in &mut lists {
             let Some(chunk) = list.chunk.filter(|_| list.read.is_empty()) else { continue };
             let wanted = chunk.min(examined_max.saturating_sub(found.examined));
@@ -88,6 +99,7 @@ pub(crate) async fn scan<T>(
         else {
             return Ok(Found { next: None, ..found });
         };
+        // An execution that finishes during the scan can appear in both lists.
         if let Some(execution) = execution.filter(|execution| fits(filter, execution) && seen.insert(execution.id)) {
             if found.items.len() == limit {
                 return Ok(found);

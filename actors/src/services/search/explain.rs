@@ -1,4 +1,8 @@
-//! Gathers the facts that explain an execution. They are read one after another, so they are no snapshot.
+//! Implements `explain_execution`, which says why an execution is waiting or has not succeeded.
+//!
+//! This file only gathers facts: about the execution's waits, flow, limits, lane and workers. `tree.rs` adds its
+//! journal and relatives, and the core's `explain_in` draws the conclusions. The facts are read one after another, so
+//! they may not be consistent with each other.
 
 use crate::engine::EngineHandle;
 use crate::services::limits::{keys, quota_record};
@@ -23,6 +27,7 @@ const SLOTS_READ_MAX: usize = 128;
 pub(crate) async fn explain_execution(engine: &EngineHandle, args: ExplainExecution) -> EngineResult<Explanation> {
     let execution = engine.get(OP, args.execution_id).await?;
     let mut tree = super::tree::read(engine, OP, &execution).await?;
+    // A message that waits in a mailbox is also explained by the message at the front.
     let front = tree.mailbox.as_ref().and_then(|mailbox| mailbox.front());
     if let Some(id) = front.filter(|id| execution.is_behind_in_mailbox() && *id != execution.id)
         && let Some(front) = engine.read_one::<Execution>(OP, id.home(), RecordKey::Execution(id.uuid())).await?
@@ -34,7 +39,8 @@ pub(crate) async fn explain_execution(engine: &EngineHandle, args: ExplainExecut
 }
 
 async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tree) -> EngineResult<Explanation> {
-    let (id, now) = (execution.id, engine.env.time.now());
+    let id = execution.id;
+    let now = engine.env.time.now();
     let mut facts = Facts { now, lease_expires_at: engine.lease_expiry(&execution).await?, ..Facts::default() };
     if execution.waits.is_some() {
         facts.waits = engine.read_wait(OP, id.home(), WaitKey::Waits(id.uuid())).await?;
@@ -42,7 +48,8 @@ async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tre
     if let Some(flow_id) = execution.flow_id {
         add_flow(engine, &execution, flow_id, &mut facts).await?;
     }
-    // A handler may reserve in a budget that is not attached.
+
+    // Read the budgets. A handler may also be waiting to reserve in one that is not attached to the execution.
     let awaited = execution.admission().waits_for.filter(|awaited| execution.limits().all(|limit| limit != *awaited));
     let mut limits: Vec<_> = execution.limits().chain(awaited).collect();
     limits.retain(|limit| matches!(limit, LimitId::Budget(_)));
@@ -53,6 +60,7 @@ async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tre
     let budgets = facts.budgets.iter();
     let mut names: Vec<_> =
         budgets.filter_map(|one| Some((one.id.to_string(), one.extensions.limit_name()?))).collect();
+
     if let Some(policy_id) = execution.quota_policy_id() {
         let policy = quota_record::load(engine, policy_id).await?;
         names.extend(policy.extensions.limit_name().map(|name| (policy_id.to_string(), name)));
@@ -63,6 +71,8 @@ async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tre
             None => policy,
         });
     }
+
+    // The lane and the workers matter only while the execution waits for a claim.
     if facts.needs_claim(&execution) {
         facts.lane = engine.lane_order(OP, &execution.lane_id).await?.map(|order| (order.state, order.reason.clone()));
         if let Some(quota) = facts.quota.as_ref().filter(|quota| quota.head.waiting > 0) {
@@ -76,12 +86,15 @@ async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tre
     if facts.needs_claim(&execution) && !facts.workers.iter().any(has_kind) {
         tree.other_lanes = engine.handlers_of(OP, &execution).await?.elsewhere;
     }
+
     let mut explanation = explain_in(&execution, &facts, &tree);
     for (id, name) in &names {
         name_limit(&mut explanation, id, name);
     }
+
+    // Add the details that need further reads.
     let full = explanation.blockers.iter_mut().find(|blocker| blocker.cause == "concurrency_limit");
-    // The blocker of a key comes before that of the total.
+    // If both a key and the policy's total are full, the key's blocker comes first, so `full` belongs to `facts.quota`.
     if let Some((blocker, quota)) = full.zip(facts.quota.as_deref().filter(|quota| quota.active >= quota.cap())) {
         let ends = engine.env.search.read(lingering_slots(engine, quota, facts.quota_key.as_ref())).await?;
         name_lingering(blocker, &ends, (quota.active - quota.cap()).saturating_add(facts.ahead));
@@ -94,7 +107,7 @@ async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tre
     Ok(explanation)
 }
 
-/// Calls a limit by its name. Commands keep the id, which needs no quotes.
+/// Replaces a limit's id by its name in the text. Suggested commands keep the id, which needs no quoting.
 fn name_limit(explanation: &mut Explanation, id: &str, name: &str) {
     for limit in explanation.limits.iter_mut().filter(|limit| limit.id == id) {
         limit.name = Some(name.to_owned());
@@ -104,7 +117,9 @@ fn name_limit(explanation: &mut Explanation, id: &str, name: &str) {
     }
 }
 
-/// Returns the times at which the slots of ended leases return, in order. It looks at the first slots only.
+/// Returns, in order, the times at which a quota's *lingering* slots will be freed. It checks only the first slots.
+///
+/// A slot lingers if its execution has lost the lease, but the handler may still be running.
 async fn lingering_slots(
     engine: &EngineHandle,
     quota: &Quota,
@@ -114,7 +129,8 @@ async fn lingering_slots(
     let range = RecordKind::QuotaSlots.under(LimitId::Quota(quota.id).uuid());
     let page = engine.env.backend.scan_kept(home, range, None, SLOTS_READ_MAX).await;
     let page = page.map_err(engine.store_failed(OP))?;
-    let (mut ends, mut holders) = (Vec::new(), Vec::new());
+    let mut ends = Vec::new();
+    let mut holders = Vec::new();
     for slots in page.iter().filter_map(Record::named::<Slots>) {
         holders.extend(slots.held.keys().copied());
     }
@@ -124,6 +140,7 @@ async fn lingering_slots(
             holders.extend(page.of(quota.id).iter().map(|held| held.execution_id));
         }
     }
+
     holders.truncate(SLOTS_READ_MAX);
     let mut homes = BTreeMap::<Partition, Vec<_>>::new();
     for id in holders {
@@ -140,23 +157,30 @@ async fn lingering_slots(
     Ok(ends)
 }
 
-/// Adds the lingering slots to a full quota's blocker. If more than `needed_first` return, no operator has to act.
+/// Mentions the lingering slots in a full quota's blocker.
+///
+/// `needed_first` slots must be freed before one is left for this execution. If more than that linger, the wait ends by
+/// itself, and no operator has to act.
 fn name_lingering(blocker: &mut Blocker, ends: &[TimestampMs], needed_first: u64) {
     if !ends.is_empty() {
         let count = ends.len().to_string();
         blocker.detail.extend(["; slots still held by handlers that have lost their lease: ", &count]);
     }
     if let Some(at) = ends.get(needed_first as usize) {
-        (blocker.owner, blocker.command, blocker.changes_at) = ("engine".to_owned(), None, Some(Rfc3339(*at)));
+        "engine".clone_into(&mut blocker.owner);
+        blocker.command = None;
+        blocker.changes_at = Some(Rfc3339(*at));
     }
 }
 
 /// Counts the waiters of a limit that rank before an execution.
 async fn count_ahead(engine: &EngineHandle, execution: &Execution, limit: LimitId) -> EngineResult<u64> {
-    let (home, range) = (limit.home(&engine.env.options.partitions), RecordKind::LimitWaiter.under(limit.uuid()));
+    let home = limit.home(&engine.env.options.partitions);
+    let range = RecordKind::LimitWaiter.under(limit.uuid());
     let is_ahead =
         |waiter: &Waiter| (waiter.rank, waiter.execution_id.uuid()) < (execution.rank(), execution.id.uuid());
-    let (mut count, mut after) = (0, None);
+    let mut count = 0;
+    let mut after = None;
     while count < AHEAD_MAX {
         let page = engine.env.backend.scan_kept(home, range, after.as_ref(), PAGE_MAX).await;
         let page = page.map_err(engine.store_failed(OP))?;

@@ -21,7 +21,9 @@ use std::sync::Arc;
 
 const OP: &str = "find_executions";
 
-/// A match, with the record of its member if only that can show a hold.
+/// A possible match. If it has a member's key, it matches only if that record shows a hold.
+///
+/// A flow member that waits for its dependencies keeps its hold in the member's record, not in its own state.
 type Candidate = (SearchCursor, FoundExecution, Option<FlowKey>);
 
 pub(crate) async fn search_executions(engine: &EngineHandle, args: SearchExecutions) -> EngineResult<SearchPage> {
@@ -29,7 +31,8 @@ pub(crate) async fn search_executions(engine: &EngineHandle, args: SearchExecuti
 }
 
 pub(crate) async fn find_executions(engine: &EngineHandle, args: FindExecutions) -> EngineResult<SearchPage> {
-    let (mut filter, limit) = (args.search().filter()?, page_length(args.limit)?);
+    let mut filter = args.search().filter()?;
+    let limit = page_length(args.limit)?;
     let cursor = args.cursor.as_deref().map(str::parse).transpose()?;
     if args.held && filter.states.is_empty() {
         filter.states = vec![PublicState::Waiting, PublicState::WaitingChildren];
@@ -43,6 +46,7 @@ pub(crate) async fn find_executions(engine: &EngineHandle, args: FindExecutions)
     if cause.is_some() && filter.states.is_empty() {
         filter.states = Filter::parse_states("open")?;
     }
+
     let convert = |execution: &Execution| {
         let member = match execution.vector().eligibility_state() {
             _ if !args.held => None,
@@ -55,20 +59,24 @@ pub(crate) async fn find_executions(engine: &EngineHandle, args: FindExecutions)
             && (cause.is_none() || cause == Cause::of(execution));
         fits.then(|| (SearchCursor::of(execution), FoundExecution::from(execution), member))
     };
+
     let mut found = match args.slot_of {
         Some(quota) => holders(engine, quota, &filter, cursor, convert).await?,
-        // Few members have a hold, so many are read at once.
+        // Most candidates for `held` are dropped below, so read a large page.
         None => scan(engine, &filter, Filter::finds, cursor, if args.held { PAGE_MAX } else { limit }, convert).await?,
     };
+
     let held = held_members(engine, &found.items).await?;
     found.items.retain(|(SearchCursor(_, id), _, member)| member.is_none() || held.contains(id));
     if found.items.len() > limit {
         found.items.truncate(limit);
         found.next = found.items.last().map(|(place, ..)| *place);
     }
+
     let mut page = SearchPage::default();
     page.items = found.items.into_iter().map(|(_, item, _)| item).collect();
-    (page.next, page.examined) = (found.next.map(|place| place.to_string()), found.examined as u32);
+    page.next = found.next.map(|place| place.to_string());
+    page.examined = found.examined as u32;
     Ok(page)
 }
 
@@ -80,9 +88,14 @@ async fn holders(
     cursor: Option<SearchCursor>,
     convert: impl Fn(&Execution) -> Option<Candidate>,
 ) -> EngineResult<Found<Candidate>> {
-    let (home, of_keys) = (LimitId::Quota(quota).home(&engine.env.options.partitions), KeyRange::of(quota));
-    let (kind, mut found) = (RecordKind::QuotaSlots, Found { items: Vec::new(), next: None, examined: 0 });
-    let (policy, mut homes) = (quota_record::load(engine, quota).await?, BTreeMap::<u16, BTreeSet<ExecutionId>>::new());
+    let home = LimitId::Quota(quota).home(&engine.env.options.partitions);
+    let of_keys = KeyRange::of(quota);
+    let kind = RecordKind::QuotaSlots;
+    let mut found = Found { items: Vec::new(), next: None, examined: 0 };
+
+    // Collect the holders by partition. Their slots are in the policy's pool, or in the records of the policy or a key.
+    let policy = quota_record::load(engine, quota).await?;
+    let mut homes = BTreeMap::<u16, BTreeSet<ExecutionId>>::new();
     for page in engine.env.search.read(quota_record::pooled(engine, &policy)).await? {
         homes.insert(page.partition, page.held.iter().map(|held| held.execution_id).collect());
     }
@@ -97,6 +110,7 @@ async fn holders(
         }
         scans.extend(page.get(PAGE_MAX - 1).map(|last| (range, Some(last.key()))));
     }
+
     for (partition, ids) in homes {
         let keys: Vec<_> = ids.iter().map(|id| RecordKey::Execution(id.uuid())).collect();
         let records = engine.env.search.read(engine.read(OP, Partition::flow(partition), &keys)).await?;
@@ -110,9 +124,10 @@ async fn holders(
     Ok(found)
 }
 
-/// Returns the candidates that have a hold beneath their dependencies.
+/// Returns the candidates whose member record has a hold.
 async fn held_members(engine: &EngineHandle, candidates: &[Candidate]) -> EngineResult<BTreeSet<ExecutionId>> {
-    let (mut homes, mut held) = (BTreeMap::<_, (Vec<_>, Vec<_>)>::new(), BTreeSet::new());
+    let mut homes = BTreeMap::<_, (Vec<_>, Vec<_>)>::new();
+    let mut held = BTreeSet::new();
     for (SearchCursor(_, id), _, member) in candidates {
         if let Some(key) = member {
             homes.entry(id.home()).or_default().extend([(*id, RecordKey::from(*key))]);

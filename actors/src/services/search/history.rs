@@ -1,6 +1,8 @@
-//! Lists the events of one execution. Nothing indexes them, so this seeks its creation in the log and reads on.
+//! Lists the events of one execution.
 //!
-//! The times of a log rise with its places. After a step of the clock backwards, a list may lack events.
+//! Events are not indexed by execution. So this bisects the partition's log for the execution's creation time, and
+//! reads from there until its last change. That relies on the times in a log rising, so a list may lack events if the
+//! clock was set back.
 
 use crate::engine::EngineHandle;
 use crate::engine::records::FromRecord;
@@ -15,7 +17,7 @@ use leasehold_core::time::{Rfc3339, TimestampMs};
 
 const OP: &str = "list_execution_events";
 
-/// The entries of one read. A seek ends at most this far before its aim.
+/// The entries of one read. `seek` ends at most this many entries before its target.
 const PAGE: usize = 250;
 
 /// The events after which a page reads no further.
@@ -25,23 +27,27 @@ pub(crate) async fn list_execution_events(
     engine: &EngineHandle,
     args: ListExecutionEvents,
 ) -> EngineResult<ExecutionEvents> {
-    let (id, home) = (args.execution_id, args.execution_id.home());
+    let id = args.execution_id;
+    let home = args.execution_id.home();
     let cursor = args.cursor.as_deref().map(|cursor| {
         let key = cursor.trim().parse::<EventKey>().ok().filter(|key| key.partition == home);
         let key = key.filter(|key| i64::try_from(key.entry.epoch.max(key.entry.number)).is_ok());
         key.ok_or_else(|| EngineError::invalid_input("cursor: must be the `next` value of an earlier page"))
     });
-    let (cursor, execution) = (cursor.transpose()?, engine.get(OP, id).await?);
+    let cursor = cursor.transpose()?;
+    let execution = engine.get(OP, id).await?;
+
     let created_at = execution.spec.created_at;
     let last_at = last_change(engine, &execution).await?;
     let mut after = match cursor {
         Some(key) => key.entry,
         None => seek(engine, home, created_at).await?,
     };
+
     let mut page = ExecutionEvents::default();
     for _ in 0..SEARCH_READ_MAX / PAGE {
         let entries = read(engine, home, after, PAGE).await?;
-        // An id may return after a removal.
+        // An id can be reused after a removal.
         let own = entries.iter().filter(|logged| logged.event.execution() == Some(id) && logged.event.at >= created_at);
         for LoggedEvent { id: place, event } in own {
             let notices: Vec<_> = event.all_notices().collect();
@@ -49,6 +55,7 @@ pub(crate) async fn list_execution_events(
             let view = |(index, notice)| EventView::new(EventKey::new(home, *place, index, count), event, notice);
             page.items.extend(notices.into_iter().enumerate().map(view));
         }
+
         let last = entries.get(PAGE - 1).filter(|last| last_at.is_none_or(|at| last.event.at <= at));
         page.next = last.map(|last| EventKey::new(home, last.id, 0, 1).to_string());
         match last {
@@ -56,6 +63,8 @@ pub(crate) async fn list_execution_events(
             _ => break,
         }
     }
+
+    // Tell the caller if some of the execution's events may have been trimmed.
     let start = engine.load_named::<LogStart>(OP, home, LogStart::only_key()).await?;
     page.removed_until_at = start.map(|start| start.removed_until).filter(|until| *until >= created_at).map(Rfc3339);
     Ok(page)
@@ -63,7 +72,8 @@ pub(crate) async fn list_execution_events(
 
 /// Returns the time after which an execution has no event, if that is known.
 async fn last_change(engine: &EngineHandle, execution: &Execution) -> EngineResult<Option<TimestampMs>> {
-    let (id, last_at) = (execution.id, execution.last_mutation_at);
+    let id = execution.id;
+    let last_at = execution.last_mutation_at;
     if execution.waits.is_none() {
         return Ok(Some(last_at));
     }
@@ -89,7 +99,9 @@ pub(crate) async fn seek(engine: &EngineHandle, home: Partition, time: Timestamp
         let place = |n: u64| {
             if is_epoch { EventId { epoch: n, ..found } } else { EventId { number: n * PAGE as u64, ..found } }
         };
-        let (mut early, mut late) = (0, None::<u64>);
+        // The upper bound is unknown, so double the probe until it is too late, and then bisect.
+        let mut early = 0;
+        let mut late = None::<u64>;
         while late.is_none_or(|late| late > early + 1) {
             let probe = late.map_or(early * 2 + 1, |late| u64::midpoint(early, late));
             let next = read(engine, home, place(probe), 1).await?;

@@ -1,4 +1,4 @@
-//! Reads the terms of one execution, and finds one by its idempotency key.
+//! Reads the policy of one execution, and finds an execution by its idempotency key.
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{
@@ -19,11 +19,13 @@ pub(crate) async fn read_execution_policy(
 
 pub(crate) async fn find_execution(engine: &EngineHandle, args: FindExecution) -> EngineResult<FoundExecution> {
     const OP: &str = "find_execution";
-    let (namespace, key) = (args.namespace.unwrap_or_else(|| Namespace::new("default")), args.idempotency_key);
+    let namespace = args.namespace.unwrap_or_else(|| Namespace::new("default"));
+    let key = args.idempotency_key;
     if !(1..=KIND_BYTES_MAX).contains(&key.len()) || key.contains('\0') {
         let detail = format!("idempotency_key: must be 1 to {KIND_BYTES_MAX} bytes long, without NUL characters");
         return Err(EngineError::invalid_input(detail));
     }
+
     let home = ExecutionId::keyed(&namespace, &key, Uuid::nil(), &engine.env.options.partitions).home();
     let name = RecordKey::Idempotency(IdempotencyKey { namespace: namespace.clone(), key: key.into() });
     let Some(Some(Record::Idempotency(known))) = engine.read(OP, home, &[name]).await?.pop() else {
@@ -32,6 +34,8 @@ pub(crate) async fn find_execution(engine: &EngineHandle, args: FindExecution) -
     // After a removal the id may return in another namespace.
     let execution = engine.find(OP, known.execution_id).await?.filter(|found| found.spec.namespace == namespace);
     let execution = execution.ok_or_else(EngineError::execution_not_found)?;
+
+    // Executions that had the key before may still be open.
     let earlier: Vec<_> = execution.earlier_holders()?.iter().map(|id| RecordKey::Execution(id.uuid())).collect();
     let earlier = engine.read(OP, execution.id.home(), &earlier).await?;
     let is_open = |holder: &&Arc<Execution>| holder.spec.namespace == namespace && !holder.vector().is_terminal();

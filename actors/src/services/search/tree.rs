@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// The most entries that are read of an ended execution. A longer journal gets a warning.
 const ENTRIES_MAX: u64 = 100_000;
 
-/// The last entries that are read of a parked execution and of a relative.
+/// The last entries that are read of a waiting workflow, or of a relative.
 const TAIL_ENTRIES: u64 = 64;
 
 /// The entries of one read. Each may take 128 KiB.
@@ -51,8 +51,10 @@ pub(crate) async fn replay_warnings(
     }
 }
 
+/// Reads as much of an execution's journal, mailbox and relatives as its explanation needs.
 pub(super) async fn read(engine: &EngineHandle, op: &'static str, execution: &Execution) -> EngineResult<Tree> {
-    let (reader, mut tree) = (Reader { engine, op }, Tree::default());
+    let reader = Reader { engine, op };
+    let mut tree = Tree::default();
     match execution.journal()? {
         Some(_) if needs_review(execution) => tree.review = reader.review_for_replay(execution).await?,
         Some(Journal { park: Some(park), .. }) => {
@@ -62,10 +64,12 @@ pub(super) async fn read(engine: &EngineHandle, op: &'static str, execution: &Ex
         }
         _ => {}
     }
+
     if let Some(message) = execution.message()? {
         tree.mailbox =
             engine.load_named(op, execution.id.home(), message.address.record_key(RecordKind::Mailbox)).await?;
     }
+
     if has_failed(execution) {
         tree.parent = reader.find(execution.parent()?.map(|link| link.id)).await?;
         reader.descendants(&mut tree).await?;
@@ -87,11 +91,13 @@ impl Reader<'_> {
         self.engine.read_one(self.op, id.home(), RecordKey::Execution(id.uuid())).await
     }
 
-    /// Folds the last entries of a journal. A restart or retention may delete some meanwhile.
+    /// Summarises the last `most` entries of a journal in a `Review`. A restart or retention may delete some meanwhile.
     async fn review(&self, execution: &Execution, most: u64) -> EngineResult<Review> {
         let Some(journal) = execution.journal()? else { return Ok(Review::default()) };
-        let (id, unread) = (execution.id, journal.entries().saturating_sub(most));
-        let (mut review, mut seqs) = (Review::after(unread), journal.floor + unread..=journal.length);
+        let id = execution.id;
+        let unread = journal.entries().saturating_sub(most);
+        let mut review = Review::after(unread);
+        let mut seqs = journal.floor + unread..=journal.length;
         review.note_end(execution);
         while !seqs.is_empty() {
             let keys: Vec<_> = seqs.by_ref().take(READ_ENTRIES).map(|seq| StoredStep::key_of(id, seq)).collect();
@@ -103,7 +109,7 @@ impl Reader<'_> {
         Ok(review)
     }
 
-    /// Folds the journal of an ended execution, and those of the descendants that its replay resumes.
+    /// Reviews the journal of a finished execution, and those of the descendants that its replay would resume.
     async fn review_for_replay(&self, execution: &Execution) -> EngineResult<Review> {
         let mut review = self.review(execution, ENTRIES_MAX).await?;
         let mut left = review.resumed_mut();
@@ -118,9 +124,11 @@ impl Reader<'_> {
         Ok(review)
     }
 
-    /// Returns the earliest holder that a successor waits for. Those between were replaced before they started.
+    /// Returns the earliest execution with the same key that this one waits for. Any between them were replaced before
+    /// they started.
     async fn predecessor(&self, execution: &Execution) -> EngineResult<Option<Arc<Execution>>> {
-        let (mut next, mut earliest) = (execution.predecessor()?, None);
+        let mut next = execution.predecessor()?;
+        let mut earliest = None;
         for _ in 0..RELATIVES_MAX {
             let Some(holder) = self.find(next).await? else { break };
             next = holder.predecessor()?;
@@ -129,7 +137,8 @@ impl Reader<'_> {
         Ok(earliest)
     }
 
-    /// Notes an ask among the children that a park waits for, and a child that waits for a post.
+    /// Inspects the children that a workflow waits for. Notes the first that is a message to an actor, and any whose
+    /// creation or result is still in transit between partitions.
     async fn awaited(&self, ids: Vec<ExecutionId>, tree: &mut Tree) -> EngineResult<()> {
         for id in ids {
             match self.find(Some(id)).await?.filter(|child| child.vector().public_state() != PublicState::Completed) {
@@ -143,7 +152,8 @@ impl Reader<'_> {
 
     /// Reads the first children of a journal, each in its own partition.
     async fn children(&self, review: &Review) -> EngineResult<Vec<Arc<Execution>>> {
-        let (mut homes, mut children) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let mut homes = BTreeMap::<_, Vec<_>>::new();
+        let mut children = Vec::new();
         for id in review.children().take(CHILDREN_MAX) {
             homes.entry(id.home()).or_default().push(RecordKey::Execution(id.uuid()));
         }
@@ -154,9 +164,11 @@ impl Reader<'_> {
         Ok(children)
     }
 
-    /// Adds the descendants that have a failed undo, or are open below a completed parent.
+    /// Adds the descendants that have a failed undo, or are still open although their parent has completed.
     async fn descendants(&self, tree: &mut Tree) -> EngineResult<()> {
-        let (mut children, mut has_completed) = (self.children(&tree.review).await?, false);
+        // `has_completed` describes the parent of `children`, and `parents` are the finished workflows still to visit.
+        let mut children = self.children(&tree.review).await?;
+        let mut has_completed = false;
         let mut parents = Vec::new();
         for _ in 0..RELATIVES_MAX {
             for child in &children {
@@ -170,6 +182,8 @@ impl Reader<'_> {
                     _ => {}
                 }
             }
+
+            // The number of visits is limited, so prefer a workflow that has open children.
             parents.sort_by_cached_key(|parent| parent.has_open_children());
             let Some(parent) = parents.pop() else { break };
             has_completed = parent.vector().public_state() == PublicState::Completed;

@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const OP: &str = "read_lane_demand";
 
-/// Numbers of ready executions, each with the limits that they share. A quota is the last of its list.
+/// Counts of ready executions, grouped by their limits.
 ///
-/// The quota of a key follows its policy there.
+/// Each list has the budgets, then the quota policy if there is one, and then the quota of the key if there is one.
 type Limited = Vec<(Vec<LimitId>, u64)>;
 
 /// Counts the ready executions with limits in the partitions of this node.
@@ -37,11 +37,15 @@ pub(super) async fn count(engine: &EngineHandle, args: &ReadLaneDemand, ready: u
     // The work of a node that does not respond counts as demand.
     let others = remote_calls::call_all::<Limited>(engine, remote_calls::READ_LIMITED, args).await;
     let limited: Limited = others.into_iter().flatten().chain(limited_here(engine, args)).collect();
+
+    // Read the limits. `rooms` has how many more executions each one admits. A budget appears only if it is spent.
     let mut homes = BTreeMap::<_, BTreeSet<_>>::new();
     for limit in limited.iter().flat_map(|(limits, _)| limits) {
         homes.entry(limit.home(&engine.env.options.partitions)).or_default().insert(limit.key());
     }
-    let (now, mut rooms, mut quotas) = (engine.env.time.now(), BTreeMap::new(), BTreeMap::new());
+    let now = engine.env.time.now();
+    let mut rooms = BTreeMap::new();
+    let mut quotas = BTreeMap::new();
     for (home, keys) in homes {
         for record in engine.read(OP, home, &Vec::from_iter(keys)).await?.iter().flatten() {
             let spent = Record::named::<Budget>(record).filter(|budget| !budget.admits());
@@ -49,17 +53,23 @@ pub(super) async fn count(engine: &EngineHandle, args: &ReadLaneDemand, ready: u
             quotas.extend(Record::named::<Quota>(record).map(|quota| (quota.id, quota)));
         }
     }
-    let (mut blocked, mut pools) = (0, BTreeMap::new());
+
+    // Each policy may also have a total across its keys, and pooled slots that belong to its keys.
+    let mut blocked = 0;
+    let mut pools = BTreeMap::new();
     let mut totals = BTreeMap::new();
     for (id, quota) in &quotas {
         totals.extend(quota.total()?.map(|total| (LimitId::Quota(*id), total.load.room(now))));
         pools.insert(*id, quota_record::pooled(engine, quota).await?);
     }
+
+    // Give each group as much as its tightest limit admits, and deduct that from the quotas that groups share.
     let stored = |id| quotas.get(&id).map_or_else(|| Quota::unused(id), |quota| Quota::clone(quota));
     for (mut limits, count) in limited {
         let policy = limits.iter().copied().find(|limit| matches!(limit, LimitId::Quota(_)));
         if let Some(&LimitId::Quota(id)) = limits.last() {
             let mut quota = stored(id);
+            // With a key, the policy's terms apply to the key's quota, so the policy itself is not a limit.
             if let [.., LimitId::Quota(policy), _] = limits[..] {
                 quota = quota_record::of_key(quota, &stored(policy), pools.get(&policy).map_or(&[], Vec::as_slice))?;
                 limits.remove(limits.len() - 2);
@@ -68,6 +78,7 @@ pub(super) async fn count(engine: &EngineHandle, args: &ReadLaneDemand, ready: u
                 rooms.entry(LimitId::Quota(id)).or_insert_with(|| quota.room(now));
             }
         }
+
         let mut admitted = limits.iter().filter_map(|limit| rooms.get(limit).copied()).fold(count, u64::min);
         if let Some(room) = policy.and_then(|policy| totals.get_mut(&policy)) {
             admitted = admitted.min(*room);

@@ -1,8 +1,18 @@
-//! Reads the executions of partitions that had an owner before, once a reader wants their counts.
+//! Runs the *census*, which scans the stored executions to give the in-memory counts their starting values.
 //!
-//! Partitions with stored counts are walked together, by time: the later ends, then all that is open. Any other is
-//! walked whole, by id. Without a reader only the ends are walked, once, so that their counts can be stored.
-//! A first walk by time begins at the takeover, because an inventory counts the later ends as they are made.
+//! Only a partition that had an owner before needs it. This duty reads pages, and the partition's actor adds them to
+//! its `Inventory`. During a read, the inventory notes concurrent changes, which override the page. The *edge* is the
+//! position up to which a partition has been counted. There are two ways to walk:
+//!
+//! * **By time.** A partition may have stored counts of the executions that finished before a certain time. All such
+//!   partitions are walked together, through the store's lists by time: first the later *ends* (finished executions),
+//!   and then the open ones. A first walk begins at the takeover, because the inventory has seen every end since.
+//! * **By id.** Any other partition is read completely. Counts that would need over 1,000 entries are not stored.
+//!
+//! The full census runs only once somebody *wants* the counts, for example with a metrics scrape. Until then, only the
+//! ends are walked, once, so that their counts can be stored.
+//!
+//! An execution that is deleted by hand stays in the stored counts.
 
 use crate::engine::EngineHandle;
 use crate::env::store_error::engine_error;
@@ -28,13 +38,13 @@ const PAGE: usize = 500;
 /// The executions between two pauses.
 const BURST: usize = 2000;
 
-/// On a node that commits, a pause is this many times as long as the reads before it.
+/// On a busy node, a pause is this many times as long as the reads before it, so the census uses 5 % of the time.
 const PAUSE_FACTOR: u32 = 19;
 
 /// The longest pause, and the pause before a failed read is repeated.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// The most ends that are read without a reader.
+/// The most ends that are read while nobody wants the counts.
 const UNASKED_MAX: u64 = 100_000;
 
 /// The work since the last pause.
@@ -56,8 +66,10 @@ struct Census {
 
 pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let (env, mut census) = (engine.env.clone(), Census { engine, pace: Pace::default() });
-        let (mut failure, mut warned) = (None, false);
+        let env = engine.env.clone();
+        let mut census = Census { engine, pace: Pace::default() };
+        let mut failure = None;
+        let mut warned = false;
         loop {
             if failure.as_ref().is_some_and(EngineError::is_retryable) {
                 env.clock.sleep(PAUSE_MAX).await;
@@ -73,7 +85,9 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
     })
 }
 
-/// Starts an inventory from its stored counts and returns them, unless its walk has begun.
+/// Prepares a partition for a walk by time, and returns its stored counts.
+///
+/// Returns `None` if it must be walked by id, because it has no stored counts or another walk has begun.
 fn resume(tally: &SharedTally, is_wanted: bool) -> Option<Arc<EndedCounts>> {
     let mut tally = lock(tally);
     let stored = tally.history.clone().or_else(|| (!is_wanted).then(Arc::default))?;
@@ -89,13 +103,16 @@ fn resume(tally: &SharedTally, is_wanted: bool) -> Option<Arc<EndedCounts>> {
 }
 
 impl Census {
+    /// Counts the loaded partitions by time where possible, and the rest by id.
     async fn count_all(&mut self) -> EngineResult<()> {
-        let (mut tallies, mut outcome) = (self.engine.env.meters.tallies(), Ok(()));
+        let mut tallies = self.engine.env.meters.tallies();
+        let mut outcome = Ok(());
         let is_wanted = self.engine.env.meters.is_wanted();
         tallies.retain(|_, tally| {
             let tally = lock(tally);
             tally.is_loaded && (is_wanted || !tally.is_tried)
         });
+
         let walked = self.walk_by_time(&tallies, is_wanted).await;
         for mut tally in tallies.values().map(|tally| lock(tally)) {
             tally.is_tried |= !walked.as_ref().is_err_and(EngineError::is_retryable);
@@ -103,6 +120,7 @@ impl Census {
                 tally.inventory.abandon_page();
             }
         }
+
         match walked {
             _ if !is_wanted => return walked,
             Err(error) if error.is_retryable() => return Err(error),
@@ -110,6 +128,8 @@ impl Census {
             Err(error) => tracing::debug!(%error, "falling back to counting each partition separately"),
             Ok(()) => {}
         }
+
+        // This does nothing for a partition whose counts are already exact.
         for (partition, tally) in tallies {
             if let Err(error) = self.walk_by_id(partition, &tally).await {
                 lock(&tally).inventory.abandon_page();
@@ -119,10 +139,18 @@ impl Census {
         outcome
     }
 
-    /// Walks the partitions with stored counts. Gives up once the executions of others have cost what those save.
+    /// Walks the partitions that have stored counts.
+    ///
+    /// The store's lists also contain the other partitions' executions. The walk gives up once it has read as many of
+    /// those as the stored counts would save.
     async fn walk_by_time(&mut self, tallies: &Tallies, is_wanted: bool) -> EngineResult<()> {
         let env = self.engine.env.clone();
-        let (mut walking, mut unreversed, mut times, mut saved) = (Tallies::new(), Page::new(), Vec::new(), 0);
+        // The stored counts list the executions with a failed undo (`unreversed`) by id. Those are loaded and counted
+        // first.
+        let mut walking = Tallies::new();
+        let mut unreversed = Page::new();
+        let mut times = Vec::new();
+        let mut saved = 0;
         for (partition, tally) in tallies {
             let Some(stored) = resume(tally, is_wanted) else { continue };
             let labelled = env.meters.namespaces.get().map_or(&[][..], Vec::as_slice);
@@ -138,12 +166,15 @@ impl Census {
         }
         let Some(oldest) = times.into_iter().min() else { return Ok(()) };
         self.count(&walking, unreversed, CensusCursor::Unreversed).await?;
+
+        // If every inventory has counted the ends since its takeover, skip those.
         let live: Option<Vec<_>> = walking.values().map(|tally| lock(tally).inventory.live_after).collect();
         let mut edge = live.into_iter().flatten().max().map_or(CensusCursor::Unreversed, |time| {
             CensusCursor::Ended(Reverse((time.plus(1), ExecutionId::from_parts(0, Uuid::nil()))))
         });
         let (goal, mut allowance) =
             if is_wanted { (CensusCursor::End, saved) } else { (CensusCursor::AllEnded, UNASKED_MAX) };
+
         while edge != goal && allowance > 0 && is_wanted == env.meters.is_wanted() {
             let has_ended = edge < CensusCursor::AllEnded;
             let before = if let CensusCursor::Ended(at) | CensusCursor::Open(at) = edge { Some(at.0) } else { None };
@@ -154,6 +185,7 @@ impl Census {
                 Some(last) => CensusCursor::Open(Reverse(last)),
                 None => CensusCursor::End,
             };
+
             let wasted = page.iter().filter(|one| !is_wanted || !walking.contains_key(&one.id.home())).count();
             allowance = allowance.saturating_sub(wasted as u64);
             self.count(&walking, page, edge).await?;
@@ -161,13 +193,16 @@ impl Census {
         Ok(())
     }
 
+    /// Reads all executions of one partition, until its counts are exact.
     async fn walk_by_id(&mut self, partition: Partition, tally: &SharedTally) -> EngineResult<()> {
-        let (env, walking, mut last) = (self.engine.env.clone(), Tallies::from([(partition, tally.clone())]), None);
+        let env = self.engine.env.clone();
+        let walking = Tallies::from([(partition, tally.clone())]);
+        let mut last = None;
         while !lock(tally).inventory.is_exact() {
             let handle = self.engine.router.handle(partition)?;
             let edge = lock(tally).inventory.edge;
             if last.replace(edge) == Some(edge) {
-                // Another actor has the partition, with a tally of its own.
+                // The edge has not moved, so a new actor with its own tally has taken over the partition.
                 return Err(handle.unavailable());
             }
             let after = if let CensusCursor::Id(id) = edge { Some(id) } else { None };
@@ -190,11 +225,14 @@ impl Census {
         page.map_err(|error| engine_error("census", self.engine.tag(), error))
     }
 
-    /// Has each partition count its share of a page. Pauses after a burst.
+    /// Sends each partition its executions from a page, with the new edge. Pauses after a burst.
     async fn count(&mut self, walking: &Tallies, page: Page, edge: CensusCursor) -> EngineResult<()> {
-        let (env, pace) = (&self.engine.env, &mut self.pace);
-        let (begun, mut shares) = (env.clock.monotonic(), BTreeMap::<_, Page>::new());
+        let env = &self.engine.env;
+        let pace = &mut self.pace;
+        let begun = env.clock.monotonic();
+        let mut shares = BTreeMap::<_, Page>::new();
         pace.read += page.len();
+        // Create the metric series at 0, because Prometheus's `increase` misses the first sample.
         let labelled = env.meters.namespaces.get().map_or(&[][..], Vec::as_slice);
         env.meters
             .totals()
@@ -202,9 +240,11 @@ impl Census {
         for execution in page {
             shares.entry(execution.id.home()).or_default().push(execution);
         }
+
         let mut answers = Vec::new();
         for partition in walking.keys() {
-            let (handle, (port, counted)) = (self.engine.router.handle(*partition), oneshot::channel());
+            let handle = self.engine.router.handle(*partition);
+            let (port, counted) = oneshot::channel();
             let message = PartitionMsg::Census { page: shares.remove(partition).unwrap_or_default(), edge, port };
             answers.push(async move {
                 let handle = handle?;
@@ -217,6 +257,8 @@ impl Census {
         if edge == CensusCursor::End {
             env.meters.progress.notify_waiters();
         }
+
+        // Pause only if the node has committed other work since the last burst.
         pace.took += env.clock.monotonic().saturating_sub(begun);
         if pace.read >= BURST {
             let commits = env.meters.totals().commit_rows.count();
@@ -238,7 +280,8 @@ mod tests {
     #[test]
     fn a_change_or_a_removal_during_the_read_overrules_the_page() {
         for (new, expected) in [(Some(claimed()), Some((0, 1))), (None, None)] {
-            let (mut inventory, mut depths) = (Inventory::new(false), BTreeMap::new());
+            let mut inventory = Inventory::new(false);
+            let mut depths = BTreeMap::new();
             inventory.begin_page();
             inventory.change(Some(&created()), new.as_ref());
             inventory.finish_page(vec![created()], CensusCursor::End, BTreeMap::new());

@@ -2,6 +2,9 @@
 //!
 //! Failed undos are grouped separately. `failed` still counts an execution after it has been replayed. Expired leases
 //! and errors that a handler catches are not counted.
+//!
+//! A search for a group's executions can find a different number than its count, which also includes the errors of
+//! steps.
 
 use super::{known_since, within};
 use crate::engine::{EngineHandle, remote_calls};
@@ -16,7 +19,8 @@ use std::cmp::Reverse;
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// The question to each node. The asking node sets the steps, so that all trends line up.
+/// The request to each node. The asking node fixes the time buckets (`steps`) of the trend, so that all nodes' trends
+/// line up.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Asked {
     args: ListErrors,
@@ -48,10 +52,13 @@ pub(crate) async fn list_errors(engine: &EngineHandle, args: ListErrors) -> Engi
         page.ungrouped += other.ungrouped;
         page.items.extend(other.items);
     }
-    // This order does not depend on the asking node.
+
+    // Merge the parts of each group, newest first. The order is total, so every node gives the same response.
     page.items.sort_by_cached_key(|part| (part.id.clone(), Reverse(part.last_at.0), part.execution_ids.clone()));
     page.items.dedup_by(|part, sum| part.id == sum.id && add(sum, part));
     page.items.sort_by_key(|group| Reverse((group.failed, group.retried)));
+
+    // The cursor is an offset into the sorted list.
     page.total = page.items.len() as u32;
     let end = skipped.saturating_add(limit);
     page.next = (page.items.len() > end).then(|| end.to_string());
@@ -70,7 +77,7 @@ pub(crate) fn errors_here(engine: &EngineHandle, Asked { args, start_at, steps }
     page
 }
 
-/// Adds a part whose last failure is no later. Returns true.
+/// Adds a part to a group whose last failure is at least as recent. Always returns true, for `dedup_by`.
 fn add(sum: &mut ErrorGroup, part: &ErrorGroup) -> bool {
     sum.failed += part.failed;
     sum.retried += part.retried;
@@ -94,14 +101,16 @@ fn add(sum: &mut ErrorGroup, part: &ErrorGroup) -> bool {
     true
 }
 
+/// Returns the search that finds a group's executions.
 fn search(group: &ErrorGroup) -> SearchExecutions {
     let error = Some(format!("{IN_GROUP}{}", group.id));
-    // The time of an open execution is its creation, which may lie long before its failure.
+    // A search orders open executions by creation, which may be long before the failure, so they get no `since`.
     let (state, error, since) = match group.failed {
         0 if group.retried == group.step_tries => ("delayed", None, None),
         0 => ("open", error, None),
         _ => ("failed,expired", error, Some(group.first_at)),
     };
-    let (namespace, kind) = (Some(group.namespace.clone()), Some(group.kind.clone()));
+    let namespace = Some(group.namespace.clone());
+    let kind = Some(group.kind.clone());
     SearchExecutions { state: Some(state.to_owned()), namespace, kind, error, since, ..SearchExecutions::default() }
 }

@@ -32,15 +32,18 @@ pub(crate) async fn list_kinds(engine: &EngineHandle, args: ListKinds) -> Engine
 
 /// Returns the counts of this node.
 pub(crate) fn here(engine: &EngineHandle, args: &ListKinds) -> KindPage {
-    let (env, mut page) = (&engine.env, KindPage::default());
+    let env = &engine.env;
+    let mut page = KindPage::default();
     let now_ms = env.meters.steady(env.clock.monotonic()).since(TimestampMs(0));
     let first = now_ms.saturating_sub(args.window_ms.unwrap_or(HOUR_MS)) / STEP_MS;
     page.window_ms = (now_ms - first * STEP_MS).min(env.time.now().since(known_since(engine).0));
+
     let is_wanted = |row: &&KindStats| {
         args.namespace.as_ref().is_none_or(|name| *name == row.namespace)
             && args.lane_id.as_ref().is_none_or(|lane| *lane == row.lane_id)
             && args.kind.as_ref().is_none_or(|kind| *kind == row.kind)
     };
+
     let steps = env.meters.drained().by_kind.clone();
     for (_, step) in steps.0.range(first..) {
         page.is_partial |= step.is_partial;

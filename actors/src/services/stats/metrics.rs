@@ -20,7 +20,8 @@ const UNAVAILABLE: &str = "partition_unavailable";
 impl EngineHandle {
     /// Returns the metrics of this node in the text format of Prometheus. It never waits for the store.
     pub async fn metrics(&self) -> String {
-        let (meters, mut samples) = (&self.env.meters, SampleSet::default());
+        let meters = &self.env.meters;
+        let mut samples = SampleSet::default();
         for (reason, count) in self.stuck().await {
             samples.count(Metric::Stuck, &[reason], count);
         }
@@ -53,16 +54,20 @@ impl EngineHandle {
         self.env.meters.totals().requested(route, status, took);
     }
 
+    /// Writes the node's remaining lease, the store's latency, and how busy the engine's threads were since the last
+    /// scrape.
     fn write_node(&self, samples: &mut SampleSet) {
         samples.longest(
             Metric::LeaseLeft,
             &[],
             self.node.lease.as_ref().map_or(0, |lease| lease.left().as_millis() as u64),
         );
-        let (runtime, now) = (tokio::runtime::Handle::current().metrics(), self.env.clock.monotonic());
+        let runtime = tokio::runtime::Handle::current().metrics();
+        let now = self.env.clock.monotonic();
         for (call, ms) in super::findings::progress::store_times(self) {
             samples.longest(Metric::StoreTime, &[call], ms);
         }
+
         let threads = runtime.num_workers();
         let busy =
             (0..threads).map(|thread| runtime.worker_total_busy_duration(thread)).sum::<Duration>() / threads as u32;
@@ -73,11 +78,12 @@ impl EngineHandle {
 
     fn write_lanes(&self, samples: &mut SampleSet) {
         let (mut depths, _) = self.env.meters.depths(None);
-        let (free, now) = (self.node.dispatcher.get().free_slots(), self.env.time.now());
+        let free = self.node.dispatcher.get().free_slots();
+        let now = self.env.time.now();
         for lane in free.keys() {
             depths.entry(lane.clone()).or_default();
         }
-        // Lanes with live work get their labels first.
+        // The number of label values is limited, so lanes with open work get theirs first.
         let mut depths = Vec::from_iter(depths);
         depths.sort_by_key(|(_, depth)| depth.live() == 0);
         for (lane, depth) in depths {
@@ -94,8 +100,10 @@ impl EngineHandle {
     }
 
     fn write_partitions(&self, samples: &mut SampleSet) {
-        let (tallies, routes) = (self.env.meters.tallies(), self.router.routes());
-        let (mut served, mut counting) = (0, 0);
+        let tallies = self.env.meters.tallies();
+        let routes = self.router.routes();
+        let mut served = 0;
+        let mut counting = 0;
         for (_, tally) in tallies.iter().filter(|(partition, _)| routes.get(**partition).is_some()) {
             let Tally { inventory, oldest_post, .. } = &*lock(tally);
             samples.longest(Metric::OldestPost, &[], oldest_post.map_or(0, |at| self.env.time.now().since(at)));
@@ -109,13 +117,15 @@ impl EngineHandle {
         for (state, count) in [("served", served), ("counting", counting), ("unserved", unserved as u64)] {
             samples.count(Metric::Partitions, &[state], count);
         }
+        // Export the common series even while they are 0.
         for reason in [BlockingReason::WaitingForApproval, BlockingReason::WaitingForSignal] {
             samples.count(Metric::Suspended, &[reason.as_str()], 0);
             samples.count(Metric::SuspensionTimeouts, &[reason.as_str()], 0);
         }
     }
 
-    /// Runs the watchdog of each partition, and sums its findings by reason.
+    /// Runs each partition's *watchdog*, which compares its counts with its queues, and sums the stuck executions by
+    /// reason.
     pub(crate) async fn stuck(&self) -> BTreeMap<&'static str, u64> {
         let mut asked = Vec::new();
         for (partition, tally) in self.env.meters.tallies().into_iter().filter(|(at, _)| at.holds_executions()) {
@@ -124,6 +134,8 @@ impl EngineHandle {
             drop(self.router.handle(partition).and_then(|handle| handle.send(PartitionMsg::Stuck(reply))));
             asked.push((tally, answer));
         }
+
+        // All open executions of a partition that does not respond count as stuck.
         let deadline = self.env.clock.sleep(ANSWER_WITHIN).shared();
         let mut sums = BTreeMap::from([(UNAVAILABLE, 0)]);
         for (tally, answer) in asked {
@@ -141,6 +153,8 @@ impl EngineHandle {
                 *sums.entry(reason).or_default() += count;
             }
         }
+
+        // Log only when executions first become stuck.
         let alarmed = sums.iter().any(|(reason, count)| *count > 0 && *reason != UNAVAILABLE);
         let before = std::mem::replace(&mut self.env.meters.totals().alarmed, alarmed);
         if alarmed && !before {

@@ -1,4 +1,8 @@
-//! Returns execution counts from the memory of the partitions' owners.
+//! Implements the statistics, from counts that the partitions' owners keep in memory.
+//!
+//! Each owner updates a partition's `Tally` after every commit. A read asks all nodes, and adds up their responses. The
+//! starting values come from the *census*, a scan that runs when somebody first asks (`census.rs`). Until it has
+//! finished, the counts are too low, and `exact` is false. A lane's `Depth` is its number of executions in each state.
 //!
 //! `oldest_runnable_ms` includes executions whose lease has expired or whose lane is paused. For a long queue it is an
 //! estimate, which can be too high by 1/64 of the longest wait that the queue has reached.
@@ -52,7 +56,7 @@ fn within(name: &str, value: u64, range: RangeInclusive<u64>) -> EngineResult<u6
     )))
 }
 
-/// Returns the date from which this node's counts of changes are whole.
+/// Returns the time since which this node's counts of changes are complete.
 fn known_since(engine: &EngineHandle) -> Rfc3339 {
     let env = &engine.env;
     let begin = env.meters.started.0.max(env.meters.totals().window_start);
@@ -75,6 +79,7 @@ pub(crate) async fn read_stats(engine: &EngineHandle, args: ReadStats) -> Engine
     if wait_ms > WAIT_MS_MAX {
         return Err(EngineError::invalid_input(format!("wait_ms: must be at most {WAIT_MS_MAX}, but is {wait_ms}")));
     }
+
     let others = remote_calls::gather(engine, remote_calls::READ_STATS, &args);
     let (mut stats, (others, missing)) = join(stats_here(engine, &args), others).await;
     for other in others {
@@ -120,17 +125,22 @@ fn add_lane(sum: &mut LaneStats, other: LaneStats) {
 
 /// Counts the partitions of this node.
 pub(crate) async fn stats_here(engine: &EngineHandle, args: &ReadStats) -> EngineStats {
-    let (env, meters) = (&engine.env, &engine.env.meters);
-    let (only, limit) = (args.lane_id.clone(), args.limit.unwrap_or(LIMIT_DEFAULT) as usize);
+    let env = &engine.env;
+    let meters = &engine.env.meters;
+    let only = args.lane_id.clone();
+    let limit = args.limit.unwrap_or(LIMIT_DEFAULT) as usize;
     await_census(engine, args.wait_ms.unwrap_or(0)).await;
     let mut stats = EngineStats::default();
     let stuck = engine.stuck().await.into_iter().filter(|(_, count)| *count > 0);
     stats.stuck = stuck.map(|(reason, count)| (reason.to_owned(), count)).collect();
-    (stats.partitions, stats.counted_partitions) = (engine.partition_count(), meters.counted_partitions());
+    stats.partitions = engine.partition_count();
+    stats.counted_partitions = meters.counted_partitions();
     let (mut depths, exact) = meters.depths(only.as_ref());
     stats.exact = exact;
 
-    let (now, monotonic) = (env.time.now(), env.clock.monotonic());
+    // The throughput covers the last hour, or less if counting started more recently.
+    let now = env.time.now();
+    let monotonic = env.clock.monotonic();
     let minute = meters.minute(monotonic).saturating_sub(60);
     let totals = meters.drained().clone();
     let begin = meters.started.0.max(totals.window_start);
@@ -138,7 +148,10 @@ pub(crate) async fn stats_here(engine: &EngineHandle, args: &ReadStats) -> Engin
     stats.window_ms = kept_ms.min(monotonic.saturating_sub(begin).as_millis() as u64);
     let mut hour = totals.since(minute);
     hour.retain(|lane, _| only.is_none() || *lane == only);
-    let (mut all, mut all_hour) = (Depth::default(), Throughput::default());
+
+    // Sum all lanes. A lane with recent activity is listed even if it has no executions now.
+    let mut all = Depth::default();
+    let mut all_hour = Throughput::default();
     for (lane, throughput) in &hour {
         all_hour += *throughput;
         if let Some(lane) = lane {
@@ -148,16 +161,21 @@ pub(crate) async fn stats_here(engine: &EngineHandle, args: &ReadStats) -> Engin
     for depth in depths.values() {
         all.merge(depth);
     }
+
     let view = |lane_id: Option<LaneId>, depth: Depth, last_hour: Throughput| {
         let mut lane = LaneStats::default();
         lane.states = PublicState::ALL.iter().map(|state| (*state, depth.of(*state))).collect();
-        (lane.held, lane.unreversed) = (depth.held, depth.unreversed);
+        lane.held = depth.held;
+        lane.unreversed = depth.unreversed;
         lane.oldest_undo_ms = depth.oldest_undo.map(|since| now.since(since));
         lane.oldest_runnable_ms = depth.oldest_runnable.map(|since| now.since(since));
-        (lane.lane_id, lane.runnable, lane.last_hour) = (lane_id, depth.runnable, last_hour);
+        lane.lane_id = lane_id;
+        lane.runnable = depth.runnable;
+        lane.last_hour = last_hour;
         lane
     };
     stats.total = view(None, all, all_hour);
+
     let mut rest = depths.into_iter().map(|(lane, depth)| (Some(lane), depth)).filter(|(lane, _)| *lane > args.cursor);
     for (lane, depth) in rest.by_ref().take(limit) {
         let last_hour = hour.remove(&lane).unwrap_or_default();
@@ -167,6 +185,7 @@ pub(crate) async fn stats_here(engine: &EngineHandle, args: &ReadStats) -> Engin
     stats
 }
 
+/// Returns how many of a lane's executions are running or could run, for an autoscaler.
 pub(crate) async fn read_lane_demand(engine: &EngineHandle, args: ReadLaneDemand) -> EngineResult<LaneDemand> {
     let others = remote_calls::gather::<(LaneDemand, u16)>(engine, remote_calls::READ_LANE_DEMAND, &args);
     let ((mut sum, mut counted), (others, missing)) = join(demand_here(engine, &args), others).await;
@@ -177,6 +196,7 @@ pub(crate) async fn read_lane_demand(engine: &EngineHandle, args: ReadLaneDemand
         sum.demand += other.demand;
         sum.oldest_waiting_ms = sum.oldest_waiting_ms.max(other.oldest_waiting_ms);
     }
+
     if counted < engine.partition_count() {
         // An autoscaler would stop workers for a figure that is too low.
         let refusal = |pool| EngineError::ResourceExhausted { pool, max: 0, retry_after_ms: Some(2000) };
@@ -186,18 +206,22 @@ pub(crate) async fn read_lane_demand(engine: &EngineHandle, args: ReadLaneDemand
             refusal("missing_node").with_context(format!("no response from node {}", missing.join(", node ")))
         });
     }
+
     sum.blocked = blocked::count(engine, &args, sum.waiting).await?;
     sum.demand -= sum.blocked;
     Ok(sum)
 }
 
-/// Returns the demand in the partitions of this node, and their number if it is exact.
+/// Returns the demand in this node's partitions, and the number of those partitions, or 0 if the counts are not exact
+/// yet.
 pub(crate) async fn demand_here(engine: &EngineHandle, args: &ReadLaneDemand) -> (LaneDemand, u16) {
     await_census(engine, DEMAND_WAIT_MS).await;
     let (depths, exact) = engine.env.meters.depths(Some(&args.lane_id));
     let depth = depths.into_values().next().unwrap_or_default();
     let mut lane = LaneDemand::default();
-    (lane.waiting, lane.running, lane.demand) = (depth.runnable, depth.leased, depth.runnable + depth.leased);
+    lane.waiting = depth.runnable;
+    lane.running = depth.leased;
+    lane.demand = depth.runnable + depth.leased;
     lane.oldest_waiting_ms = depth.oldest_runnable.map_or(0, |since| engine.env.time.now().since(since));
     (lane, if exact { engine.env.meters.counted_partitions() } else { 0 })
 }

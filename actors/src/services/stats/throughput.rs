@@ -22,6 +22,7 @@ pub(crate) struct Asked {
 pub(crate) async fn read_throughput(engine: &EngineHandle, args: ReadThroughput) -> EngineResult<ThroughputSeries> {
     let minutes = within("minutes", args.minutes.unwrap_or(60).into(), 1..=60)?;
     let limit = within("limit", args.limit.unwrap_or(50).into(), 0..=200)? as usize;
+
     let first = (engine.env.time.now().since(TimestampMs(0)) / MINUTE_MS).saturating_sub(minutes - 1);
     let start_at = Rfc3339(TimestampMs(0).plus(first * MINUTE_MS));
     let asked = Asked { args, start_at, minutes: minutes as usize, lanes: limit + 1 };
@@ -40,6 +41,7 @@ pub(crate) async fn read_throughput(engine: &EngineHandle, args: ReadThroughput)
             }
         }
     }
+
     let has_more = sum.items.len() > limit;
     sum.items.truncate(limit);
     sum.next = sum.items.last().filter(|_| has_more).map(|last| last.lane_id.clone());
@@ -52,18 +54,21 @@ fn add(sums: &mut [Throughput], minutes: &[Throughput]) {
 
 /// Returns the minutes of this node.
 pub(crate) fn throughput_here(engine: &EngineHandle, asked: &Asked) -> ThroughputSeries {
-    let (Asked { args, start_at, minutes, lanes }, env) = (asked, &engine.env);
+    let Asked { args, start_at, minutes, lanes } = asked;
+    let env = &engine.env;
     let prefix = args.namespace.as_ref().map(|namespace| format!("{namespace}:"));
     let is_wanted = |lane: Option<&LaneId>| {
         (args.lane_id.is_none() || args.lane_id.as_ref() == lane)
             && prefix.as_ref().is_none_or(|prefix| lane.is_some_and(|lane| lane.as_str().starts_with(prefix)))
     };
     let kept = env.meters.drained().minutes();
-    // A step of the clock moves the minutes so far with it.
+    // Minutes are counted on the monotonic clock. Convert the requested start to it, allowing for any clock jump since
+    // the node started, and round to the nearest minute.
     let step_ms = env.time.now().0 - env.meters.steady(env.clock.monotonic()).0;
     let first = (start_at.0.0 - step_ms + MINUTE_MS as i64 / 2).div_euclid(MINUTE_MS as i64).max(0) as u64;
     let place = |minute: u64| ((minute - first) as usize).min(minutes.saturating_sub(1));
 
+    // First sum the total and choose the lanes for this page, and then build the series of only those lanes.
     let mut series = ThroughputSeries::new(*start_at, known_since(engine), (*minutes).max(1));
     let mut listed = BTreeSet::new();
     for (minute, by_lane) in kept.range(first..) {
@@ -75,6 +80,7 @@ pub(crate) fn throughput_here(engine: &EngineHandle, asked: &Asked) -> Throughpu
             }
         }
     }
+
     for lane in listed {
         let mut own = vec![Throughput::default(); series.total.len()];
         for (minute, by_lane) in kept.range(first..) {

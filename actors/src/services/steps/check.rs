@@ -1,6 +1,6 @@
-//! Implements `check_journals`.
+//! Implements `check_journals`, which compares each journal with its execution, and each child with its parent.
 //!
-//! The reads of one execution are no snapshot. So a finding counts only if the execution has not changed.
+//! These records are not read from one snapshot, so a flaw is reported only if the execution has not changed meanwhile.
 
 use super::page::{READ_ENTRIES, with_value};
 use crate::engine::EngineHandle;
@@ -19,7 +19,7 @@ const OP: &str = "check_journals";
 /// The executions of a page by default.
 const LIMIT_DEFAULT: u32 = 1000;
 
-/// A page ends with the journal that reaches so many entries.
+/// A page ends once its journals have this many entries.
 const ENTRIES_MAX: usize = 10_000;
 
 pub(crate) async fn check_journals(engine: &EngineHandle, args: CheckJournals) -> EngineResult<IndexReconciled> {
@@ -27,7 +27,10 @@ pub(crate) async fn check_journals(engine: &EngineHandle, args: CheckJournals) -
     let cursor = args.cursor.as_deref().map(str::parse::<ExecutionId>).transpose();
     let cursor =
         cursor.map_err(|_| EngineError::invalid_input("cursor: must be the `next` value of an earlier page"))?;
-    let (mut outcome, mut after, mut entries) = (IndexReconciled::default(), cursor.map(|last| last.uuid()), 0);
+
+    let mut outcome = IndexReconciled::default();
+    let mut after = cursor.map(|last| last.uuid());
+    let mut entries = 0;
     for index in cursor.map_or(0, |last| last.partition())..engine.partition_count() {
         let page = engine.env.backend.list_executions(Partition::flow(index), after.take(), left).await;
         for execution in page.map_err(engine.store_failed(OP))? {
@@ -44,13 +47,15 @@ pub(crate) async fn check_journals(engine: &EngineHandle, args: CheckJournals) -
                     outcome.flaws.push(IndexFlaw::new(IndexFlawKind::Damaged, place, Some(execution.id), false));
                 }
             }
-            // Only a walk over executions finds the messages of a lost mailbox.
+
+            // If a mailbox's record is lost, `check_mailboxes` cannot find its messages, but this walk does.
             if is_unlisted(engine, &execution).await?
                 && stored(engine, execution.id).await?.as_ref() == Some(&execution)
             {
                 let place = "the mailbox, which does not list".to_owned();
                 outcome.flaws.push(IndexFlaw::new(IndexFlawKind::Damaged, place, Some(execution.id), false));
             }
+
             left -= 1;
             if left == 0 || entries >= ENTRIES_MAX {
                 outcome.next = Some(execution.id.plain());
@@ -61,7 +66,7 @@ pub(crate) async fn check_journals(engine: &EngineHandle, args: CheckJournals) -
     Ok(outcome)
 }
 
-/// Returns the flaw of an execution that no change under way explains.
+/// Returns an execution's flaw, unless the execution has changed during the check.
 async fn confirmed_flaw(
     engine: &EngineHandle,
     execution: &Arc<Execution>,
@@ -77,8 +82,10 @@ async fn confirmed_flaw(
     Ok(flaw.filter(|_| is_unchanged))
 }
 
+/// Returns the first inconsistency, and adds the number of journal entries that it has read to `entries`.
 async fn flaw(engine: &EngineHandle, execution: &Execution, entries: &mut usize) -> EngineResult<Option<String>> {
-    let (id, home) = (execution.id, execution.id.home());
+    let id = execution.id;
+    let home = execution.id.home();
     if let Some(link) = execution.parent()?
         && let Err(violation) = check_child(execution, stored(engine, link.id).await?.as_deref())
     {
@@ -87,7 +94,10 @@ async fn flaw(engine: &EngineHandle, execution: &Execution, entries: &mut usize)
     if execution.journal()?.is_none() {
         return Ok(None);
     }
-    let (range, mut seqs, mut after) = (RecordKind::StepEntry.under(id.uuid()), Vec::new(), None);
+
+    let range = RecordKind::StepEntry.under(id.uuid());
+    let mut seqs = Vec::new();
+    let mut after = None;
     loop {
         let page = engine.scan_named::<StoredStep>(OP, home, range, after.as_ref(), READ_ENTRIES).await?;
         *entries += page.len();
@@ -100,6 +110,7 @@ async fn flaw(engine: &EngineHandle, execution: &Execution, entries: &mut usize)
         }
         after = page.last().map(|step| step.key());
     }
+
     let has_timer = engine.read(OP, home, &[timer_key(id)]).await?.pop().flatten().is_some();
     Ok(check_journal(execution, &seqs, has_timer).err().map(|violation| violation.to_string()))
 }

@@ -14,8 +14,10 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::steps::WRITE_SPAWNS_MAX;
 
 pub(crate) async fn write_steps(engine: &EngineHandle, args: WriteSteps) -> EngineResult<StepsWritten> {
-    let (entropy, now) = (&engine.env.entropy, engine.env.time.now());
-    // The rule refuses a write with more spawns.
+    let entropy = &engine.env.entropy;
+    let now = engine.env.time.now();
+    // Rules have no randomness, so the children's ids are generated here. The rule rejects a write with too many
+    // children.
     let child_ids = (0..args.spawns().min(WRITE_SPAWNS_MAX)).map(|_| entropy.ordered_uuid(now.0)).collect();
     engine.submit(args.execution_id, Minted(AppendSteps::new(args, child_ids))).await
 }
@@ -29,7 +31,8 @@ pub(crate) async fn replay_steps(engine: &EngineHandle, args: ReplaySteps) -> En
     engine.submit(args.execution_id, args).await
 }
 
-/// Refuses the replay of a posted child that would go behind its parent's back. The rule judges all other children.
+/// Asks the parent of a *posted* child, which may be in another partition, whether the child may be replayed. For any
+/// other child, the replay's rule checks this itself.
 pub(crate) async fn check_replay(engine: &EngineHandle, id: ExecutionId) -> EngineResult<()> {
     const OP: &str = "replay_execution";
     if let Some(child) = engine.find(OP, id).await?.filter(|child| child.is_posted())

@@ -22,6 +22,7 @@ pub(crate) async fn list_steps(engine: &EngineHandle, args: ListSteps) -> Engine
     if !(1..=LIMIT_MAX).contains(&limit) {
         return Err(EngineError::invalid_input(format!("limit: must be from 1 to {LIMIT_MAX}, but is {limit}")));
     }
+
     let _permit = engine.env.tails.catch_up(&*engine.env.clock).await?;
     let mut execution = engine.get(OP, args.execution_id).await?;
     loop {
@@ -29,6 +30,8 @@ pub(crate) async fn list_steps(engine: &EngineHandle, args: ListSteps) -> Engine
             Err(error) if error.code() == "corruption" => error,
             page => return page,
         };
+
+        // A missing record is corruption only if no restart, erasure or removal explains it. Otherwise read again.
         let later = engine.get(OP, args.execution_id).await?;
         let is_same = later.spec.created_at == execution.spec.created_at && later.is_erased() == execution.is_erased();
         if is_same && bounds(&later)?.0 == bounds(&execution)?.0 {
@@ -38,17 +41,19 @@ pub(crate) async fn list_steps(engine: &EngineHandle, args: ListSteps) -> Engine
     }
 }
 
-/// Returns the floor and the length.
+/// Returns the journal's *floor*, the first entry that counts after a restart, and its length.
 fn bounds(execution: &Execution) -> EngineResult<(u64, u64)> {
     Ok(execution.journal()?.map_or((1, 0), |journal| (journal.floor, journal.length)))
 }
 
 /// Fails with `corruption` if a record is missing.
 async fn read(engine: &EngineHandle, execution: &Execution, after: u64, limit: u32) -> EngineResult<StepPage> {
-    let (id, (floor, length)) = (execution.id, bounds(execution)?);
+    let id = execution.id;
+    let (floor, length) = bounds(execution)?;
     let mut page = StepPage::new(floor, length, Vec::new());
     page.parent_id = execution.parent()?.map(|parent| parent.id);
-    let (mut seqs, mut bytes) = ((after.saturating_add(1).max(floor)..=length).take(limit as usize), 0);
+    let mut seqs = (after.saturating_add(1).max(floor)..=length).take(limit as usize);
+    let mut bytes = 0;
     'page: loop {
         let keys: Vec<_> = seqs.by_ref().take(READ_ENTRIES).map(|seq| StoredStep::key_of(id, seq)).collect();
         if keys.is_empty() {

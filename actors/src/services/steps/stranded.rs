@@ -1,10 +1,15 @@
-//! Finds parents that wait for a post which a sharded store has lost, and frees those that need no decision.
+//! Finds and frees workflows that wait for a post which a Valkey Cluster has lost in a failover.
 //!
-//! A lost end is sent again, and a parent that unwinds stops waiting for a lost child. A running parent with a lost
-//! child is listed for the operator, because the journal does not keep the child's payload.
+//! A *posted* child is created by a post from its parent, and returns its outcome (its *end*) in another. The *spawn*
+//! is the parent's journal entry for that child. Either post can be lost:
+//!
+//! * A lost end is sent again.
+//! * A parent that is already unwinding stops waiting for a lost child. A lost undo counts as a failed undo.
+//! * A running parent with a lost child is listed for the operator, because the journal does not keep the child's
+//!   payload.
 //!
 //! One node scans all executions about 30 seconds after each start or failover. The scan covers the results of children
-//! and of `ask` calls. A lost undo counts as a failed undo.
+//! and of `ask` calls.
 
 use super::page::READ_ENTRIES;
 use crate::engine::EngineHandle;

@@ -1,4 +1,8 @@
-//! Follows an execution through its attempts to its end.
+//! Implements `follow_execution` on the partition's owner.
+//!
+//! A follower tails the stream of each attempt in turn. It yields the frames, a `Skipped` item for any that were
+//! trimmed, a `Closed` item after each attempt that wrote frames, and finally the execution's outcome. Each item has a
+//! cursor of the form `ATTEMPT:FRAME`, from which another follower can continue.
 
 use super::page::{self, Query};
 use super::tail::Tail;
@@ -32,6 +36,7 @@ pub(super) const PAUSES_MAX: u32 = 30;
 /// The cursor after the last item.
 pub(super) const END: &str = "end";
 
+/// Parses a cursor.
 fn position(cursor: &str) -> Option<(AttemptIndex, FrameId)> {
     let (attempt, id) = cursor.split_once(':')?;
     Some((AttemptIndex(attempt.parse().ok()?), id.parse().ok()?))
@@ -46,8 +51,12 @@ pub(crate) async fn follow_here(engine: &EngineHandle, args: FollowExecution) ->
         EngineError::invalid_input("cursor: must have the form <attempt>:<ms>-<seq>; copy it from a stream item")
     })?;
     let stream = StreamId { execution_id: args.execution_id, attempt_index };
-    let (from, to, visibility) = (seen.successor(), FrameId::MAX, FrameVisibility::All);
+    let from = seen.successor();
+    let to = FrameId::MAX;
+    let visibility = FrameVisibility::All;
     let tail = Tail::open(engine, Query { stream, from, to, visibility, limit: PAGE_FRAMES, bytes: PAGE_BYTES })?;
+
+    // Reject a cursor that is ahead of the stream, which would otherwise skip frames silently.
     let _permit = engine.env.tails.catch_up(&*engine.env.clock).await?;
     if attempt_index.0 > engine.get(OP, args.execution_id).await?.total_attempt_count {
         return Err(EngineError::invalid_input(format!("cursor: the execution has no attempt {attempt_index}")));
@@ -60,6 +69,8 @@ pub(crate) async fn follow_here(engine: &EngineHandle, args: FollowExecution) ->
     {
         return Err(EngineError::invalid_input(format!("cursor: attempt {attempt_index} has no frame {seen}")));
     }
+
+    // Fail now if this node does not own the partition.
     engine.router.handle(args.execution_id.home())?;
     let follower = Follower { tail, seen, ready: VecDeque::new(), ended: false };
     Ok(Feed::new(futures::stream::try_unfold(follower, Follower::next)))
@@ -69,6 +80,7 @@ struct Follower {
     tail: Tail,
     /// The last frame of this attempt that was queued or skipped.
     seen: FrameId,
+    /// The items that the reader has not taken yet.
     ready: VecDeque<Followed>,
     ended: bool,
 }
@@ -85,8 +97,10 @@ impl Follower {
         Ok(self.ready.pop_front().map(|item| (item, self)))
     }
 
+    /// Waits until there is at least one item.
     async fn refill(mut self) -> EngineResult<Self> {
         let stopped = self.tail.engine.node.stopped.clone();
+        // A follower may wait for long, so release the memory of the last page.
         self.ready.shrink_to(4);
         let mut pauses = 0;
         while self.ready.is_empty() {
@@ -124,7 +138,7 @@ impl Follower {
         self.ready.push_back(Followed { cursor, item });
     }
 
-    /// Reports the frames up to an id that the reader has not seen.
+    /// Queues a `Skipped` item if the reader has missed frames up to and including `id`.
     fn skip_to(&mut self, id: FrameId) {
         let count = id.seq.saturating_sub(self.seen.seq);
         if count > 0 {
@@ -133,6 +147,7 @@ impl Follower {
         }
     }
 
+    /// Queues the next page. At the end of an attempt's stream, it moves to the next attempt or queues the outcome.
     async fn advance(&mut self) -> EngineResult<()> {
         let page = self.tail.next().await?;
         let fenced = page.closure.is_some_and(Closure::is_fenced);
@@ -141,6 +156,7 @@ impl Follower {
             self.seen = frame.id;
             self.queue(FollowItem::Frame(frame.shown(fenced)));
         }
+
         match (page.closure, page.execution) {
             _ if page.has_more => {}
             (Some(Closure { reason, .. }), _) => {
@@ -159,10 +175,11 @@ impl Follower {
         Ok(())
     }
 
-    /// Queues the end, unless a replay has undone it.
+    /// Queues the execution's outcome, unless it has been replayed since the page was read.
     async fn end(&mut self, replay_count: u32) -> EngineResult<()> {
         self.tail.look_again();
-        let (engine, stream) = (self.tail.engine.clone(), self.tail.query.stream);
+        let engine = self.tail.engine.clone();
+        let stream = self.tail.query.stream;
         let _permit = engine.env.tails.catch_up(&*engine.env.clock).await?;
         let blob = BlobKey { execution: stream.execution_id.uuid(), kind: BlobKind::Result };
         let (execution, mut blobs) = engine.load(OP, stream.execution_id, &[blob]).await?;
@@ -170,6 +187,7 @@ impl Follower {
         if execution.replay_count != replay_count || !execution.vector().is_terminal() {
             return Ok(());
         }
+
         let missing = || EngineError::corruption("execution", "result", "missing");
         let stored = blobs.pop().flatten();
         let result = execution.result.as_ref().map(|result| in_record(result).or(stored).ok_or_else(missing));
@@ -179,6 +197,7 @@ impl Follower {
             PublicState::Cancelled => execution.cancellation_reason.clone(),
             _ => execution.failure_reason.clone(),
         };
+
         let mut end = FollowEnd::new(state, result.transpose()?.as_deref(), reason);
         end.erased = execution.is_erased();
         let item = FollowItem::Ended(end);

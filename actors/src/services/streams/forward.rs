@@ -12,7 +12,9 @@ pub(crate) async fn tail_stream(engine: &EngineHandle, args: TailStream) -> Engi
     let Some(block_ms) = args.block_ms.filter(|ms| (1..=TAIL_BLOCK_MS_MAX).contains(ms)) else {
         return tail_here(engine, args).await;
     };
-    let (clock, began) = (&engine.env.clock, engine.env.clock.monotonic());
+    let clock = &engine.env.clock;
+    let began = engine.env.clock.monotonic();
+    // This runs again if the partition moves, so each try gets only the remaining time.
     let tail = |peer: Option<std::sync::Arc<Peer>>| {
         let mut args = args.clone();
         args.block_ms = Some(block_ms.saturating_sub(clock.monotonic().saturating_sub(began).as_millis() as u64));
@@ -43,7 +45,7 @@ async fn open(engine: &EngineHandle, args: &FollowExecution) -> EngineResult<Fol
     engine.router.at_owner(args.execution_id.home(), open).await
 }
 
-/// Goes on behind its cursor at each new owner.
+/// Reads a feed from the partition's owner, and reopens it at the last cursor if the partition moves.
 struct Follower {
     engine: EngineHandle,
     args: FollowExecution,

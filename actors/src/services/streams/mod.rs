@@ -1,4 +1,31 @@
-//! Reads, tails and follows streams.
+//! Reads the output streams of executions.
+//!
+//! Each attempt has its own stream of *frames*. A *read* returns stored frames (`page.rs`). A *tail* also waits for new
+//! ones (`tail.rs`). A *follower* tails one attempt after another, and ends with the execution's outcome (`follow.rs`).
+//! Only the partition's owner can push new frames, so `forward.rs` runs tails and followers there.
+//!
+//! A frame is a record named by its execution, attempt, mode and position. So trimming can compute the names without a
+//! read, and one mode never evicts another. Frames are numbered consecutively, so a reader knows how many it has
+//! missed.
+//!
+//! # Transcripts
+//!
+//! Clients fold a follower's items into a *transcript*, the text of a stream without the output of failed tries. Every
+//! SDK follows these rules, and `tests/sdks/vectors/transcripts.json` has a case for each:
+//!
+//! * When a step finishes, with a result or a final error, its frames are kept, also in later attempts.
+//! * When a step's try fails or is delayed, and another follows, the frames of that try are removed.
+//! * When a step runs again in a later attempt, its earlier frames are removed as soon as it writes again. An agent's
+//!   model call removes them when it starts.
+//! * When a replay forgets a step, its frames are removed as soon as the new attempt writes a frame. Outside a mailbox,
+//!   that frame must not be JSON.
+//! * When a new attempt writes or completes, earlier frames that were written outside steps are removed.
+//! * When steps write concurrently, each step's frames stay together, in the order in which the steps started writing.
+//!
+//! Each frame of a step has the step's label in `correlation_id`. The label is the step's name, preceded by a number
+//! after a restart. A frame of the type `step_retry` withdraws the earlier frames with its label, and its own payload
+//! is not part of the text. Outside a mailbox, older readers do not know this frame type. So its payload is empty after
+//! text, which they concatenate, and repeats the last value after JSON, which they parse.
 
 mod follow;
 mod forward;
@@ -37,7 +64,8 @@ fn query(stream: StreamId, from: FrameId, limit: u32, visibility: Option<FrameVi
 }
 
 pub(crate) async fn read_stream(engine: &EngineHandle, args: ReadStream) -> EngineResult<StreamFrames> {
-    let (stream, from) = (stream(args.execution_id, args.attempt_index), args.from.unwrap_or(StreamCursor::Start));
+    let stream = stream(args.execution_id, args.attempt_index);
+    let from = args.from.unwrap_or(StreamCursor::Start);
     let mut query = query(stream, from.lowest(), args.limit.unwrap_or(100), args.visibility)?;
     query.to = args.to.unwrap_or(StreamCursor::End).highest();
     let _permit = engine.env.tails.admit_read()?;
@@ -55,6 +83,7 @@ pub(crate) async fn tail_here(engine: &EngineHandle, args: TailStream) -> Engine
             "block_ms: must be at most {TAIL_BLOCK_MS_MAX}, but is {block_ms}"
         )));
     }
+
     let until = engine.env.clock.monotonic() + Duration::from_millis(block_ms);
     let mut tail = Tail::open(engine, query)?;
     let mut page = tail.next().await?;

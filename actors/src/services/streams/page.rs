@@ -1,7 +1,11 @@
-//! Reads a page of frames from the store, merging the modes by id.
+//! Reads a page of frames from the store.
 //!
-//! The head and the closed marker come from one snapshot. Frames never change, so later loads agree with it,
-//! except that trimmed frames are absent.
+//! Each *mode* of a stream, such as durable or best-effort, stores its frames under its own consecutive numbers, called
+//! *places*. Frame ids are ordered across all modes, so a page merges the modes by id.
+//!
+//! The stream's `StreamHead`, which summarises it, is read in one snapshot with the attempt, which says whether the
+//! stream is closed. Frames never change, so later loads agree with that snapshot, except that trimmed frames are
+//! absent.
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineResult, FrameVisibility, StreamFrames};
@@ -16,7 +20,7 @@ use std::sync::Arc;
 const LOAD_FRAMES: usize = 256;
 const LOAD_BYTES: usize = 512 << 10;
 
-/// The frames that one step of a search loads.
+/// The number of frames that `seek` loads in each round of its search.
 const PROBES: u64 = 8;
 
 /// The frames that a reader wants. Both ends are included.
@@ -48,6 +52,7 @@ pub(super) struct Page {
 }
 
 impl Page {
+    /// Converts the page to a response.
     pub fn shown(&self) -> StreamFrames {
         let fenced = self.closure.is_some_and(Closure::is_fenced);
         let mut shown = StreamFrames::default();
@@ -77,6 +82,8 @@ pub(super) async fn open<T: Named>(engine: &EngineHandle, stream: StreamId) -> E
     if execution.is_being_removed() {
         return Ok((None, Page::default()));
     }
+
+    // A stream is closed if its attempt has ended. Only earlier attempts have a record of their own.
     let closure = match earlier {
         Some(Record::Attempt(attempt)) => Closure::of_ended(attempt),
         _ => Closure::of_current(execution).filter(|_| execution.current_attempt_index() == stream.attempt_index),
@@ -98,13 +105,18 @@ pub(super) async fn read(engine: &EngineHandle, query: &Query) -> EngineResult<P
     let (head, mut page) = open::<StreamHead>(engine, query.stream).await?;
     let Some(head) = head else { return Ok(page) };
     page.last_id = head.last_id();
-    let (mut runs, mut bytes) = (Vec::new(), 0);
+
+    let mut runs = Vec::new();
+    let mut bytes = 0;
     for &mode in StreamMode::ALL {
         if query.shows(mode) && head.tracks[mode as usize].last_id >= query.from {
             runs.push(Run { mode, places: seek(engine, &head, mode, query.from).await?, loaded: VecDeque::new() });
         }
     }
+
     loop {
+        // The merge needs the next frame of each mode. `weight_max`, the size of a mode's largest frame, bounds each
+        // load.
         for Run { mode, places, loaded } in &mut runs {
             while loaded.is_empty() && places.start < places.end {
                 let fitting = LOAD_BYTES / head.tracks[*mode as usize].weight_max.max(1) as usize;
@@ -115,6 +127,7 @@ pub(super) async fn read(engine: &EngineHandle, query: &Query) -> EngineResult<P
                 loaded.extend(records.iter().flatten().filter_map(Record::named::<StoredFrame>));
             }
         }
+
         let oldest = runs.iter_mut().min_by_key(|run| run.loaded.front().map_or(FrameId::MAX, |frame| frame.id));
         let Some(frame) = oldest.and_then(|run| run.loaded.pop_front()).filter(|frame| frame.id <= query.to) else {
             return Ok(page);
@@ -127,15 +140,18 @@ pub(super) async fn read(engine: &EngineHandle, query: &Query) -> EngineResult<P
     }
 }
 
-/// Returns the places of a mode's frames from an id on.
+/// Returns the places of a mode's frames with the id `from` or later. It tries a guess first, and then narrows the
+/// range by loading several frames at once.
 async fn seek(engine: &EngineHandle, head: &StreamHead, mode: StreamMode, from: FrameId) -> EngineResult<Range<u64>> {
     let visible = head.visible(mode, engine.env.time.now());
     if from.ms == 0 && from.seq <= 1 {
         return Ok(visible);
     }
+
     // The guess is exact if no frame of another mode follows `from`.
     let guess = visible.end.saturating_sub((head.last_id().seq + 1).saturating_sub(from.seq)).max(visible.start);
-    let (mut low, mut high) = (visible.start, visible.end);
+    let mut low = visible.start;
+    let mut high = visible.end;
     let mut probes: Vec<_> = (guess.saturating_sub(1).max(low)..high.min(guess + 1)).collect();
     while low < high {
         let keys: Vec<_> = probes.iter().map(|place| head.stream.frame_key(mode, *place)).collect();

@@ -1,4 +1,6 @@
-//! Moves along a stream: from the store until it has caught up, then by push.
+//! Tails a stream: reads the store until it has caught up, and then receives new frames from the owner's buffer.
+//!
+//! The buffer has a *version*, which changes whenever its readers must go back to the store.
 
 use super::page::{self, Page, Query};
 use crate::engine::EngineHandle;
@@ -35,10 +37,12 @@ impl Tail {
         self.caught_up = None;
     }
 
+    /// Waits for the frames after number `seen`. Returns `None` if they must be read from the store instead.
     async fn pushed(&mut self, version: u64, seen: u64) -> EngineResult<Option<Vec<Arc<StoredFrame>>>> {
         let id = self.query.stream.execution_id;
         if self.owned_at != Some(version) && id.partition() < self.engine.partition_count() {
-            // Only the owner pushes. An answer proves that its actor lives, and its end changes the version.
+            // This call is only a ping. A response proves that the partition's actor runs here, and if that actor stops
+            // later, the version changes.
             self.engine.router.lease_expires_here(id).await?;
             self.owned_at = Some(version);
         }
@@ -59,6 +63,7 @@ impl Tail {
             let _permit = self.engine.env.tails.catch_up(&*self.engine.env.clock).await?;
             (self.permit.version(), page::read(&self.engine, &self.query).await?)
         };
+
         self.caught_up = (!page.has_more).then_some((version, page.last_id.seq));
         if let Some(last) = page.frames.last() {
             self.query.from = last.id.successor();

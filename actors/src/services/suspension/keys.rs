@@ -1,7 +1,7 @@
-//! Applies a change of the key ring to every partition.
+//! Applies a change of the key ring, which signs waitpoint tokens, to every partition.
 //!
-//! Each partition decides and reports separately. A refusal or a missing answer does not affect the others. A
-//! known key is recognised, so both operations are safe to retry.
+//! Each partition has its own copy of the ring, and decides separately. One that rejects the change or does not respond
+//! does not affect the others. A partition recognises a key that it already has, so both operations are safe to retry.
 
 use crate::engine::EngineHandle;
 use futures::{StreamExt, stream};
@@ -27,7 +27,7 @@ impl EngineHandle {
     }
 
     pub(super) async fn rotate_all(&self, args: &RotateHmacSecret) -> Vec<PartitionRotation> {
-        // An empty ring refuses only malformed arguments, which every partition would refuse.
+        // Validate the arguments on an empty ring, which has no other reason to reject them.
         let checked =
             Keyring::default().rotate(&args.new_kid, args.new_secret_hex.reveal(), args.grace_ms, TimestampMs(0));
         if let Err(error) = checked {
@@ -47,8 +47,8 @@ impl EngineHandle {
     }
 }
 
-/// One answer for all partitions: a refusal if there is one, seeded if any
-/// was, and the same secret only if it is so everywhere.
+/// Combines the partitions' outcomes: the first error, or else `Seeded` if any was seeded. `same_secret` must hold for
+/// all.
 fn summed(kid: &str, outcomes: Vec<EngineResult<Seeded>>) -> EngineResult<Seeded> {
     let mut any_seeded = false;
     let mut all_same = true;

@@ -1,4 +1,4 @@
-//! Implements suspension, signals and the operations on the key ring.
+//! Implements suspensions, signals, and the operations on the keys that sign waitpoint tokens.
 
 mod keys;
 mod reads;
@@ -45,7 +45,7 @@ impl Suspension for EngineHandle {
     }
 
     async fn suspend(&self, handle: &Handle, args: SuspendArgs) -> EngineResult<SuspendOutcome> {
-        // What is wrong with the arguments is told whoever asks.
+        // Report invalid arguments even if the handle is invalid too.
         validate(&args.waitpoints, &args.resume_condition, args.timeout_at, args.now)?;
         let held = self.open(handle)?;
         let of_handle = Some((handle.kind, held.attempt_index));

@@ -1,4 +1,7 @@
-//! Reads suspensions and their signals.
+//! Reads suspensions, waitpoints and signals directly from the store.
+//!
+//! An execution's `Waits` record has its latest suspension and the ids of its open waitpoints. Each waitpoint and
+//! signal is a separate record.
 
 use crate::engine::records::{required, typed};
 use crate::engine::{EngineHandle, paging};
@@ -24,9 +27,11 @@ use std::sync::Arc;
 const SIGNALS_AT_ONCE: usize = 64;
 
 impl EngineHandle {
+    /// Returns the signals that resumed the handle's attempt.
     pub(super) async fn observed(&self, held: &HandlePayload) -> EngineResult<Vec<ResumeSignal>> {
         const OP: &str = "observe_signals";
-        let (execution, partition) = (held.execution_id, held.execution_id.home());
+        let execution = held.execution_id;
+        let partition = held.execution_id.home();
         if partition.index >= self.partition_count() {
             return Ok(Vec::new());
         }
@@ -34,6 +39,7 @@ impl EngineHandle {
         self.signals(OP, execution, &observed_signals(&waits, held.attempt_index)).await
     }
 
+    /// Returns an execution's latest suspension with its signals.
     pub(super) async fn last_suspension(&self, execution_id: ExecutionId) -> EngineResult<Option<SuspensionView>> {
         const OP: &str = "read_suspension";
         let partition = execution_id.home();
@@ -49,6 +55,7 @@ impl EngineHandle {
         let signals = self.signals(OP, execution_id, &keys).await?;
         let last = view(suspension, &keys, signals);
 
+        // A suspension of an earlier attempt is returned only if the current attempt inherits it.
         let execution = execution.as_ref().and_then(Record::as_execution);
         let Some(execution) = execution.filter(|it| it.current_attempt_index() != last.attempt_index) else {
             return Ok(Some(last));
@@ -56,7 +63,7 @@ impl EngineHandle {
         Ok(last.is_inherited(self, execution_id, execution.is_valid_step(suspension)).await?.then_some(last))
     }
 
-    /// Returns the id for a name. A key is looked up in the current suspension, or else in the last.
+    /// Resolves a waitpoint's id or key to its id. A key is looked up in the execution's latest suspension.
     pub(super) async fn find_waitpoint(&self, id: ExecutionId, name: &WaitpointName) -> EngineResult<WaitpointId> {
         const OP: &str = "deliver_approval";
         if let Some(waitpoint_id) = name.id() {
@@ -74,7 +81,7 @@ impl EngineHandle {
         self.read_wait(op, execution_id.home(), WaitKey::Waits(execution_id.uuid())).await
     }
 
-    /// Signals with what they carry, in the order of their keys.
+    /// Reads signals with their payloads, in the order of `keys`.
     async fn signals(
         &self,
         op: &'static str,
@@ -88,6 +95,8 @@ impl EngineHandle {
             let records = self.read(op, partition, &keys).await?;
             let found: Vec<Arc<Signal>> =
                 keys.iter().zip(records).map(|(key, record)| required(key, record)).collect::<Result<_, _>>()?;
+
+            // A large payload is a separate record.
             let is_stored = |signal: &&Arc<Signal>| matches!(signal.payload, Some(SignalPayload::Stored(_)));
             let keys: Vec<RecordKey> = found
                 .iter()
@@ -127,12 +136,13 @@ impl EngineHandle {
     pub(super) async fn pending_waitpoints(&self, args: ListPendingWaitpoints) -> EngineResult<PendingWaitpointPage> {
         const OP: &str = "list_pending_waitpoints";
         let execution = self.get(OP, args.execution_id).await?;
-        let (partition, waits_key) = (execution.id.home(), WaitKey::Waits(execution.id.uuid()));
+        let partition = execution.id.home();
+        let waits_key = WaitKey::Waits(execution.id.uuid());
         let Some(waits) = self.read_wait::<Waits>(OP, partition, waits_key.clone()).await? else {
             return Ok(Page { entries: Vec::new(), next_cursor: None });
         };
-        // Read once more with the waitpoints, so that what is shown of them is
-        // of one moment.
+
+        // Read `Waits` again together with the waitpoints, so that the page comes from one snapshot.
         let mut keys: Vec<RecordKey> = vec![waits_key.into()];
         let mut open = waits.open_waitpoints.clone();
         open.sort_unstable();
@@ -141,6 +151,7 @@ impl EngineHandle {
         let more = open.len() > limit.clamp(1, wait_lists::PENDING_WAITPOINTS_MAX);
         open.truncate(limit.clamp(1, wait_lists::PENDING_WAITPOINTS_MAX) + 1);
         keys.extend(open.into_iter().map(|id| RecordKey::from(WaitKey::Waitpoint(execution.id.uuid(), id))));
+
         let records = self.env.backend.load(partition, &keys, &[]).await.map_err(self.store_failed(OP))?.records;
         let mut records = keys.iter().zip(records);
         let waits = match records.next() {
@@ -149,9 +160,10 @@ impl EngineHandle {
         };
         let waitpoints: Vec<Arc<Waitpoint>> =
             records.map(|(key, record)| required(key, record)).collect::<Result<_, _>>()?;
+
         let mut page =
             wait_lists::list_pending_waitpoints(&waits, waitpoints.iter().map(Arc::as_ref), args.after, args.limit);
-        // One that closed between the two reads must not end the list early.
+        // A waitpoint that closed between the two reads must not end the list early.
         if more && page.next_cursor.is_none() {
             page.next_cursor = page.entries.last().map(|entry| entry.waitpoint_id);
         }
@@ -186,6 +198,7 @@ impl EngineHandle {
         Ok(Page { entries: entries.collect(), next_cursor })
     }
 
+    /// Returns the ids of the keys in a partition's key ring.
     pub(super) async fn kids(&self, partition: Partition) -> EngineResult<Kids> {
         let partition = self.flow_partition(partition)?;
         let ring = self.read_wait::<Keyring>("list_waitpoint_hmac_kids", partition, WaitKey::Keyring).await?;

@@ -2,6 +2,9 @@
 //!
 //! Each partition stores its own progress with its entries, so a crash or the failover of one shard cannot leave
 //! progress without them.
+//!
+//! An indexed execution carries a mark, so a commit knows which entries exist even during the build. The build rewrites
+//! each tagged execution once. Nothing is indexed before format 7, because older nodes would not maintain the entries.
 
 use crate::engine::EngineHandle;
 use crate::shared::meters::lock;
@@ -26,7 +29,7 @@ const COMMIT_ENTRIES: usize = 512;
 /// The partitions that are built at once. Their steps share commits.
 const PARTITIONS_AT_ONCE: usize = 2;
 
-/// The interval at which the duty looks for the format switch or a new incarnation. That does not read the store.
+/// The interval at which the duty checks, in memory, whether the format was upgraded or the node has a new id.
 const INTERVAL: Duration = Duration::from_secs(5);
 
 fn has_always_had_index(engine: &EngineHandle) -> bool {
@@ -47,6 +50,7 @@ pub(super) async fn is_complete(engine: &EngineHandle, op: &'static str) -> Engi
     if env.format.in_force() < Format::SEVEN {
         return Ok(false);
     }
+    // A restore or a shard's failover can undo part of the build, so "complete" is cached only for one node id.
     let incarnation = engine.identity();
     if has_always_had_index(engine) || incarnation.is_some() && *lock(&env.search.tags_complete_in) == incarnation {
         return Ok(true);
@@ -89,7 +93,7 @@ pub(crate) async fn run(engine: EngineHandle) {
     }
 }
 
-/// A full store needs its remaining room for running work.
+/// Returns true if this node should build now. A full store needs its remaining room for running work.
 fn may_build(engine: &EngineHandle) -> bool {
     engine.env.format.in_force() >= Format::SEVEN && engine.owns_system_partition() && !engine.env.backend.is_full()
 }
@@ -116,8 +120,8 @@ async fn build_partition(engine: &EngineHandle, partition: Partition) -> EngineR
         let from = progress(engine, partition).await?;
         let mut step = IndexTags { partition, ids: Vec::new(), from, to: Some(TagProgress::Started) };
         match from {
-            // The owner may not have seen the switch yet, and would go on creating executions without entries.
-            // It rejects this step until it has, and commits the step after all those executions.
+            // Start with an empty step. The owner may not have seen the upgrade yet, and would keep creating executions
+            // without entries. It rejects this step until it has, and commits it after all those executions.
             None => {}
             Some(TagProgress::Started) => add_page(engine, &mut step, None).await?,
             Some(TagProgress::Reached(last)) => add_page(engine, &mut step, Some(Uuid::from_u128(last))).await?,

@@ -1,6 +1,7 @@
-//! Compares the tag index with the executions, in two passes that follow the store's own audit.
+//! Compares the tag index with the executions, after the store's own audit in `upkeep.rs`.
 //!
-//! The reads are no snapshot, so they only yield suspects. The partition's actor decides on each of them.
+//! Each partition gets two passes: one finds missing entries, and the other finds entries without an execution. The
+//! reads are not from one snapshot, so they only yield suspects, which the partition's actor then confirms and repairs.
 
 use super::build;
 use crate::engine::EngineHandle;
@@ -17,7 +18,7 @@ use uuid::Uuid;
 
 const OP: &str = "reconcile_execution_index";
 
-/// The numbers of the passes. No store has this many of its own.
+/// The numbers of the two passes in an `AuditCursor`. They are higher than those of any store's own passes.
 const EXECUTIONS: u8 = 200;
 const ENTRIES: u8 = 201;
 

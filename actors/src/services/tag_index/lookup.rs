@@ -1,4 +1,7 @@
-//! Lists the executions with one tag in the order of a scan, so that a cursor of either works with the other.
+//! Lists the executions with one tag, from the tag index of all partitions.
+//!
+//! The order is the same as in a scan of all executions, so a search can switch between the two with the same cursor.
+//! Like that scan, the index has two lists, one of open executions and one of finished (*ended*) ones.
 
 use super::build;
 use super::messages::{self, Messages};
@@ -19,11 +22,12 @@ const OP: &str = "search_executions";
 /// The loads in flight on a store that reads each partition alone.
 const LOADS_AT_ONCE: usize = 8;
 
-/// Reads the index for one page of a search. Its arrays have the open executions first, then the ended ones.
+/// Reads the index for one page of a search. Each array has the value for the open list, and then for the ended list.
 pub(crate) struct TagLookup<'a> {
     engine: &'a EngineHandle,
     filter: &'a Filter,
     lists: [TagList; 2],
+    /// For the tag `mailbox.address`, the matches that are not in the index.
     messages: Messages,
     /// The entries of other namespaces that were passed over.
     skipped: [usize; 2],
@@ -86,7 +90,8 @@ impl<'a> TagLookup<'a> {
         Ok(places.into_iter().map(|place| (place, executions.get(&place).or(messages.get(&place)).cloned())).collect())
     }
 
-    /// Skips other namespaces here, so that a page's counts and cursor do not reveal which tags those have.
+    /// Returns the next places in the filter's namespace. Other namespaces are skipped here, so that a page's counts
+    /// and cursor do not reveal which tags they have.
     async fn own_places(
         &mut self,
         ended: bool,
@@ -148,6 +153,7 @@ impl<'a> TagLookup<'a> {
                 pages.entry(entry.place.1.home()).or_default().push(entry.place);
             }
 
+            // Keep the newest `limit`. A partition may have more of those if its page was full and was kept completely.
             let oldest = newest.keys().nth_back(limit - 1).copied();
             if let Some(oldest) = oldest {
                 newest = newest.split_off(&oldest);

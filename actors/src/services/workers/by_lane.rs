@@ -10,12 +10,12 @@ use leasehold_core::record::Registration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// An instance that serves a lane.
+/// A worker process that serves a lane.
 #[derive(Clone, Debug)]
 pub(crate) struct Serving {
     pub(crate) instance: WorkerInstanceId,
     pub(crate) capabilities: CapabilitySet,
-    /// Empty if unknown.
+    /// The kinds that it has handlers for, or empty if that is unknown.
     pub(crate) kinds: Vec<String>,
     pub(crate) slots: Option<u32>,
     /// Its leases in all lanes.
@@ -31,7 +31,7 @@ impl From<Serving> for Offer {
 }
 
 impl EngineHandle {
-    /// Notes that an instance asks for work, and looks for stranded executions that it can do.
+    /// Records a poll. The first with a capability also starts `requeue_stranded`.
     pub(crate) fn asks_for_work(&self, instance: &WorkerInstanceId, lanes: &[LaneId], offered: &CapabilitySet) {
         self.requeue_stranded(offered);
         self.env.workers.saw(instance, lanes, offered, self.env.clock.monotonic());
@@ -43,17 +43,19 @@ impl EngineHandle {
         Ok(self.serving(lane, &registry::holdings(self, op).await?, &registry::living(self, op).await?))
     }
 
-    /// Acts as [`Self::workers_of`] for many lanes, with the reads of one.
+    /// Returns the workers of several lanes, as [`Self::workers_of`] would, but reads the store only once.
     pub(crate) async fn offers_in(
         &self,
         op: &'static str,
         lanes: BTreeSet<LaneId>,
     ) -> EngineResult<BTreeMap<LaneId, Vec<Offer>>> {
-        let (held, living) = (registry::holdings(self, op).await?, registry::living(self, op).await?);
+        let held = registry::holdings(self, op).await?;
+        let living = registry::living(self, op).await?;
         let offers = |lane: &LaneId| self.serving(lane, &held, &living).into_iter().map(Offer::from).collect();
         Ok(lanes.iter().map(|lane| (lane.clone(), offers(lane))).collect())
     }
 
+    /// Merges the four sources of [`Self::workers_of`].
     fn serving(&self, lane: &LaneId, held: &registry::Holdings, living: &[Arc<Registration>]) -> Vec<Serving> {
         let plain = |instance: &WorkerInstanceId, offered: &CapabilitySet| Serving {
             instance: instance.clone(),
@@ -63,19 +65,26 @@ impl EngineHandle {
             busy: held.of(instance).len() as u32,
             resting: false,
         };
+
+        // All that is known of a lease's holder is that it meets the requirements of its executions.
         let mut found = BTreeMap::new();
         for (instance, executions) in &held.by_instance {
             let met = executions.iter().filter(|one| one.lane_id == *lane).map(|one| &one.spec.requirements);
             found.extend(met.max_by_key(|set| set.len()).map(|set| (instance.clone(), plain(instance, set))));
         }
+
         for (instance, offered) in self.env.workers.pollers(lane, self.env.clock.monotonic()) {
             found.insert(instance.clone(), plain(&instance, &offered));
         }
+
         for worker in living.iter().filter(|one| one.lanes.contains(lane)) {
-            let (kinds, slots, resting) = (worker.kinds.iter().cloned().collect(), worker.slots, worker.resting);
+            let kinds = worker.kinds.iter().cloned().collect();
+            let slots = worker.slots;
+            let resting = worker.resting;
             let serving = Serving { kinds, slots, resting, ..plain(&worker.instance, &worker.capabilities) };
             found.insert(serving.instance.clone(), serving);
         }
+
         for fleet in self.fleets().iter().filter(|fleet| fleet.options().lanes.contains(lane)) {
             let own = fleet.registration();
             let plain = plain(&own.worker_instance_id, &fleet.options().capabilities);

@@ -41,11 +41,15 @@ pub(crate) async fn list_workers(engine: &EngineHandle, args: ListWorkers) -> En
         })?;
         after = after.max(Some(key));
     }
-    let (mut found, mut last) = (Vec::new(), None);
+
+    // `last` is the last worker examined, which becomes the cursor. It is `None` at the end of the list.
+    let mut found = Vec::new();
+    let mut last = None;
     'walk: for _ in 0..PAGES_MAX {
         let page = registry::page(engine, "list_workers", after.as_ref()).await?;
         let now = engine.env.time.now();
         for worker in page.workers {
+            // The registry is sorted by namespace, so the first other namespace ends the list.
             if args.namespace.as_ref().is_some_and(|namespace| *namespace != worker.namespace) {
                 last = None;
                 break 'walk;
@@ -65,6 +69,7 @@ pub(crate) async fn list_workers(engine: &EngineHandle, args: ListWorkers) -> En
             break;
         }
     }
+
     let mut page = WorkerPage::default();
     page.next = last.map(|last| format!("{}:{}:{}", last.namespace.as_str().len(), last.namespace, last.instance));
     if !found.is_empty() {

@@ -1,4 +1,7 @@
-//! Reads the registry of workers and their leases from the store, and sweeps out the dead.
+//! Reads the registered workers and their leases from the store, and removes the registrations of dead workers.
+//!
+//! The *registry* is the `Registration` records in the system partition. An embedded worker's registration names its
+//! node, and is dead once that node is.
 
 use crate::engine::EngineHandle;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -60,7 +63,8 @@ pub(crate) async fn page(engine: &EngineHandle, op: &'static str, after: Option<
 
 /// Returns the live workers of all namespaces.
 pub(super) async fn living(engine: &EngineHandle, op: &'static str) -> EngineResult<Vec<Arc<Registration>>> {
-    let (mut found, mut after) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut after = None;
     for _ in 0..PAGES_MAX {
         let Page { workers, dead_nodes, next } = page(engine, op, after.as_ref()).await?;
         let now = engine.env.time.now();
@@ -95,7 +99,8 @@ pub(super) async fn holdings(engine: &EngineHandle, op: &'static str) -> EngineR
 }
 
 async fn active_in(store: &dyn Backend, partition: Partition) -> StoreResult<Vec<Arc<Execution>>> {
-    let (mut found, mut after) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut after = None;
     loop {
         let page = store.scan_active(partition, after, PAGE_MAX).await?;
         after = page.get(PAGE_MAX - 1).map(|last| last.id.uuid());
@@ -128,7 +133,8 @@ pub(crate) async fn sweep(engine: EngineHandle) {
 
 /// Returns true if the registry held a worker outside this process.
 async fn sweep_all(engine: &EngineHandle) -> EngineResult<bool> {
-    let (mut after, mut has_others) = (None, false);
+    let mut after = None;
+    let mut has_others = false;
     loop {
         let Page { mut workers, dead_nodes, next } = page(engine, "sweep_workers", after.as_ref()).await?;
         has_others |= workers.iter().any(|worker| worker.node != engine.identity());

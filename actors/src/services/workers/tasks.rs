@@ -1,4 +1,4 @@
-//! Implements the operations of the catalogue of tasks.
+//! Implements the *catalogue* of tasks: the kinds that workers have declared, with their lanes and schemas.
 
 use super::registry;
 use crate::engine::EngineHandle;
@@ -28,6 +28,7 @@ pub(crate) async fn declare_tasks(engine: &EngineHandle, args: DeclareTasks) -> 
     engine.router.submit(args).await
 }
 
+/// Handles a task for which its worker has no handler. The rule decides what happens from who else could run it.
 pub(crate) async fn decline_task(engine: &EngineHandle, call: DeclineTask) -> EngineResult<TaskDeclined> {
     const OP: &str = "decline_task";
     let execution = engine.get(OP, call.execution_id).await?;
@@ -44,10 +45,14 @@ pub(crate) async fn list_tasks(engine: &EngineHandle, args: ListTasks) -> Engine
     let malformed =
         || EngineError::invalid_input("cursor: must be a cursor that an earlier page of this list returned");
     let cursor = args.cursor.as_deref().map(|text| parse(text).ok_or_else(malformed)).transpose()?;
-    let (namespace, kind) = (args.namespace.as_ref(), args.execution_kind.as_deref());
+
+    let namespace = args.namespace.as_ref();
+    let kind = args.execution_kind.as_deref();
     let mut after = cursor.max(namespace.map(|name| DeclaredTask::key_of(name.as_str(), kind.unwrap_or_default(), "")));
     let has_kind = |one: &DeclaredTask| kind.is_none_or(|kind| kind == one.task.execution_kind);
-    let (workers, mut page) = (registry::living(engine, OP).await?, TaskPage::default());
+
+    let workers = registry::living(engine, OP).await?;
+    let mut page = TaskPage::default();
     for _ in 0..READS_MAX {
         let mut read = scan(engine, OP, after.as_ref(), READ_MAX).await?;
         // Within a namespace the tasks of a kind are adjacent, so the first other one ends the list.
@@ -74,17 +79,20 @@ pub(crate) async fn list_tasks(engine: &EngineHandle, args: ListTasks) -> Engine
 impl EngineHandle {
     /// Looks up the kind of an execution in the catalogue and in the registry.
     pub(crate) async fn handlers_of(&self, op: &'static str, execution: &Execution) -> EngineResult<Handlers> {
-        let (namespace, kind, lane) = (&execution.spec.namespace, &*execution.spec.kind, &execution.lane_id);
+        let namespace = &execution.spec.namespace;
+        let kind = &*execution.spec.kind;
+        let lane = &execution.lane_id;
         let first = DeclaredTask::key_of(namespace.as_str(), kind, "");
         let (declared, tasks, workers) = futures::try_join!(
             self.load_named::<DeclaredKind>(op, Partition::SYSTEM, DeclaredKind::key_of(lane, kind)),
             scan(self, op, Some(&first), ELSEWHERE_MAX + 1),
             registry::living(self, op),
         )?;
-        // A confined key reads the answer, so it names no lane of another namespace.
+        // A tenant may read the result, so it must not name the lanes of other namespaces.
         let tasks = tasks.iter().filter(|one| one.namespace == *namespace && one.task.execution_kind == kind);
         let own = workers.iter().filter(|one| one.namespace == *namespace && one.kinds.contains(kind));
         let lanes: BTreeSet<_> = tasks.map(|one| &one.task.lane_id).chain(own.flat_map(|one| &one.lanes)).collect();
+
         let mut handlers = Handlers::default();
         handlers.is_declared = declared.is_some();
         handlers.is_served = serving(&workers, lane, kind) > 0;
@@ -102,6 +110,7 @@ async fn scan(
     engine.scan_named(op, Partition::SYSTEM, RecordKind::DeclaredTask.into(), after, limit).await
 }
 
+/// Counts the workers of a lane that have a handler for a kind.
 fn serving(workers: &[Arc<Registration>], lane: &LaneId, kind: &str) -> u32 {
     workers.iter().filter(|worker| worker.lanes.contains(lane) && worker.kinds.contains(kind)).count() as u32
 }

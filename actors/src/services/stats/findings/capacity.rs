@@ -1,10 +1,10 @@
-//! Forecasts when a store with limited memory is full, and finds a retention that would fit.
+//! Forecasts when a store with limited memory will be full, and suggests a retention period that would fit.
 //!
-//! The forecast keeps no samples. It takes the memory in use as that of the stored executions, and lets each rule of
-//! retention fill up at the rate of the last hour.
+//! The forecast keeps no history. It divides the memory in use by the number of stored executions, and assumes that
+//! each retention rule fills up at the rate of the last hour.
 //!
-//! The forecast is based on the last hour, so a burst of work or other data on the server makes it too pessimistic. It
-//! does not account for a growing backlog, `retention_ms` or `--keep-failed`.
+//! So a burst of work, or other data on the server, makes it too pessimistic. It does not account for a growing
+//! backlog, `retention_ms` or `--keep-failed`.
 
 use super::Scope;
 use super::wording::{finding, rough};
@@ -17,16 +17,16 @@ use leasehold_core::ids::LaneId;
 use leasehold_core::retention::Keep;
 use leasehold_core::search::is_end;
 
-/// No shorter time gives a rate, and no shorter retention is advised.
+/// The shortest period from which a rate is estimated, and the shortest retention that is suggested.
 const SPAN_MIN_MS: u64 = 60_000;
 
-/// Fewer executions give no size.
+/// The fewest executions from which their average size is estimated.
 const STORED_MIN: u64 = 100;
 
 /// Below this, much of the memory in use is the server's own.
 const USED_MIN: u64 = 16 << 20;
 
-/// A store that lasts 90 days is no finding.
+/// Nothing is reported if the store's memory lasts this long.
 const HORIZON_MS: f64 = 90.0 * 86_400_000.0;
 
 /// The share of the memory that the advised retention fills.
@@ -36,7 +36,8 @@ const FILL: f64 = 0.8;
 const EVENT_BYTES: f64 = 370.0;
 
 pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
-    let (Scope { engine, stats, .. }, mut page) = (scope, FindingPage::default());
+    let Scope { engine, stats, .. } = scope;
+    let mut page = FindingPage::default();
     let is_known = stats.exact && stats.window_ms >= SPAN_MIN_MS && stored(&stats.total) >= STORED_MIN;
     if scope.namespace.is_some() || !is_known || stats.total.last_hour.created == 0 {
         return Ok(page);
@@ -56,7 +57,7 @@ fn stored(lane: &LaneStats) -> u64 {
     lane.states.values().sum()
 }
 
-/// Returns the number of entries that a rule keeps at a rate for each millisecond.
+/// Returns how many items a rule keeps in the long run, if `rate` of them are created in each millisecond.
 fn kept(keep: Keep, rate: f64) -> f64 {
     let by_age = keep.max_age_ms.map_or(f64::INFINITY, |ms| rate * ms as f64);
     keep.max_count.map_or(by_age, |count| by_age.min(count as f64))
@@ -72,12 +73,13 @@ struct Class<'a> {
 }
 
 impl Class<'_> {
-    /// Returns the number that it gains within the horizon.
+    /// Returns how many more executions it will hold within `HORIZON_MS`.
     fn growth(&self) -> f64 {
         (kept(self.keep, self.rate) - self.stored).min(self.rate * HORIZON_MS).max(0.0)
     }
 }
 
+/// Splits the executions by rule. The default rule comes first, and has those that no lane's rule covers.
 fn classes<'a>(stats: &EngineStats, rules: &'a RetentionSettings) -> Vec<Class<'a>> {
     let class = |lane, keep, of: &LaneStats| {
         let rate = of.last_hour.created as f64 / stats.window_ms as f64;
@@ -97,33 +99,39 @@ fn classes<'a>(stats: &EngineStats, rules: &'a RetentionSettings) -> Vec<Class<'
 
 struct Forecast {
     full_in_ms: f64,
+    /// The retention period that would fit.
     fitting_ms: f64,
-    /// The things that must be kept no longer than that.
+    /// What that period applies to, in words.
     subject: &'static str,
-    /// The option that names the rule under which most is added.
+    /// The option of `retention set` that selects the fastest-growing rule, unless that is the default rule.
     rule: Option<String>,
 }
 
 /// Returns nothing if the server keeps room under the present rules.
 fn forecast(server: &Capacity, servers: usize, stats: &EngineStats, rules: &RetentionSettings) -> Option<Forecast> {
-    let (used, max) = (server.used_bytes as f64, server.max_bytes as f64);
-    let (free, rate) = ((max - used).max(0.0), stats.total.last_hour.created as f64 / stats.window_ms as f64);
-    let (each, mut classes) = (used / stored(&stats.total) as f64, classes(stats, rules));
+    let used = server.used_bytes as f64;
+    let max = server.max_bytes as f64;
+    let free = (max - used).max(0.0);
+    let rate = stats.total.last_hour.created as f64 / stats.window_ms as f64;
+    let bytes_each = used / stored(&stats.total) as f64;
+    let mut classes = classes(stats, rules);
     classes.retain(|class| class.growth() > 0.0);
-    if classes.iter().map(Class::growth).sum::<f64>() * each > free {
+    if classes.iter().map(Class::growth).sum::<f64>() * bytes_each > free {
         let open: u64 = stats.total.states.iter().filter(|(state, _)| !is_end(**state)).map(|(_, n)| n).sum();
         let largest = classes.iter().max_by(|one, other| one.growth().total_cmp(&other.growth()))?;
         return Some(Forecast {
-            full_in_ms: free / each / classes.iter().map(|class| class.rate).sum::<f64>(),
-            fitting_ms: (FILL * max / each - open as f64) / rate,
+            full_in_ms: free / bytes_each / classes.iter().map(|class| class.rate).sum::<f64>(),
+            fitting_ms: (FILL * max / bytes_each - open as f64) / rate,
             subject: "finished executions and events",
             rule: largest.lane.map(|lane| format!("--lane={lane}")),
         });
     }
-    // The present size of the log is unknown, so it counts only where it would fill the server nearly alone.
-    let each = EVENT_BYTES / servers as f64;
-    let full_in_ms = free / each / rate;
-    (kept(rules.events, rate) * each > FILL * max && full_in_ms < HORIZON_MS).then(|| Forecast {
+
+    // The executions fit, but their events may not. The log's present size is unknown, so it is reported only if it
+    // would nearly fill the server by itself.
+    let bytes_each = EVENT_BYTES / servers as f64;
+    let full_in_ms = free / bytes_each / rate;
+    (kept(rules.events, rate) * bytes_each > FILL * max && full_in_ms < HORIZON_MS).then(|| Forecast {
         full_in_ms,
         fitting_ms: FILL * full_in_ms,
         subject: "events",
@@ -133,7 +141,8 @@ fn forecast(server: &Capacity, servers: usize, stats: &EngineStats, rules: &Rete
 
 impl Forecast {
     fn finding(self, server: &Capacity, stats: &EngineStats) -> Finding {
-        let (fits, age) = (self.fitting_ms as u64 >= SPAN_MIN_MS, rough(self.fitting_ms as u64));
+        let fits = self.fitting_ms as u64 >= SPAN_MIN_MS;
+        let age = rough(self.fitting_ms as u64);
         let summary =
             format!("At the current rate, the store will be full in about {}.", rough(self.full_in_ms as u64));
         let advice = if fits {
@@ -149,6 +158,7 @@ impl Forecast {
             rough(stats.window_ms),
             stats.total.last_hour.created,
         );
+
         let max_age = format!("--max-age={}", age.replace(" min", "m").replace(' ', ""));
         let mut command = vec!["retention", "set", &max_age, "--dry-run"];
         command.extend(self.rule.as_deref());

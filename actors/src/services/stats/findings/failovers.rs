@@ -1,4 +1,8 @@
 //! Lists lost commits, lagging replicas, and work that a failover has stranded.
+//!
+//! A node remembers its commits only in memory, so no loss is reported if all nodes are stopped for a restore. Each
+//! loss logs `the store has lost acknowledged commits` and raises a separate `LeaseholdCommitsLost` alert, unless it is
+//! within a minute of the previous loss.
 
 use super::wording::finding;
 use super::{OP, Scope};

@@ -15,6 +15,7 @@ use leasehold_core::mailbox::{DEADLOCK, REJECTED};
 use leasehold_core::search::headline;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The period whose failures are considered.
 const RECENT_MS: u64 = 600_000;
 
 /// Fewer failures are no surge, however quiet the lane is.
@@ -34,7 +35,7 @@ fn is_rejection(group: &ErrorGroup) -> bool {
     group.category.as_deref().is_some_and(|category| category.starts_with(REJECTED))
 }
 
-/// Catches what is no surge: a rare kind in a busy lane, and a kind whose errors all differ.
+/// Applies the second rule. It catches a rare kind in a busy lane, and a kind whose errors all differ.
 fn fails_often(kind: &KindStats, groups: &[&ErrorGroup]) -> bool {
     let failures: u64 = groups
         .iter()
@@ -47,16 +48,23 @@ fn fails_often(kind: &KindStats, groups: &[&ErrorGroup]) -> bool {
 }
 
 pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
-    let (mut errors, mut kinds) = (ListErrors::default(), ListKinds::default());
-    (errors.namespace, errors.window_ms, errors.limit) = (scope.namespace.cloned(), Some(RECENT_MS), Some(1000));
-    (kinds.namespace, kinds.window_ms) = (scope.namespace.cloned(), Some(RECENT_MS));
+    let mut errors = ListErrors::default();
+    let mut kinds = ListKinds::default();
+    errors.namespace = scope.namespace.cloned();
+    errors.window_ms = Some(RECENT_MS);
+    errors.limit = Some(1000);
+    kinds.namespace = scope.namespace.cloned();
+    kinds.window_ms = Some(RECENT_MS);
     let (errors, kinds) = futures::try_join!(list_errors(scope.engine, errors), list_kinds(scope.engine, kinds))?;
+
     let mut ended = BTreeMap::<_, u64>::new();
     for row in &kinds.items {
         *ended.entry((&row.namespace, &row.lane_id)).or_default() += row.counts.ended;
     }
-    let (mut page, mut named) = (FindingPage::default(), BTreeSet::new());
-    // A misuse is reported for as long as its executions wait.
+    let mut page = FindingPage::default();
+    let mut named = BTreeSet::new();
+
+    // A misused step has its own finding for as long as its executions wait.
     let groups: Vec<_> = errors.items.iter().filter(|group| !group.is_misuse() || group.failed > 0).collect();
     let failing = kinds.items.iter().filter(|row| fails_often(row, &groups));
     let failing: BTreeSet<_> = failing.map(|row| (&row.namespace, &row.kind, &row.lane_id)).collect();
@@ -73,28 +81,32 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
             let recovers = part.failed == 0 && ending.contains(&kind);
             (!recovers && failures >= SURGE_MIN && failures * SURGE_ONE_IN > attempts) || failing.contains(&kind)
         };
-        let (kind, surge) = (&group.kind, group.lanes.iter().find(is_surge));
+        let kind = &group.kind;
+        let surge = group.lanes.iter().find(is_surge);
         let times = |count| counted(count, "time", "times");
         let (code, severity, summary) = match group.failed {
             1.. if group.is_undo => ("undo_error", Severity::Failure, format!("The undo {kind} has failed.")),
             _ if is_rejection(group) => continue,
-            // One cause often shows as several groups. A kind names its worst, which comes first.
+            // One cause often produces several groups. Report only the worst for each kind, which comes first.
             _ if surge.is_none() || !named.insert((&group.namespace, kind)) => continue,
-            // A told message runs again after it, so it mostly costs only time.
+            // A message that was sent with `tell` runs again after a deadlock, so that usually costs only time.
             failed if group.category.as_deref() == Some(DEADLOCK) => {
                 ("kind_failing", Severity::Warning, format!("{kind} has deadlocked {} recently.", times(failed)))
             }
             0 => ("kind_failing", Severity::Warning, format!("{kind} was retried {} recently.", times(group.retried))),
             failed => ("kind_failing", Severity::Failure, format!("{kind} has failed {} recently.", times(failed))),
         };
+
         let alike = errors.items.iter().filter(|other| other.kind == *kind && other.namespace == group.namespace);
         let detail = match (headline(&group.sample), alike.count() as u64 - 1) {
             (line, 0) => line.to_owned(),
             (line, others) => format!("{line} · and {}", counted(others, "other error", "other errors")),
         };
         let mut found = finding(code, severity, summary, detail, &["errors", &format!("--kind={kind}")]);
-        (found.count, found.execution_id) = (group.failed + group.retried, group.execution_ids.first().copied());
-        (found.kind, found.subject) = (Some(kind.clone()), Some(group.id.clone()));
+        found.count = group.failed + group.retried;
+        found.execution_id = group.execution_ids.first().copied();
+        found.kind = Some(kind.clone());
+        found.subject = Some(group.id.clone());
         found.lane_id = surge.map(|part| part.lane_id.clone());
         page.items.push(found);
     }

@@ -1,6 +1,7 @@
-//! Finds the schedules whose last finished run has failed.
+//! Finds the schedules whose last finished run has failed or expired. One such run is enough.
 //!
-//! Open and cancelled runs are ignored. The finding also ends when retention removes the failed run.
+//! Open and cancelled runs are ignored. The finding ends when a later run or a replay succeeds, when the schedule is
+//! paused, or when retention removes the failed run.
 
 use super::wording::finding;
 use super::{OP, Scope};

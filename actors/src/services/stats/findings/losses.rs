@@ -1,4 +1,6 @@
-//! Finds accepted work that did not run although nobody waits for it. Each loss is listed for a day.
+//! Reports *losses*: accepted work that did not run, and whose failure no caller would otherwise see.
+//!
+//! Each `Loss` record counts similar cases, and is listed for a day.
 
 use super::wording::{counted, finding, rough};
 use super::{OP, Scope};

@@ -1,4 +1,7 @@
-//! Finds the mailboxes that are paused, or whose front does not end. Those with one cause are one finding.
+//! Finds the mailboxes that are paused, or whose first message (the *front*) does not finish.
+//!
+//! Such mailboxes have a `StuckMailbox` marker, so the others are not read. Those with the same name and the same
+//! trouble are combined into one finding.
 
 use super::wording::{counted, finding, rough};
 use super::{OP, Scope, records};
@@ -20,7 +23,7 @@ enum Trouble {
     Poison { kind: Option<String> },
     /// An operator has paused it.
     Paused,
-    /// Its front does not end.
+    /// Its first message, of this kind and in this state, does not finish.
     Stuck { kind: String, state: &'static str },
 }
 
@@ -30,7 +33,7 @@ struct Group {
     messages: u64,
     /// The one that has stood still for the longest time.
     oldest: Arc<Mailbox>,
-    /// The last error of its culprit.
+    /// The last error of the message that blocks the oldest mailbox.
     error: Option<String>,
 }
 
@@ -54,7 +57,7 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
         }
     }
     let now = engine.env.time.now();
-    page.items.extend(groups.into_iter().map(|((_, _, trouble), group)| judge(trouble, &group, now)));
+    page.items.extend(groups.into_iter().map(|((_, _, trouble), group)| describe(trouble, &group, now)));
     Ok(page)
 }
 
@@ -88,7 +91,8 @@ fn add(groups: &mut Groups, mailbox: Arc<Mailbox>, message: Option<&Execution>) 
     }
 }
 
-fn judge(trouble: Trouble, group: &Group, now: TimestampMs) -> Finding {
+/// Builds the finding for one group, with a command that resumes or explains its mailboxes.
+fn describe(trouble: Trouble, group: &Group, now: TimestampMs) -> Finding {
     let Group { count, oldest, .. } = group;
     let address = &oldest.address;
     let is_one = *count == 1;
@@ -101,6 +105,7 @@ fn judge(trouble: Trouble, group: &Group, now: TimestampMs) -> Finding {
         format!("They hold {messages}. The oldest is {address}.")
     };
     let error = group.error.as_ref().map(|error| format!(" Last error: {error}")).unwrap_or_default();
+
     let paused = |severity, summary, options: &[&str]| {
         let mut found = Finding::new(Cause::MailboxPaused.as_str(), severity, summary);
         found.detail = format!("{held}{error}");
@@ -111,6 +116,7 @@ fn judge(trouble: Trouble, group: &Group, now: TimestampMs) -> Finding {
         };
         found
     };
+
     let mut found = match &trouble {
         Trouble::Poison { kind } => {
             let by = if is_one { "A failed message has" } else { "Failed messages have" };
@@ -137,6 +143,7 @@ fn judge(trouble: Trouble, group: &Group, now: TimestampMs) -> Finding {
             finding("mailbox_stuck", Severity::Warning, summary, detail, &["explain", &front])
         }
     };
+
     found.count = *count;
     found.kind = match trouble {
         Trouble::Poison { kind } => kind,

@@ -1,7 +1,60 @@
-//! Implements `list_findings`, the one list behind the overview, `doctor` and the alerts.
+//! Implements `list_findings`. A *finding* is a problem that needs an operator.
 //!
-//! Each check stands alone. One that fails or hangs is named as unchecked, and the others still answer.
-//! With a namespace the answer is fit for a confined caller: it names no node, store or foreign worker.
+//! The dashboard, `doctor` and the alerts all show this one list. `doctor` shows findings as warnings, so they do not
+//! affect its exit code. The metric `leasehold_findings` is updated once a minute, and `LeaseholdNeedsAttention` fires
+//! for any failure or warning that has no alert rule of its own.
+//!
+//! The checks are independent. One that fails or hangs is listed as unchecked, and the others still report. After a
+//! restart, executions are counted only when something asks, so the first list may be incomplete. With a namespace, the
+//! response is safe to show to a tenant: it names no node, store or foreign worker.
+//!
+//! # Failures
+//!
+//! | Code | Condition |
+//! |---|---|
+//! | `store_failing` | Calls to the store fail or get no response |
+//! | `node_missing` | A node does not respond |
+//! | `executions_stuck` | The watchdog has found stuck executions |
+//! | `work_stalled` | Work has been ready for a minute, yet the workers that poll for it get nothing |
+//! | `commits_lost` | Within the last day, a node has noticed that the store lost acknowledged commits |
+//! | `work_stranded` | A workflow waits for a child that a Valkey Cluster has lost |
+//! | `undo_failed` | A workflow has finished, but a step is not reversed because its undo failed |
+//! | `undo_error` | An undo has failed in the last 10 to 15 minutes |
+//! | `kind_failing` | A task fails often |
+//! | `schedule_failed` | The last finished run of a schedule has failed or expired |
+//! | `mailbox_paused` | A failed message has paused a mailbox. If an operator paused it, this is a warning |
+//!
+//! # Warnings
+//!
+//! | Code | Condition |
+//! |---|---|
+//! | `no_worker`, `no_worker_for_kind`, `capability_missing`, `workers_draining` | No worker can take the ready work |
+//! | `budget_spent`, `stopped_by_budget`, `blocked` | An execution waits, and `explain` gives this cause |
+//! | `handler_missing`, `step_misused`, `codec_failing` | An execution waits, and `explain` gives this cause |
+//! | `store_slow` | A node's commits or heartbeats usually take 500 ms or more, or a check times out |
+//! | `run_overdue` | A handler has run far longer than its kind usually does |
+//! | `lane_behind` | Ready work has waited for over a minute |
+//! | `undo_late` | An undo has not finished after five minutes |
+//! | `mailbox_stuck` | One message has blocked its mailbox for five minutes |
+//! | `live_actor_hung` | A call of a live actor has run for 30 seconds, and blocks that actor |
+//! | `period_lost` | Within the last day, a periodic reminder's method failed, or no worker had that method |
+//! | `replica_lagging` | Within the last ten minutes, a node stopped waiting for a slow Valkey Cluster replica |
+//! | `step_refused` | Within the last day, the server rejected a child or a step, even if the handler did not notice |
+//! | `create_refused` | Within the last day, a submit in a transaction or by an actor was rejected after its commit |
+//! | `schedule_skips` | A schedule has skipped three runs in a row |
+//! | `schedule_behind` | Three runs of a schedule are waiting for its last run to finish |
+//! | `schedule_refused` | The server rejected a schedule's last run |
+//! | `schedule_ahead` | A schedule has stopped firing because the clock was set back |
+//! | `reminder_ahead` | A periodic reminder has stopped firing, and this node has seen the clock go back |
+//! | `store_filling` | At the present rate, Valkey or Redis reaches `maxmemory` within 90 days |
+//! | `restarts_repeat` | An engine component has failed three times in ten minutes |
+//! | `key_expiring` | An API key expires within 14 days, or has expired within the last day |
+//! | `key_expiring` | An API key's old secret was used on this node within the last hour |
+//!
+//! # Notices
+//!
+//! These mean that work is deliberately waiting for someone's decision: `approval_missing`, `needs_review`, `paused`,
+//! `held`, `lane_paused`, `lane_disabled` and `limit_stopped`.
 
 mod capacity;
 mod failovers;
@@ -38,10 +91,10 @@ const LISTED_MAX: usize = 100;
 /// The time that each check has.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time after which open checks get a ping beside them. It tells a slow store from a silent one.
+/// If checks take longer than this, the store is pinged, to tell a slow store from an unreachable one.
 const PING_AFTER: Duration = Duration::from_secs(1);
 
-/// The time from a scrape to the checks. The first scrape starts the census, which gets this lead.
+/// The delay between a scrape and the checks. The first scrape starts the census, which needs this head start.
 const LEAD: Duration = Duration::from_secs(5);
 
 /// The pause between two rounds of checks for the metrics.
@@ -60,7 +113,7 @@ impl Scope<'_> {
         self.namespace.is_none_or(|only| only == namespace)
     }
 
-    /// Returns a sentence about the server, unless a tenant may be reading.
+    /// Returns a sentence with details about the server, or a substitute if a tenant may be reading.
     fn of_server(self, sentence: String) -> String {
         if self.namespace.is_some() {
             "To see the cause, list the findings of all namespaces.".to_owned()
@@ -72,7 +125,8 @@ impl Scope<'_> {
 
 pub(crate) async fn list_findings(engine: &EngineHandle, args: ListFindings) -> EngineResult<FindingPage> {
     Filter { namespace: args.namespace.clone(), ..Filter::default() }.check()?;
-    let (mut page, mut listed) = (check(engine, args.namespace.as_ref()).await?, BTreeMap::<_, usize>::new());
+    let mut page = check(engine, args.namespace.as_ref()).await?;
+    let mut listed = BTreeMap::<_, usize>::new();
     page.items.sort_by_key(|found| found.severity);
     let all = page.items.len();
     page.items
@@ -84,37 +138,32 @@ pub(crate) async fn list_findings(engine: &EngineHandle, args: ListFindings) -> 
 async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineResult<FindingPage> {
     let stats = super::read_stats(engine, ReadStats { limit: Some(1000), ..ReadStats::default() }).await?;
     let scope = Scope { engine, namespace, stats: &stats };
-    let subjects = [
-        "Waiting work",
-        "Running work",
-        "Mailboxes",
-        "Live actors",
-        "Failures",
-        "Lost work",
-        "Failovers",
-        "Schedules",
-        "Reminders",
-        "API keys",
-        "The store's memory",
-        "Restarts",
-        "Progress",
-    ];
+
+    // Each check has the subject by which it is listed if it fails.
     let checks = [
-        with_timeout(engine, waits::check(scope).boxed()),
-        with_timeout(engine, overdue::check(scope).boxed()),
-        with_timeout(engine, mailboxes::check(scope).boxed()),
-        with_timeout(engine, live_actors::check(scope).boxed()),
-        with_timeout(engine, failures::check(scope).boxed()),
-        with_timeout(engine, losses::check(scope).boxed()),
-        with_timeout(engine, failovers::check(scope).boxed()),
-        with_timeout(engine, records::schedules(scope).boxed()),
-        with_timeout(engine, records::reminders(scope).boxed()),
-        with_timeout(engine, records::keys(scope).boxed()),
-        with_timeout(engine, capacity::check(scope).boxed()),
-        with_timeout(engine, restarts::check(scope).boxed()),
-        with_timeout(engine, progress::check(scope).boxed()),
+        ("Waiting work", waits::check(scope).boxed()),
+        ("Running work", overdue::check(scope).boxed()),
+        ("Mailboxes", mailboxes::check(scope).boxed()),
+        ("Live actors", live_actors::check(scope).boxed()),
+        ("Failures", failures::check(scope).boxed()),
+        ("Lost work", losses::check(scope).boxed()),
+        ("Failovers", failovers::check(scope).boxed()),
+        ("Schedules", records::schedules(scope).boxed()),
+        ("Reminders", records::reminders(scope).boxed()),
+        ("API keys", records::keys(scope).boxed()),
+        ("The store's memory", capacity::check(scope).boxed()),
+        ("Restarts", restarts::check(scope).boxed()),
+        ("Progress", progress::check(scope).boxed()),
     ];
-    let (outcomes, has_answered) = with_ping(engine, join_all(checks)).await;
+    let mut subjects = Vec::new();
+    let mut running = Vec::new();
+    for (subject, check) in checks {
+        subjects.push(subject);
+        running.push(with_timeout(engine, check));
+    }
+    let (outcomes, has_answered) = with_ping(engine, join_all(running)).await;
+
+    // A timeout means a slow store if the ping succeeded, and a failing store otherwise.
     let mut page = of_nodes(scope);
     let mut fault = None;
     let mut is_slow = false;
@@ -131,6 +180,7 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
         }
         page.unchecked.push(format!("{subject} could not be checked."));
     }
+
     if page.items.iter().any(|found| found.code == progress::STORE_SLOW) {
         // A slow store explains a check that has not ended.
         fault = None;
@@ -138,17 +188,18 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
         page.items
             .push(progress::of_slow_store(scope, &format!("A check took more than {} s", CHECK_TIMEOUT.as_secs())));
     }
-    // The router refuses creates before any call to a full store could fail.
+
+    // A full store needs its own check, because the router rejects creates before any call to the store can fail.
     let full = engine.env.backend.is_full().then(|| "the store is full and does not accept new work".to_owned());
     if let Some(cause) = engine.store_trouble().or(full).or(fault) {
-        let (summary, detail) =
-            ("Calls to the store are failing.".to_owned(), scope.of_server(format!("The cause: {cause}.")));
+        let summary = "Calls to the store are failing.".to_owned();
+        let detail = scope.of_server(format!("The cause: {cause}."));
         page.items.insert(0, finding("store_failing", Severity::Failure, summary, detail, &["doctor"]));
     }
     Ok(page)
 }
 
-/// Returns the outcome of the checks, and true if the store has answered a ping while they were open.
+/// Runs the checks. The flag is true if they were slow, and the store responded to a ping meanwhile.
 async fn with_ping<T>(engine: &EngineHandle, checks: impl Future<Output = T>) -> (T, bool) {
     let mut has_answered = false;
     let ping = async {
@@ -172,24 +223,28 @@ async fn with_timeout(
 ) -> Option<EngineResult<FindingPage>> {
     tokio::select! {
         biased;
-        // A refusal as surplus would be shown as a failing store.
+        // Exempt the reads from load shedding, whose rejections would be reported as a failing store.
         checked = urgency::needed(check) => Some(checked),
         () = engine.env.clock.sleep(CHECK_TIMEOUT) => None,
     }
 }
 
+/// Returns the findings that follow from the statistics alone: missing nodes, and stuck executions.
 fn of_nodes(scope: Scope<'_>) -> FindingPage {
-    let (stats, mut page) = (scope.stats, FindingPage::default());
+    let stats = scope.stats;
+    let mut page = FindingPage::default();
     let mut report = |code, count, summary, detail, command: &[&str]| {
         let mut found = finding(code, Severity::Failure, summary, scope.of_server(detail), command);
         found.count = count;
         page.items.push(found);
     };
+
     if let count @ 1.. = stats.missing_nodes.len() as u64 {
         let summary = format!("{} missing.", counted(count, "node is", "nodes are"));
         let detail = format!("No response from {}, so the counts are too low.", stats.missing_nodes.join(", "));
         report("node_missing", count, summary, detail, &["cluster", "why"]);
     }
+
     // The watchdog knows no namespaces.
     if let (count @ 1.., None) = (stats.stuck.values().sum::<u64>(), scope.namespace) {
         let reasons: Vec<_> = stats.stuck.keys().map(|reason| reason.replace('_', " ")).collect();
@@ -197,8 +252,10 @@ fn of_nodes(scope: Scope<'_>) -> FindingPage {
         let detail = format!("The watchdog reports: {}.", reasons.join(", "));
         report("executions_stuck", count, summary, detail, &["doctor", "--deep"]);
     }
+
     if !stats.exact {
-        let (done, all) = (stats.counted_partitions, stats.partitions);
+        let done = stats.counted_partitions;
+        let all = stats.partitions;
         page.unchecked.push(format!(
             "Only {done} of {all} partitions have been counted so far, so a finding may be missing. Try again \
              in a moment."
@@ -219,7 +276,8 @@ fn labels(engine: &EngineHandle, found: &Finding) -> [String; 4] {
 /// Counts the findings for the metrics while somebody scrapes them. One node does so for the whole cluster.
 pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let (meters, clock) = (&engine.env.meters, &engine.env.clock);
+        let meters = &engine.env.meters;
+        let clock = &engine.env.clock;
         loop {
             meters.scraped.notified().await;
             clock.sleep(LEAD).await;

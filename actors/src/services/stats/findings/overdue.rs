@@ -3,6 +3,10 @@
 //! The usual time is the 99th percentile of the kind's successful runs, rounded up to a bucket of the metric
 //! `run_seconds`. Each node keeps these times in memory, for the first 500 kinds. After that, each namespace can still
 //! add kinds until it has 50, up to 2,500 in total.
+//!
+//! A kind is checked only after it has succeeded five times since the nodes started. A task with a timeout is never
+//! reported. The running time counts from the claim, or from the last step or progress report, so it excludes sleeps
+//! and waits.
 
 use super::Scope;
 use super::wording::{counted, finding, rough};

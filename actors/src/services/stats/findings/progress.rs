@@ -23,7 +23,7 @@ pub(crate) const CALL: &str = "read_progress";
 
 pub(super) const STORE_SLOW: &str = "store_slow";
 
-/// The usual time of a call from which a store is slow. The alert has the same bound.
+/// A store is slow if its median call takes this long. The alert rule uses the same threshold.
 const SLOW_MS: u64 = 500;
 
 /// The time for which work and empty polls must have existed side by side.
@@ -36,6 +36,7 @@ pub(crate) struct Progress {
     slowest: (u64, String),
     /// The old work that needs nothing but a worker.
     ready: Vec<(Class, Backlog)>,
+    /// The series of polls that have received no task, by lane.
     polls: BTreeMap<LaneId, Vec<EmptyPolls>>,
 }
 
@@ -79,10 +80,12 @@ pub(super) fn of_slow_store(scope: Scope<'_>, evidence: &str) -> Finding {
     finding(STORE_SLOW, Severity::Warning, "The store is slow.".to_owned(), scope.of_server(detail), &["doctor"])
 }
 
+/// Returns the lanes in which capable workers have polled in vain for a minute while work was ready.
 fn stalled_lanes(nodes: &[Progress]) -> BTreeMap<&LaneId, Backlog> {
     let mut lanes = BTreeMap::<_, Backlog>::new();
     for (class, backlog) in nodes.iter().flat_map(|node| &node.ready) {
         let missed = |polls: &EmptyPolls| {
+            // All three values are ages, so this is the time from the later of the two starts until the last poll.
             let together_ms = polls.first_ms.min(backlog.oldest_ms).saturating_sub(polls.last_ms);
             together_ms >= STALLED_MS && class.requirements.is_subset_of(&polls.offered)
         };

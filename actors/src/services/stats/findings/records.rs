@@ -25,14 +25,16 @@ const READERS: usize = 8;
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 86_400_000;
 
-/// Reads the first records of a kind in each partition. Returns them with a page that says whether there are more.
+/// Reads the first records of a kind, with one list for each partition. The returned page has an `unchecked` note,
+/// which calls the records `things`, if some were left out.
 pub(super) async fn scan<T: Named>(
     scope: Scope<'_>,
     kind: RecordKind,
     things: &str,
 ) -> EngineResult<(Vec<Vec<Arc<T>>>, FindingPage)> {
     let homes: Vec<_> = (0..scope.engine.partition_count()).map(Partition::flow).collect();
-    let (limit, mut parts) = ((RECORDS_MAX / homes.len()).clamp(16, PAGE_MAX), Vec::new());
+    let limit = (RECORDS_MAX / homes.len()).clamp(16, PAGE_MAX);
+    let mut parts = Vec::new();
     for homes in homes.chunks(READERS) {
         let reads: Vec<_> =
             homes.iter().map(|home| scope.engine.scan_named::<T>(OP, *home, kind.into(), None, limit)).collect();
@@ -66,10 +68,13 @@ pub(super) async fn schedules(scope: Scope<'_>) -> EngineResult<FindingPage> {
             (.., Some(refusal)) => ("schedule_refused", "could not start its last run", refusal.clone()),
             _ => continue,
         };
-        let (name, namespace) = (&schedule.address.name, &schedule.address.namespace);
+
+        let name = &schedule.address.name;
+        let namespace = &schedule.address.namespace;
         let command = ["schedule", "show", &format!("--namespace={namespace}"), "--", name];
         let mut found = finding(code, Severity::Warning, format!("The schedule {name} {state}."), detail, &command);
-        (found.namespace, found.subject) = (Some(namespace.clone()), Some(name.clone()));
+        found.namespace = Some(namespace.clone());
+        found.subject = Some(name.clone());
         page.items.push(found);
     }
 
@@ -112,11 +117,15 @@ pub(super) async fn reminders(scope: Scope<'_>) -> EngineResult<FindingPage> {
     Ok(page)
 }
 
-/// Reports keys from 14 days before their end until a day after it. Only an admin may learn their names.
+/// Reports API keys from 14 days before their expiry until a day after it. It names none, because only an admin may see
+/// them.
 pub(super) async fn keys(scope: Scope<'_>) -> EngineResult<FindingPage> {
-    let (mut page, mut args, mut ends) = (FindingPage::default(), ListApiKeys::default(), Vec::new());
+    let mut page = FindingPage::default();
+    let mut args = ListApiKeys::default();
+    let mut ends = Vec::new();
     let mut old_secret_ends = Vec::new();
-    (args.namespace, args.limit) = (scope.namespace.cloned(), Some(PAGE_MAX as u32));
+    args.namespace = scope.namespace.cloned();
+    args.limit = Some(PAGE_MAX as u32);
     for _ in 0..RECORDS_MAX / PAGE_MAX {
         let keys = list_api_keys(scope.engine, args.clone()).await?;
         ends.extend(keys.items.iter().filter_map(|key| Some(key.expires_at?.0)));
@@ -127,6 +136,7 @@ pub(super) async fn keys(scope: Scope<'_>) -> EngineResult<FindingPage> {
         }
     }
     page.unchecked.extend(args.cursor.map(|_| "There are too many API keys to check them all.".to_owned()));
+
     let now = scope.engine.env.time.now();
     ends.retain(|end| (now.minus(DAY_MS)..=now.plus(14 * DAY_MS)).contains(end));
     if let Some(first) = ends.iter().min() {

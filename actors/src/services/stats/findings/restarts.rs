@@ -6,7 +6,7 @@ use crate::services::stats::describe_supervision;
 use crate::supervision::{RECENT, Role};
 use leasehold_contract::{DescribeSupervision, EngineResult, FindingPage, Severity};
 
-/// The recent restarts of one kind from which a person should look.
+/// A component is reported once it has restarted this often recently.
 const REPEATED: u64 = 3;
 
 pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
@@ -15,7 +15,7 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
         return Ok(page);
     }
     let tree = describe_supervision(scope.engine, DescribeSupervision::default()).await?;
-    // One killed worker lets many leases lapse, and needs nobody.
+    // Expired leases count as restarts of attempts, but one killed worker causes many, and needs no operator.
     for row in tree.items.into_iter().filter(|row| row.recent >= REPEATED && row.kind != Role::Attempt.path()) {
         let summary = format!("{} has failed {} times in {}.", row.kind, row.recent, rough(RECENT.as_millis() as u64));
         let detail = format!("The last failure: {}.", row.last_failure.unwrap_or_default());

@@ -1,4 +1,4 @@
-//! Words the findings about waiting work.
+//! Builds the text and the suggested command for each finding about waiting work.
 
 use super::wording::{counted, finding, rough};
 use crate::shared::meters::waits::Backlog;
@@ -8,7 +8,7 @@ use leasehold_core::ids::LaneId;
 use leasehold_core::record::limits::LimitId;
 use leasehold_core::steps::UNDO_TAG;
 
-/// The subject of one finding. Classes with the same one are summed.
+/// Identifies one finding. Classes of waiting executions with the same verdict are added up.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Verdict {
     /// A cause that needs a person, or `WorkersBusy` or `Unwinding` once it lasts too long.
@@ -18,19 +18,27 @@ pub(super) struct Verdict {
     pub limit: Option<LimitId>,
 }
 
+/// Builds the finding for a verdict. `limit_name` is shown instead of the limit's id, if given.
 pub(super) fn of_wait(verdict: Verdict, Backlog { count, oldest_ms }: Backlog, limit_name: Option<&str>) -> Finding {
-    let (cause, age) = (verdict.cause, rough(oldest_ms));
-    let (lane, kind) = (verdict.lane.as_ref().map_or("", LaneId::as_str), verdict.kind.as_deref().unwrap_or_default());
+    let cause = verdict.cause;
+    let age = rough(oldest_ms);
+    let lane = verdict.lane.as_ref().map_or("", LaneId::as_str);
+    let kind = verdict.kind.as_deref().unwrap_or_default();
     let limit = if matches!(verdict.limit, Some(LimitId::Quota(_))) { "quota" } else { "budget" };
     let subject = verdict.limit.map(|limit| limit.uuid().to_string());
-    let (id, in_lane) = (subject.as_deref().unwrap_or_default(), format!("--lane={lane}"));
+    let id = subject.as_deref().unwrap_or_default();
+    let in_lane = format!("--lane={lane}");
     let name = limit_name.unwrap_or(id);
     let undos = format!("--tag={}={}", UNDO_TAG.0, UNDO_TAG.1);
-    let (workers, search) = (vec!["workers", &in_lane], vec!["search", "--waits-for", cause.as_str()]);
+    let workers = vec!["workers", &in_lane];
+    let search = vec!["search", "--waits-for", cause.as_str()];
+
+    // These defaults suit most causes.
     let mut detail =
         format!("{} for {age}.", counted(count, "execution has been waiting", "executions are waiting, the oldest"));
     let mut severity = if cause.need() == Need::Decision { Severity::Notice } else { Severity::Warning };
     let mut code = cause.as_str();
+
     let (summary, command) = match cause {
         Cause::NoWorker => (format!("No worker serves the lane `{lane}`."), workers),
         Cause::CapabilityMissing => {
@@ -62,7 +70,8 @@ pub(super) fn of_wait(verdict: Verdict, Backlog { count, oldest_ms }: Backlog, l
         Cause::NeedsReview => ("Executions are waiting for an operator's review.".to_owned(), search),
         Cause::Held => ("An operator has put executions on hold.".to_owned(), search),
         Cause::UndoFailed => {
-            (severity, detail) = (Severity::Failure, "Fix the cause, then replay the undo.".to_owned());
+            severity = Severity::Failure;
+            "Fix the cause, then replay the undo.".clone_into(&mut detail);
             let subject = counted(count, "finished execution has", "finished executions have");
             (
                 format!("{subject} a step that its undo did not reverse."),
@@ -72,12 +81,17 @@ pub(super) fn of_wait(verdict: Verdict, Backlog { count, oldest_ms }: Backlog, l
         Cause::Unwinding => {
             let effect = "Until this undo finishes or is cancelled, it blocks the execution's remaining undos, replays \
                  and successors.";
-            (code, detail) = ("undo_late", effect.to_owned());
+            code = "undo_late";
+            effect.clone_into(&mut detail);
             (format!("An undo in the lane `{lane}` is still open after {age}."), vec!["search", &undos, "--state=open"])
         }
         _ => (format!("Work is {}.", code.replace('_', " ")), search),
     };
+
     let mut found = finding(code, severity, summary, detail, &command);
-    (found.count, found.lane_id, found.kind, found.subject) = (count, verdict.lane, verdict.kind, subject);
+    found.count = count;
+    found.lane_id = verdict.lane;
+    found.kind = verdict.kind;
+    found.subject = subject;
     found
 }

@@ -1,4 +1,8 @@
-//! Judges the waiting executions of all nodes by their lanes, limits and workers, as `explain` judges one.
+//! Finds waiting work that needs attention, by applying the reasoning of `explain` to many executions at once.
+//!
+//! Each partition counts its waiting executions by *class*: their cause, lane, kind, requirements and limits. A class's
+//! `Backlog` is its count and the age of its oldest execution. This check merges the classes of all nodes, reads the
+//! lanes, limits and workers that they depend on, and gives each class at most one `Verdict`.
 
 use super::wait_messages::{self, Verdict};
 use super::{OP, Scope};
@@ -29,9 +33,10 @@ const BEHIND_MS: u64 = 60_000;
 /// The age from which an open undo is reported.
 const UNDO_LATE_MS: u64 = 300_000;
 
-/// Returns the first classes of this node.
+/// Returns up to `CLASSES_MAX` classes from this node's partitions.
 pub(crate) fn here(engine: &EngineHandle, args: &ListFindings) -> Vec<(Class, Backlog)> {
-    let (now, mut sums) = (engine.env.time.now(), BTreeMap::<_, Backlog>::new());
+    let now = engine.env.time.now();
+    let mut sums = BTreeMap::<_, Backlog>::new();
     for tally in engine.env.meters.tallies().values() {
         for (class, backlog) in lock(tally).inventory.waits.classes(args.namespace.as_ref(), now) {
             if sums.len() == CLASSES_MAX {
@@ -44,7 +49,9 @@ pub(crate) fn here(engine: &EngineHandle, args: &ListFindings) -> Vec<(Class, Ba
 }
 
 pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
-    let (engine, mut args, mut page) = (scope.engine, ListFindings::default(), FindingPage::default());
+    let engine = scope.engine;
+    let mut args = ListFindings::default();
+    let mut page = FindingPage::default();
     args.namespace = scope.namespace.cloned();
     let (mut parts, missing) = remote_calls::gather::<Vec<(Class, Backlog)>>(engine, CALL, &args).await;
     parts.push(here(engine, &args));
@@ -54,16 +61,20 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     if parts.iter().any(|part| part.len() == CLASSES_MAX) {
         page.unchecked.push(format!("Only {CLASSES_MAX} combinations of lane, kind and limits were checked."));
     }
+
     let mut classes = BTreeMap::<_, Backlog>::new();
     for (class, backlog) in parts.into_iter().flatten() {
         classes.entry(class).or_default().merge(backlog);
     }
-    let (facts, mut sums) = (Facts::read(scope, &classes).await?, BTreeMap::<_, Backlog>::new());
+
+    let facts = Facts::read(scope, &classes).await?;
+    let mut sums = BTreeMap::<_, Backlog>::new();
     for (class, backlog) in &classes {
         if let Some(verdict) = facts.judge(scope, class, *backlog) {
             sums.entry(verdict).or_default().merge(*backlog);
         }
     }
+
     for (verdict, backlog) in sums {
         // A confined key must not learn the name of a foreign limit.
         let limit = verdict.limit.filter(|_| scope.namespace.is_none());
@@ -73,7 +84,7 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     Ok(page)
 }
 
-/// Returns true if a worker should have come by now, or if the lane shows no sign of one.
+/// Returns true if ready work has waited beyond the grace period, or its lane has run nothing in the last hour.
 fn is_overdue(scope: Scope<'_>, class: &Class, backlog: Backlog) -> bool {
     let lanes = &scope.stats.items;
     let is_dead = |at: usize| lanes[at].last_hour.ended == 0 && lanes[at].states.get(&PublicState::Active) == Some(&0);
@@ -85,14 +96,17 @@ fn is_overdue(scope: Scope<'_>, class: &Class, backlog: Backlog) -> bool {
 #[derive(Default)]
 struct Facts {
     lanes: BTreeMap<LaneId, Cause>,
+    /// The budgets and quotas that admit nothing, each with the cause and its name.
     limits: BTreeMap<LimitId, (Cause, Option<String>)>,
     workers: BTreeMap<LaneId, Vec<Offer>>,
 }
 
 impl Facts {
     async fn read(scope: Scope<'_>, classes: &BTreeMap<Class, Backlog>) -> EngineResult<Self> {
-        let (engine, mut facts) = (scope.engine, Self::default());
-        let (mut homes, mut overdue) = (BTreeMap::<_, BTreeSet<_>>::new(), BTreeSet::new());
+        let engine = scope.engine;
+        let mut facts = Self::default();
+        let mut homes = BTreeMap::<_, BTreeSet<_>>::new();
+        let mut overdue = BTreeSet::new();
         for (class, backlog) in classes.iter().filter(|one| matches!(one.0.cause, Cause::Queued | Cause::LimitQueue)) {
             homes.entry(Partition::SYSTEM).or_default().insert(LaneOrder::key_of(&class.lane_id));
             for limit in &class.limits {
@@ -100,9 +114,12 @@ impl Facts {
             }
             overdue.extend(is_overdue(scope, class, *backlog).then(|| class.lane_id.clone()));
         }
+
         for (home, keys) in homes {
             engine.read(OP, home, &Vec::from_iter(keys)).await?.iter().flatten().for_each(|record| facts.note(record));
         }
+
+        // Reading the workers is expensive, so do it only for lanes that might lack one.
         overdue.retain(|lane| !facts.lanes.contains_key(lane));
         if !overdue.is_empty() {
             facts.workers = engine.offers_in(OP, overdue).await?;
@@ -121,6 +138,7 @@ impl Facts {
         }
     }
 
+    /// Returns the verdict for a class, or `None` if its wait is normal.
     fn judge(&self, scope: Scope<'_>, class: &Class, backlog: Backlog) -> Option<Verdict> {
         let of_all = |cause| Verdict { cause, lane: None, kind: None, limit: None };
         let of_lane = |cause| Verdict { lane: Some(class.lane_id.clone()), ..of_all(cause) };
@@ -131,6 +149,8 @@ impl Facts {
             Cause::HandlerMissing | Cause::StepMisused | Cause::CodecFailing => return Some(of_kind(class.cause)),
             cause => return Some(of_all(cause)),
         }
+
+        // Queued work may be blocked by its lane, by a limit or by a lack of workers, in that order.
         if let Some(cause) = self.lanes.get(&class.lane_id) {
             return Some(of_lane(*cause));
         }
