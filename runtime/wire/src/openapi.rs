@@ -120,18 +120,24 @@ impl Endpoint {
 ///
 /// Two different types have the same name. `utoipa` alone would silently keep one of them.
 pub fn document(endpoints: &[Endpoint]) -> Result<Value, String> {
-    let (mut used, mut paths, mut schemas) = (Vec::new(), json!({}), Map::new());
+    let mut used = Vec::new();
+    let mut paths = json!({});
+    let mut schemas = Map::new();
     for endpoint in endpoints {
         paths[endpoint.path][endpoint.method.to_lowercase()] = operation(endpoint, &mut used);
     }
+
     let refusal = json!({"description": "The request failed.", "content": content(Shape::of::<Envelope>(), &mut used)});
     let fault = Shape::of::<Fault>().0(&mut used);
     used.push(fault);
+
     for (name, schema) in used {
         if schemas.insert(name.clone(), json!(schema)).is_some_and(|other| other != schemas[&name]) {
             return Err(format!("two types have the name {name}"));
         }
     }
+
+    // Add what the Rust types do not show. `name_all` must see all schemas, and an alias copies its refined member.
     schemas["Envelope"]["properties"]["fault"] = reference("Fault");
     for (endpoint, body) in endpoints.iter().filter_map(|endpoint| Some((endpoint, endpoint.body?))) {
         requests::complete_body(&mut schemas, &body.0(&mut Vec::new()).0, endpoint);
@@ -140,6 +146,7 @@ pub fn document(endpoints: &[Endpoint]) -> Result<Value, String> {
     names::name_all(&mut schemas)?;
     schemas.iter_mut().for_each(|(name, schema)| values::refine(name, schema));
     requests::add_aliases(&mut schemas);
+
     Ok(json!({
         "openapi": "3.1.0",
         "info": {"title": "Leasehold", "version": env!("CARGO_PKG_VERSION")},
@@ -258,6 +265,19 @@ mod tests {
         assert_eq!(described("cancel").0, json!(["submit", "work"]));
         assert_eq!(described("poll_tasks").1, "Needs the scope `work`, and also `payloads`.");
         assert!(described("hold_execution").1.ends_with("is refused. Needs the scope `operate`."));
+    }
+
+    #[test]
+    fn a_route_says_if_it_rejects_a_namespace_scoped_key() {
+        let described =
+            |endpoint: Endpoint| operation(&endpoint, &mut Vec::new())["description"].as_str().unwrap().to_owned();
+        let of_row = |name| described(Endpoint::of(leasehold_operations::named(name)));
+        let sentence = "A namespace-scoped API key cannot call it.";
+
+        assert!(of_row("list_executions").ends_with(sentence));
+        assert!(described(Endpoint::new("stats", "metrics", "GET", "/metrics")).ends_with(sentence));
+        assert!(of_row("list_flows").ends_with("A namespace-scoped API key cannot set `partition`."));
+        assert!(!of_row("create_execution").contains("namespace-scoped"));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Arranges the document for people: a sentence for each route, and the everyday routes first.
 
 use super::Endpoint;
-use leasehold_operations::{OF_READ_TOKEN, Operation, Scope, Tier, scopes_of_route};
+use leasehold_operations::{OF_READ_TOKEN, Operation, Scope, Subject, Tier, scopes_of_route};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
@@ -26,6 +26,16 @@ const OTHERS: [(&str, Option<Scope>, &str); 14] = [
     ("metrics", Some(Scope::Read), "Return the metrics for Prometheus."),
 ];
 
+/// The routes in [`OTHERS`] that span all namespaces.
+const OTHERS_OF_SERVER: [&str; 2] = ["backup", "metrics"];
+
+/// The routes that reject only some requests of a namespace-scoped API key, with what such a key cannot do.
+const PARTLY_OF_SERVER: [(&str, &str); 3] = [
+    ("list_flows", "set `partition`"),
+    ("claim_or_poll", "set `grant_ttl_ms`"),
+    ("subscribe_events", "subscribe to the audit log"),
+];
+
 impl Endpoint {
     /// Returns the row that describes the route: the first of its lowest tier.
     pub(super) fn row(&self) -> Option<&'static Operation> {
@@ -33,6 +43,7 @@ impl Endpoint {
         rows.min_by_key(|row| row.tier)
     }
 
+    /// Returns the scope and the summary of a route without a row.
     fn other(&self) -> Option<(Option<Scope>, &'static str)> {
         OTHERS.iter().find(|(name, ..)| *name == self.name).map(|&(_, scope, summary)| (scope, summary))
     }
@@ -66,6 +77,19 @@ impl Endpoint {
         Some(format!("Needs the scope {}{rest}", names.join(" or ")))
     }
 
+    /// Returns the sentence that says what a namespace-scoped API key cannot do on this route, if anything.
+    fn namespace_restriction(&self) -> Option<String> {
+        if let Some((_, action)) = PARTLY_OF_SERVER.iter().find(|(name, _)| *name == self.name) {
+            return Some(format!("A namespace-scoped API key cannot {action}."));
+        }
+
+        let spans_namespaces = match self.row() {
+            Some(row) => row.subject == Subject::Server,
+            None => OTHERS_OF_SERVER.contains(&self.name),
+        };
+        spans_namespaces.then(|| "A namespace-scoped API key cannot call it.".to_owned())
+    }
+
     /// Returns its concern, and then its topic if that has another name.
     fn headings(&self) -> impl Iterator<Item = &'static str> {
         let topic = self.row().filter(|row| row.topic_name() != row.concern).map(Operation::topic_name);
@@ -87,7 +111,8 @@ pub(super) fn describe(endpoint: &Endpoint, operation: &mut Value) {
     }
     if let Some(needs) = endpoint.needs() {
         let details = endpoint.row().map(|row| row.details.replace('\n', "")).unwrap_or_default();
-        operation["description"] = format!("{details} {needs}").trim().into();
+        let restriction = endpoint.namespace_restriction().unwrap_or_default();
+        operation["description"] = format!("{details} {needs} {restriction}").trim().into();
         operation["x-scopes"] = endpoint.scopes().into_iter().map(Scope::name).collect();
     }
     if endpoint.method != "GET" && endpoint.is_repeatable() {
