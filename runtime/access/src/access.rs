@@ -1,4 +1,8 @@
-//! Turns the credentials of a request into its caller, and keeps the audit.
+//! Authenticates requests, and writes the entries of the audit log.
+//!
+//! Each `resolve` method turns one kind of credentials into a [`Caller`]: a bearer token, a read token in a URL, a
+//! login cookie or a proxy's headers. [`Access::recheck`] tells a long call whether those credentials are still valid.
+//! `access/issue.rs` creates the cookies and read tokens.
 
 mod issue;
 
@@ -32,7 +36,7 @@ pub struct AccessOptions {
     pub token: Option<String>,
     /// Refuses every change, also to the root key.
     pub read_only: bool,
-    /// The proxy that names people.
+    /// The reverse proxy that authenticates people.
     pub proxy: Option<Proxy>,
     /// The roles of the proxy's groups.
     pub grants: Vec<Grant>,
@@ -40,7 +44,8 @@ pub struct AccessOptions {
     pub everybody: Option<Caller>,
     /// Measures how long a key is trusted. By default it is the machine's clock.
     pub clock: Option<Arc<dyn Clock>>,
-    /// The store of keys. Without one there are no API keys and no audit, and signatures hold only in this process.
+    /// The store of API keys. Without one there are no API keys and no audit log, and cookies and read tokens are valid
+    /// only in this process.
     pub keystore: Option<Arc<dyn Keystore>>,
     /// Writes no audit.
     pub without_audit: bool,
@@ -49,11 +54,12 @@ pub struct AccessOptions {
 pub(crate) struct State {
     pub engine: Arc<dyn Engine>,
     pub clock: Arc<dyn Clock>,
-    /// Draws ids that nobody can predict, so it is never a seeded source.
+    /// Generates ids that must be unpredictable, so it is never a seeded source.
     pub entropy: SystemEntropy,
     pub leases: KnownLeases,
     pub actor_lanes: ActorLanes,
     logouts: Logouts,
+    /// The SHA-256 digest of the root key, or `None` if authentication is off.
     token_digest: Option<[u8; 32]>,
     root: Caller,
     everybody: Caller,
@@ -61,15 +67,19 @@ pub(crate) struct State {
     proxy: Option<Proxy>,
     grants: Vec<Grant>,
     keys: Option<Arc<Keys>>,
+    /// The store of the audit log, or `None` if that is off.
     audit: Option<Arc<dyn Keystore>>,
+    /// The secret that signs cookies and read tokens on all nodes. It is read on first use.
     stored_secret: OnceCell<SigningSecret>,
+    /// The secret that this process uses if no shared one can be stored.
     own_secret: SigningSecret,
     denials: Tallies,
 }
 
-/// The access to one engine. Clones share their state.
+/// Authenticates the callers of one engine. Clones share their state.
 ///
-/// A method that finds a caller fails with a [`Denial`], or with a retryable `transport` error if the store is away.
+/// A method that resolves a caller fails with a [`Denial`], or with a retryable `transport` error if the store is
+/// unreachable.
 #[derive(Clone)]
 pub struct Access(pub(crate) Arc<State>);
 
@@ -79,13 +89,18 @@ impl fmt::Debug for Access {
     }
 }
 
-/// An entry of the audit that lacks its outcome.
-pub(crate) struct OpenAuditEntry(Arc<dyn Keystore>, Option<AuditId>, AuditCall);
+/// A stored audit entry whose call has not finished yet.
+pub(crate) struct OpenAuditEntry {
+    store: Arc<dyn Keystore>,
+    id: Option<AuditId>,
+    call: AuditCall,
+}
 
 impl OpenAuditEntry {
+    /// Records the call's outcome: `ok`, or the code of its error.
     pub async fn end(self, error: Option<&EngineError>) {
         let outcome = error.map_or("ok", |error| Denial::of(error).map_or_else(|| error.code(), Denial::code));
-        self.0.end_audit(self.1, &self.2, outcome).await;
+        self.store.end_audit(self.id, &self.call, outcome).await;
     }
 }
 
@@ -121,7 +136,7 @@ impl Access {
         Self::new(engine, AccessOptions::default())
     }
 
-    /// Returns an access that takes every request for one of this caller.
+    /// Returns an access that attributes every request to this caller.
     pub fn fixed(engine: Arc<dyn Engine>, caller: Caller) -> Self {
         Self::new(engine, AccessOptions { everybody: Some(caller), ..AccessOptions::default() })
     }
@@ -156,7 +171,7 @@ impl Access {
         self.finish_resolving(found, peer)
     }
 
-    /// Acts as [`Self::resolve`] for a scrape of the metrics. An API key that keeps scraping outlasts a store outage.
+    /// Like [`Self::resolve`], for `/metrics`. An API key that scrapes regularly keeps working during a store outage.
     pub async fn resolve_scraper(&self, bearer: Option<&[u8]>, peer: Option<IpAddr>) -> EngineResult<Caller> {
         let resolved = self.resolve(bearer, peer);
         let Some((key, generation)) = bearer.and_then(|bearer| self.recent_scraper(bearer)) else {
@@ -173,7 +188,8 @@ impl Access {
         self.finish_resolving(Caller::of_key(&key, generation), peer)
     }
 
-    /// Returns the last known state of a scraper's key, and the generation of its secret if that is valid.
+    /// If the bearer token is the valid secret of a recently used key, returns the key's last known state and the
+    /// secret's generation.
     fn recent_scraper(&self, bearer: &[u8]) -> Option<(Arc<ApiKey>, u32)> {
         let (id, digest) = ApiKeySecret::parse(str::from_utf8(bearer).ok()?)?;
         let key = self.0.keys.as_ref()?.of_scraper(id)?;
@@ -196,7 +212,7 @@ impl Access {
         Ok(crate::signed::label(&self.secret_or_own().await?))
     }
 
-    /// Returns the person whom the proxy names; none if the socket's peer is not the proxy, or it names nobody.
+    /// Returns the person in the proxy's headers. Returns `None` if the peer is not the proxy, or no user is named.
     ///
     /// `users` and `groups` hold all values of the proxy's two headers.
     pub fn resolve_proxy(
@@ -209,12 +225,15 @@ impl Access {
         found.map(|found| self.finish_resolving(found, peer)).transpose()
     }
 
-    /// Refuses a caller who may call none of the rows of a route. It needs no body and no read.
+    /// Rejects a caller who may call none of the operations that share a route. It needs neither the request's body nor
+    /// the store.
     pub fn admit(&self, caller: &Caller, rows: &[&Operation]) -> EngineResult<()> {
         if rows.iter().any(|row| caller.may(row)) {
             return Ok(());
         }
-        // A caller who has the scope of a row learns what else is in the way.
+
+        // Choose the row whose denial is reported. If the caller has a row's scope, that row's other objection is more
+        // useful than a missing scope.
         let has_scope = |row: &&&Operation| caller.has(row.scope) || row.or_scope.is_some_and(|or| caller.has(or));
         let Some(row) = rows.iter().find(has_scope).or(rows.first()) else {
             return Err(Denial::ScopeMissing.error("no scope grants access to this route"));
@@ -223,7 +242,7 @@ impl Access {
         caller.check(row, scope).inspect_err(|error| self.note_denial(error, caller, row.name))
     }
 
-    /// Runs an action that has no row between its entry in the audit and its outcome. The target may be empty.
+    /// Runs and audits an action that is not an operation of the engine, such as a login. `target` may be empty.
     pub async fn audited<T>(
         &self,
         caller: &Caller,
@@ -244,6 +263,7 @@ impl Access {
         self.0.audit.is_some() && !matches!(caller.kind(), CallerKind::Anybody | CallerKind::Remote)
     }
 
+    /// Stores an audit entry without an outcome. Returns `None` if this caller is not audited.
     pub(crate) async fn begin_audit(
         &self,
         caller: &Caller,
@@ -257,7 +277,7 @@ impl Access {
         call.address = caller.address().map(|address| address.to_string());
         call.target = Some(target).filter(|target| !target.is_empty());
         let id = store.begin_audit_with(&call, Some(detail).filter(|detail| !detail.is_empty())).await?;
-        Ok(Some(OpenAuditEntry(store, id, call)))
+        Ok(Some(OpenAuditEntry { store, id, call }))
     }
 
     /// Counts and logs an error if it is a denial.
@@ -265,7 +285,7 @@ impl Access {
         self.note_denial_at(error, Some(caller.name()), caller.address(), operation);
     }
 
-    /// The line has no text of the request, since any might be a secret.
+    /// The log line quotes nothing from the request, because any part of it might be a secret.
     fn note_denial_at(&self, error: &EngineError, caller: Option<&str>, address: Option<IpAddr>, operation: &str) {
         if let Some(denial) = Denial::of(error)
             && let Some(repeats) = self.0.denials.add(denial, self.0.clock.monotonic())
@@ -275,7 +295,9 @@ impl Access {
         }
     }
 
-    /// Refuses a caller whose credentials have ended. Returns the time of the next check, if they can end.
+    /// Fails if the caller's credentials have been revoked or have expired.
+    ///
+    /// Returns the monotonic time at which to check again, or `None` if the credentials can never become invalid.
     pub(crate) async fn recheck(&self, caller: &Caller) -> EngineResult<Option<Duration>> {
         let mut trusted_until = match caller.credential() {
             Some(credential) => Some(self.key(credential).await?.1),
@@ -288,6 +310,7 @@ impl Access {
             }
             trusted_until = Some(trusted_until.map_or(until, |key| key.min(until)));
         }
+
         let Some(end) = caller.expires_at() else { return Ok(trusted_until) };
         let checked_at = self.0.clock.monotonic();
         match end.since(self.now()) {
@@ -301,17 +324,19 @@ impl Access {
         }
     }
 
-    /// Applies the node's settings to a caller.
+    /// Makes the caller read-only if the node is.
     pub(crate) fn apply_read_only(&self, caller: Caller) -> Caller {
         if self.0.is_read_only { caller.read_only() } else { caller }
     }
 
+    /// Adds the peer's address and the node's read-only setting to a caller, or counts the denial.
     fn finish_resolving(&self, found: EngineResult<Caller>, peer: Option<IpAddr>) -> EngineResult<Caller> {
         found
             .map(|caller| self.apply_read_only(caller.at(peer)))
             .inspect_err(|error| self.note_denial_at(error, None, peer, "authenticate"))
     }
 
+    /// Returns the time on the store's clock, if there is a store.
     fn now(&self) -> TimestampMs {
         self.0.keys.as_ref().map_or_else(|| self.0.clock.now(), |keys| keys.store.now())
     }
@@ -320,15 +345,20 @@ impl Access {
         self.0.token_digest.is_some_and(|digest| digest.ct_eq(&<[u8; 32]>::from(Sha256::digest(given))).into())
     }
 
+    /// Returns the cache of API keys. Without a root key, API keys are ignored.
     fn keys(&self) -> EngineResult<&Arc<Keys>> {
         self.0.keys.as_ref().filter(|_| self.has_token()).ok_or_else(unauthorized)
     }
 
+    /// Returns the caller who presents this secret of an API key, and records the key's use.
     async fn resolve_api_key(&self, text: &str) -> EngineResult<Caller> {
-        let (keys, (id, digest)) = (self.keys()?, ApiKeySecret::parse(text).ok_or_else(unauthorized)?);
+        let keys = self.keys()?;
+        let (id, digest) = ApiKeySecret::parse(text).ok_or_else(unauthorized)?;
         let (key, _) = keys.get_matching(id, &|key| key.verify(&digest, self.now()).is_some()).await?;
-        let (key, now) = (key.ok_or_else(unauthorized)?, self.now());
+        let key = key.ok_or_else(unauthorized)?;
+        let now = self.now();
         let generation = key.verify(&digest, now).ok_or_else(unauthorized)?;
+
         keys.note_use(&key, now);
         if generation != key.generation {
             keys.note_old_secret(&key);
@@ -336,18 +366,20 @@ impl Access {
         Caller::of_key(&key, generation)
     }
 
-    /// Returns a key that still accepts a secret, and the time until which it is trusted.
+    /// Returns an API key if it still accepts this generation of its secret, with the time at which to check it again.
     async fn key(&self, Credential { id, generation }: Credential) -> EngineResult<(Arc<ApiKey>, Duration)> {
         let (key, until) = self.keys()?.get_matching(id, &|key| key.generation >= generation).await?;
         Ok((key.filter(|key| key.accepts(generation, self.now())).ok_or_else(unauthorized)?, until))
     }
 
-    /// Returns the holder of a cookie or a read token. A forged one costs no read of a key.
+    /// Returns the holder of a cookie or a read token. The signature is checked first, so a forgery causes no read of
+    /// an API key.
     async fn resolve_signed(&self, prefix: &str, text: &str) -> EngineResult<Caller> {
         let claims = Claims::read(prefix, text).ok_or_else(unauthorized)?;
         if !claims.are_signed_in(text, &self.secret_or_own().await?, self.0.token_digest.as_ref()) {
             return Err(unauthorized());
         }
+
         let issuer = match claims.issuer {
             Some(credential) => {
                 let (key, _) = self.key(credential).await?;
@@ -360,7 +392,7 @@ impl Access {
         self.recheck(&caller).await.map(|_| caller)
     }
 
-    /// Returns the secret that all nodes share.
+    /// Returns the signing secret that all nodes share.
     async fn secret(&self) -> EngineResult<SigningSecret> {
         let Some(keys) = &self.0.keys else { return Ok(self.0.own_secret.clone()) };
         if let Some(secret) = self.0.stored_secret.get() {
@@ -373,7 +405,7 @@ impl Access {
         }
     }
 
-    /// Returns that secret, or the process's own if the keystore does not support one.
+    /// Returns the shared signing secret, or this process's own if the keystore cannot store one.
     async fn secret_or_own(&self) -> EngineResult<SigningSecret> {
         self.secret().await.or_else(|error| match error.root() {
             EngineError::Unavailable { .. } => Ok(self.0.own_secret.clone()),

@@ -1,6 +1,7 @@
-//! Knows the lanes in which workers have declared each actor.
+//! Caches the lanes in which workers have declared each actor, for checking a tenant's messages.
 //!
-//! No index of the catalogue finds an actor in all namespaces. So a node reads it whole, and keeps the lanes.
+//! The catalogue of declared tasks has no index by actor across namespaces. So a node reads the whole catalogue, and
+//! keeps the lanes for up to a minute.
 
 use leasehold_contract::{Engine, EngineResult, ListTasks, TaskEntry};
 use leasehold_core::access::lane_owner;
@@ -10,25 +11,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// The time for which a read admits messages.
+/// The time for which the cache is used to accept messages.
 const TRUST: Duration = Duration::from_secs(60);
 
-/// The least time for which a read refuses messages. It is longer if the read was slow, so that refusals cost little.
+/// The minimum time for which the cache is used to reject messages, although a worker may have declared the actor
+/// since.
 const MISS_TRUST_MIN: Duration = Duration::from_secs(1);
 
 /// The lanes of one actor.
 #[derive(Default)]
 struct Lanes {
-    /// Those of the tasks that name it as their actor.
+    /// The lanes of the tasks that name this actor.
     declared: BTreeSet<LaneId>,
-    /// Those of other tasks whose kind is `NAME.METHOD`. Workers before 0.4.0 name no actor.
+    /// The lanes of other tasks whose kind is `NAME.METHOD`. Workers before 0.4.0 do not name their actors.
     guessed: BTreeSet<LaneId>,
 }
 
+/// The result of one read of the catalogue.
 #[derive(Default)]
 struct Known {
     by_actor: BTreeMap<String, Lanes>,
+    /// Until this time, a lane that is found here needs no new read.
     admits_until: Duration,
+    /// Until this time, a lane that is missing here needs no new read.
     refuses_until: Duration,
 }
 
@@ -38,7 +43,7 @@ impl Known {
             Some(actor) => actor.name.as_str(),
             None => task.execution_kind.rsplit_once('.').map_or("", |(name, _)| name),
         };
-        // A tenant's declaration says nothing about an actor of others.
+        // Ignore a declaration in a tenant's lane, unless the actor belongs to that tenant.
         let owner = name.split_once(':').map(|(prefix, _)| prefix);
         if name.is_empty() || lane_owner(&task.lane_id).is_some_and(|tenant| Some(tenant) != owner) {
             return;
@@ -70,9 +75,11 @@ impl ActorLanes {
         let mut known = self.0.lock().await;
         let lanes = known.lanes(actor);
         let began = clock.monotonic();
-        if began < if lanes.contains(wanted) { known.admits_until } else { known.refuses_until } {
+        let valid_until = if lanes.contains(wanted) { known.admits_until } else { known.refuses_until };
+        if began < valid_until {
             return Ok(lanes);
         }
+
         let mut fresh = Known::default();
         let mut args = ListTasks::default();
         loop {
@@ -85,8 +92,10 @@ impl ActorLanes {
                 break;
             }
         }
+
         let now = clock.monotonic();
         fresh.admits_until = now + TRUST;
+        // Wait ten times as long as the read took, so that rejected messages cannot keep the node reading.
         fresh.refuses_until = now + (now.saturating_sub(began) * 10).clamp(MISS_TRUST_MIN, TRUST);
         *known = fresh;
         Ok(known.lanes(actor))

@@ -1,4 +1,7 @@
-//! Describes who calls, and answers what that caller may do without asking the store.
+//! Describes the sender of a request, and answers what it may do without reading the store.
+//!
+//! `caller/checks.rs` checks a [`Caller`] against the row of an operation. The checks that depend on the arguments are
+//! in [`crate::guarded`].
 
 mod checks;
 
@@ -16,7 +19,7 @@ use std::sync::Arc;
 const ROOT: &str = "root";
 const ANYBODY: &str = "anonymous";
 
-/// The way in which a caller became known.
+/// The way in which a caller was authenticated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CallerKind {
@@ -30,28 +33,30 @@ pub enum CallerKind {
     Person,
     /// It has a read token.
     ReadToken,
-    /// The engine is the client of a server, which confines and audits it.
+    /// A remote server has described it. That server confines and audits its calls, so this process does not.
     Remote,
 }
 
-/// All that decides the answers to a caller.
+/// The permissions of a caller in one namespace, or in all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Permissions {
     pub scopes: Vec<Scope>,
     pub namespace: Option<Namespace>,
+    /// The shared lanes to which a confined caller may submit.
     pub lanes: Vec<LaneId>,
     pub budget_ids: Vec<BudgetId>,
     pub quota_policy_id: Option<QuotaPolicyId>,
     pub ceilings: Ceilings,
+    /// Set if the caller has a read token.
     pub token_target: Option<TokenTarget>,
 }
 
-/// The one thing that a read token opens.
+/// The one execution or actor that a read token can read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum TokenTarget {
-    /// An execution, with the time of its creation, because an id may return.
+    /// An execution and its creation time, which tells it apart from a later execution that reuses the id.
     Execution(ExecutionId, TimestampMs),
-    /// These members of an actor's state, or `*`.
+    /// An actor and the readable fields of its state, or `*` for all fields.
     Actor(MailboxAddress, Vec<String>),
 }
 
@@ -62,7 +67,7 @@ pub struct Rights {
     is_read_only: bool,
 }
 
-/// An API key, and the generation of its secret that a caller has shown.
+/// An API key, and the *generation* of the secret that the caller presented. Each rotation starts a new generation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Credential {
     pub id: ApiKeyId,
@@ -74,13 +79,14 @@ struct Identity {
     kind: CallerKind,
     name: String,
     groups: Vec<String>,
+    /// The API key, with its id as text.
     key: Option<(Credential, String)>,
     expires_at: Option<TimestampMs>,
-    /// The expiry of its cookie, which tells the logins of one key apart.
+    /// The signed expiry of its cookie, which identifies the login among those of the same key.
     login: Option<TimestampMs>,
     is_personal: bool,
     permissions: Permissions,
-    /// The terms of a person in each granted namespace.
+    /// A person's permissions in the namespace of each of their grants.
     granted: Vec<Permissions>,
 }
 
@@ -92,7 +98,7 @@ pub struct Caller {
     is_read_only: bool,
 }
 
-/// Reads the name of a role.
+/// Parses the name of a role.
 pub(crate) fn role(name: &str) -> EngineResult<Role> {
     Role::ALL.iter().copied().find(|role| role.name().eq_ignore_ascii_case(name.trim())).ok_or_else(|| {
         let known: Vec<_> = Role::ALL.iter().map(|role| role.name()).collect();
@@ -100,7 +106,7 @@ pub(crate) fn role(name: &str) -> EngineResult<Role> {
     })
 }
 
-/// Reads a namespace to which a caller can be confined.
+/// Parses a namespace, which must be valid as the prefix of a private lane.
 pub(crate) fn confinable(name: &str) -> EngineResult<Namespace> {
     if LaneId::try_new(format!("{name}:")).is_ok_and(|lane| lane_owner(&lane) == Some(name)) {
         return Ok(name.parse()?);
@@ -169,12 +175,18 @@ impl Caller {
     /// Returns the same caller as one person in these groups.
     #[must_use]
     pub fn personal(self, groups: Vec<String>) -> Self {
-        self.with(|own| (own.is_personal, own.groups) = (true, groups))
+        self.with(|own| {
+            own.is_personal = true;
+            own.groups = groups;
+        })
     }
 
-    /// Gives a person the terms of each granted namespace. The first are in force.
+    /// Gives a person the permissions of each of their grants. The first apply until [`Self::within`] selects others.
     pub(crate) fn granted(self, all: Vec<Permissions>) -> Self {
-        self.with(|own| (own.permissions, own.granted) = (all.first().cloned().unwrap_or_default(), all))
+        self.with(|own| {
+            own.permissions = all.first().cloned().unwrap_or_default();
+            own.granted = all;
+        })
     }
 
     /// Returns the namespaces that its key or its grants name.
@@ -193,26 +205,30 @@ impl Caller {
         let find = |wanted| {
             self.identity.granted.iter().chain([self.permissions()]).find(|one| one.namespace.as_ref() == wanted)
         };
-        // A grant for one namespace confines a person of all namespaces only where it gives more.
-        let all = find(None);
-        let permissions = find(Some(namespace)).filter(|own| all.is_none_or(|all| all.scopes != own.scopes)).or(all)?;
+
+        // Somebody with a grant for all namespaces is confined to this one only if that gives them further scopes.
+        let everywhere = find(None);
+        let here = find(Some(namespace)).filter(|here| everywhere.is_none_or(|all| all.scopes != here.scopes));
+        let permissions = here.or(everywhere)?;
         Some(self.clone().with(|own| own.permissions = permissions.clone()))
     }
 
+    /// Returns the caller who has presented this generation of an API key's secret.
     pub(crate) fn of_key(key: &ApiKey, generation: u32) -> EngineResult<Self> {
-        let tagged = key.terms()?;
+        let terms = key.terms()?;
         Ok(Self::new(CallerKind::Key, &key.name, key.scopes, key.namespace.clone()).with(|own| {
             own.key = Some((Credential { id: key.id, generation }, key.id.to_string()));
             own.expires_at = key.expires_at;
             own.permissions.lanes.clone_from(&key.lanes);
             own.permissions.budget_ids.clone_from(&key.budget_ids);
             own.permissions.quota_policy_id = key.quota_policy_id;
-            (own.is_personal, own.groups, own.permissions.ceilings) =
-                (tagged.is_personal, tagged.groups, tagged.ceilings);
+            own.is_personal = terms.is_personal;
+            own.groups = terms.groups;
+            own.permissions.ceilings = terms.ceilings;
         }))
     }
 
-    /// Returns the holder of a cookie or of a read token that was issued to this caller.
+    /// Returns the holder of a cookie that this caller has issued, or with `token_target` the holder of a read token.
     pub(crate) fn with_claims(self, until: TimestampMs, token_target: Option<TokenTarget>) -> Self {
         self.with(|own| {
             own.expires_at = Some(own.expires_at.map_or(until, |end| end.min(until)));
@@ -235,7 +251,7 @@ impl Caller {
         Self { address: address.map(|address| address.to_canonical()), ..self }
     }
 
-    /// Returns the way in which it became known.
+    /// Returns the way in which it was authenticated.
     pub fn kind(&self) -> CallerKind {
         self.identity.kind
     }
@@ -296,6 +312,9 @@ impl Caller {
     }
 
     /// Returns the namespace to which it is confined.
+    ///
+    /// A worker that is confined to `shop` serves only lanes whose names begin with `shop:`. The names of its durable
+    /// actors must also begin with `shop:`, or it cannot store their state.
     pub fn namespace(&self) -> Option<&Namespace> {
         self.permissions().namespace.as_ref()
     }
@@ -316,12 +335,13 @@ impl Caller {
         Rights { permissions: self.permissions().clone(), is_read_only: self.is_read_only }
     }
 
-    /// Returns true if it may call the operation with some arguments.
+    /// Returns true if it may call the operation with at least some arguments.
     pub fn may(&self, row: &Operation) -> bool {
         [row.scope].into_iter().chain(row.or_scope).any(|scope| self.check(row, scope).is_ok())
     }
 
-    /// Returns true if it may count, pause and serve the lane, given the scopes.
+    /// Returns true if the lane is private to its namespace, or it is not confined. It may then count, pause and serve
+    /// the lane, if it has the scopes.
     pub fn owns_lane(&self, lane: &LaneId) -> bool {
         self.namespace().is_none_or(|own| lane_owner(lane) == Some(own.as_str()))
     }
@@ -331,7 +351,10 @@ impl Caller {
         self.owns_lane(lane) || self.lanes().contains(lane)
     }
 
-    /// Returns true if a page lets it vote at a waitpoint. `is_only` says that the wait has no other, open or not.
+    /// Returns true if it may vote at a waitpoint, whose key names a person or a group.
+    ///
+    /// `is_only` says that the wait has no other waitpoint, open or not. Anybody with the scope `approve` may then
+    /// vote.
     pub fn may_vote_at(&self, waitpoint_key: &str, is_only: bool) -> bool {
         let is_own = waitpoint_key == self.name() || self.groups().iter().any(|group| group == waitpoint_key);
         self.has(Scope::Approve) && !self.is_read_only && (is_only || is_own || [ROOT, ANYBODY].contains(&self.name()))
@@ -353,17 +376,17 @@ impl Caller {
         self.identity.key.as_ref().map(|(credential, _)| *credential)
     }
 
-    /// Returns the namespace to which this process must confine it.
+    /// Returns its namespace, unless a remote server does the confining.
     pub(crate) fn confinement(&self) -> Option<&Namespace> {
         self.namespace().filter(|_| self.kind() != CallerKind::Remote)
     }
 
-    /// Returns true if some executions are foreign to it.
+    /// Returns true if it is confined or has a read token, so that some executions are hidden from it.
     pub(crate) fn is_restricted(&self) -> bool {
         self.confinement().is_some() || self.permissions().token_target.is_some()
     }
 
-    /// Returns true unless the execution is foreign.
+    /// Returns true if the execution is in its namespace and, for a read token, is the token's target.
     pub(crate) fn sees(&self, execution: &ExecutionInfo) -> bool {
         let is_named = |token_target: &TokenTarget| {
             execution

@@ -1,4 +1,6 @@
 //! Defines the refusals of access, and counts and logs them.
+//!
+//! `leasehold_access_denials_total` counts the denials by code. The server logs at most one per minute for each code.
 
 use leasehold_contract::EngineError;
 use std::sync::{Mutex, PoisonError};
@@ -9,7 +11,8 @@ const QUIET: Duration = Duration::from_secs(60);
 
 /// A refusal of access.
 ///
-/// [`EngineError`] cannot grow. So a denial is `invalid_input` inside `Contextual`, with its code as the context.
+/// [`EngineError`] cannot gain a variant. So a denial is an `invalid_input` error inside `Contextual`, with its code as
+/// the context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Denial {
@@ -80,7 +83,7 @@ impl Denial {
     }
 }
 
-/// Returns the one refusal of all bad credentials.
+/// Returns the denial for invalid credentials. It is always the same, so that it reveals nothing about a key.
 pub(crate) fn unauthorized() -> EngineError {
     Denial::Unauthorized.error("the API key is missing, wrong, expired or revoked")
 }
@@ -98,7 +101,7 @@ struct Tally {
 pub(crate) struct Tallies(Mutex<[Tally; ALL.len()]>);
 
 impl Tallies {
-    /// Counts a denial. If a log line is due, returns the number of those that got none since the last.
+    /// Counts a denial. If it should be logged, returns how many were not logged since the last line.
     pub fn add(&self, denial: Denial, now: Duration) -> Option<u64> {
         let tally = &mut self.0.lock().unwrap_or_else(PoisonError::into_inner)[denial as usize];
         tally.count += 1;

@@ -1,11 +1,17 @@
-//! Keeps the API keys that a node has read.
+//! Caches the API keys that a node has read.
 //!
-//! A key is read when it is used, so an idle node reads nothing. All users of a key share one read.
-//! That read is a task of its own, because a caller may stall or leave.
+//! A key is read only when a caller presents it, so an idle node reads nothing. The result is trusted for 5 s.
+//! Concurrent callers share one read, which runs in its own task because any of them may stall or disconnect.
+//!
+//! Revoking a key therefore takes effect within 5 s. It also closes the key's event feeds, polls and dashboard
+//! sessions, and its workers can no longer renew their leases. After an update of a key, existing executions keep their
+//! old limits. A schedule keeps them too, until its definition is saved again.
 //!
 //! If the store is unreachable, a node accepts recently used keys for another minute. After that it returns 503, so
-//! that workers wait instead of exiting. Only a key that keeps scraping the metrics may go on with that, because the
-//! alerts about the outage depend on it.
+//! that workers wait instead of exiting. A key that scrapes `/metrics` at least every five minutes can keep doing so,
+//! because the alerts about the outage depend on it.
+//!
+//! Anybody can send made-up key ids, so the reads of unknown ids are limited to 20 a second.
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
@@ -18,22 +24,22 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The time for which a read counts, from its start. It bounds the delay of a revocation.
+/// The time for which a read is trusted, counted from its start. It bounds the delay of a revocation.
 pub(crate) const TRUST: Duration = Duration::from_secs(5);
 
-/// The same while the store does not answer.
+/// The time for which a read is trusted if the store does not respond to a newer one.
 const GRACE: Duration = Duration::from_secs(60);
 
 /// The longest pause between two scrapes after which a key may still scrape without the store.
 const SCRAPE_PAUSE_MAX: Duration = Duration::from_mins(5);
 
-/// The least time between two reads of one key.
+/// The minimum time between two reads of one key.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// The same for a secret that does not fit its key.
+/// The minimum time between two reads of a key whose secret does not match, and which may just have been rotated.
 const REREAD: Duration = Duration::from_millis(100);
 
-/// The longest wait for a read while the last one still counts.
+/// The longest wait for a read, if the caller can fall back on an earlier one.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
 
 /// The time after which a read has failed.
@@ -42,21 +48,22 @@ pub(crate) const READ_MAX: Duration = Duration::from_secs(10);
 /// The least time between two warnings about a key's old secret.
 const OLD_SECRET_EVERY: Duration = Duration::from_mins(10);
 
-/// The most reads in a second for ids that are not known as keys.
+/// The maximum number of reads per second for ids that are not known to be keys.
 const UNKNOWN_READS_MAX: usize = 20;
 
 const CROWDED: &str = "the server is receiving too many unknown API keys; try again in a second";
 
 const STORE_AWAY: &str = "cannot verify the API key because the store is not responding; try again";
 
-/// Returns the error for credentials that cannot be checked now. It is no denial, because workers exit on those.
+/// Returns the error for credentials that cannot be checked now. It is not a denial, because that makes workers exit.
 pub(crate) fn cannot_verify(cause: &str) -> EngineError {
     EngineError::Transport { backend: "keys", kind: BackendErrorKind::Transport, message: cause.to_owned() }
 }
 
-/// The end of a read.
+/// Completes when a read has finished. Any number of callers can await it.
 type End = Shared<BoxFuture<'static, ()>>;
 
+/// The latest read of a key, which may still be running.
 struct Load {
     began: Duration,
     has_ended: bool,
@@ -65,8 +72,9 @@ struct Load {
 
 #[derive(Default)]
 struct Entry {
-    /// The answer of the last read that succeeded, and the start of that read.
+    /// The result of the last successful read, which is `None` if the key does not exist.
     key: Option<Arc<ApiKey>>,
+    /// The time at which that read started.
     read_at: Option<Duration>,
     load: Option<Load>,
     /// The last hour of use that this node has reported.
@@ -77,14 +85,16 @@ struct Entry {
     scraped_at: Option<Duration>,
 }
 
-/// A key or its absence, and the time at which to ask again.
+/// A key, or `None` if it does not exist, and the monotonic time at which to check it again.
 pub(crate) type Found = (Option<Arc<ApiKey>>, Duration);
 
 impl Entry {
+    /// Returns the last read if it is younger than [`TRUST`].
     fn fresh(&self, now: Duration) -> Option<Found> {
         self.read_at.map(|at| (self.key.clone(), at + TRUST)).filter(|(_, until)| now < *until)
     }
 
+    /// Returns the last read if it found the key and is younger than [`GRACE`].
     fn stale(&self, now: Duration) -> Option<Found> {
         let until = self.key.as_ref().and(self.read_at)? + GRACE;
         (now < until).then(|| (self.key.clone(), until.min(now + RETRY)))
@@ -99,8 +109,9 @@ struct Table {
 }
 
 impl Table {
-    /// Counts a read for an unknown id, if one is left. Forgets the ids that such reads did not find.
+    /// Returns true, and counts the read, if the rate limit allows another read of an unknown id.
     fn admit_unknown(&mut self, id: ApiKeyId, now: Duration) -> bool {
+        // Remove the entries of ids that turned out not to exist, so that made-up ids cannot fill the table.
         while let Some((at, old)) = self.unknown.pop_front_if(|(at, _)| *at + READ_MAX <= now) {
             let is_idle =
                 |entry: &Entry| entry.key.is_none() && entry.load.as_ref().is_none_or(|load| load.began <= at);
@@ -108,6 +119,7 @@ impl Table {
                 self.entries.remove(&old);
             }
         }
+
         let oldest = self.unknown.iter().nth_back(UNKNOWN_READS_MAX - 1);
         let has_room = oldest.is_none_or(|(at, _)| *at + Duration::from_secs(1) <= now);
         self.unknown.extend(has_room.then_some((now, id)));
@@ -134,11 +146,14 @@ impl Keys {
     /// Returns a key as it was at most [`TRUST`] ago, or [`GRACE`] ago if the store does not answer.
     pub async fn get(self: &Arc<Self>, id: ApiKeyId) -> EngineResult<Found> {
         let (end, until) = {
-            let (mut table, now) = (self.table(), self.clock.monotonic());
+            let mut table = self.table();
+            let now = self.clock.monotonic();
             let entry = table.entries.get(&id);
             if let Some(found) = entry.and_then(|entry| entry.fresh(now)) {
                 return Ok(found);
             }
+
+            // Join a running or recent read, or else start one.
             let patience = if entry.and_then(|entry| entry.stale(now)).is_some() { PATIENCE } else { READ_MAX };
             let is_recent = |load: &&Load| now < load.began + if load.has_ended { RETRY } else { READ_MAX };
             if let Some(load) = entry.and_then(|entry| entry.load.as_ref()).filter(is_recent) {
@@ -149,19 +164,24 @@ impl Keys {
                 return Err(cannot_verify(CROWDED));
             }
         };
+
         tokio::select! {
             biased;
             () = end => {}
             () = self.clock.sleep_until(until) => {}
         }
+
+        // If the read has failed or is still running, fall back on the previous one.
         let now = self.clock.monotonic();
         let found = self.table().entries.get(&id).and_then(|entry| entry.fresh(now).or_else(|| entry.stale(now)));
         found.ok_or_else(|| cannot_verify(STORE_AWAY))
     }
 
-    /// Returns a key like [`Self::get`], but reads it again unless it `fits`, because it may just have been rotated.
+    /// Like [`Self::get`], but if `fits` rejects the cached key, waits for a read that started after this call. The key
+    /// may just have been rotated.
     ///
-    /// Its callers wait for the key's next turn and share that read, so a wrong secret delays no other key.
+    /// Callers share these reads, which are at least [`REREAD`] apart for each key. So wrong secrets delay no other
+    /// key.
     pub async fn get_matching(
         self: &Arc<Self>,
         id: ApiKeyId,
@@ -173,12 +193,16 @@ impl Keys {
             if found.0.as_deref().is_none_or(fits) {
                 return Ok(found);
             }
+
             let end = {
-                let (mut table, now) = (self.table(), self.clock.monotonic());
+                let mut table = self.table();
+                let now = self.clock.monotonic();
                 let Some(entry) = table.entries.get(&id) else { return Ok((None, now)) };
                 match &entry.load {
+                    // This read is new enough to be final, whether or not the key fits.
                     _ if entry.read_at >= Some(asked) => return Ok((entry.key.clone(), found.1)),
                     Some(load) if !load.has_ended => load.end.clone(),
+                    // A read that was new enough has failed.
                     Some(load) if load.began >= asked => return Err(cannot_verify(STORE_AWAY)),
                     Some(load) if now < load.began + REREAD => self.clock.sleep_until(load.began + REREAD).shared(),
                     _ => self.begin_load(&mut table, id, now),
@@ -188,7 +212,7 @@ impl Keys {
         }
     }
 
-    /// Returns the last known state of a key that was read or has scraped recently.
+    /// Returns the last known state of a key that was read, or has scraped, within [`SCRAPE_PAUSE_MAX`].
     pub fn of_scraper(&self, id: ApiKeyId) -> Option<Arc<ApiKey>> {
         let table = self.table();
         let entry = table.entries.get(&id)?;
@@ -214,6 +238,8 @@ impl Keys {
             read = self.store.load_api_key(id) => read,
             () = self.clock.sleep_until(began + READ_MAX) => Err(cannot_verify("the store did not respond in time")),
         };
+
+        // Ignore the result if a newer read has replaced this one.
         let mut table = self.table();
         let Some(entry) = table.entries.get_mut(&id) else { return };
         let Some(load) = entry.load.as_mut().filter(|load| load.began == began) else { return };
@@ -236,7 +262,7 @@ impl Keys {
         }
     }
 
-    /// Stores the hour of a use, once, and without delaying the caller.
+    /// Stores the hour of a key's last use, at most once an hour and in the background.
     pub fn note_use(&self, key: &ApiKey, now: TimestampMs) {
         let (Some(hour), id) = (key.new_use(now), key.id) else { return };
         if self.table().entries.get_mut(&id).is_some_and(|entry| entry.noted.replace(hour) != Some(hour)) {

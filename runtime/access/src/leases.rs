@@ -1,6 +1,7 @@
-//! Remembers the lanes of recent leases, so that a confined worker's writes need no read.
+//! Caches the lanes of recent leases, so that a confined worker's writes can be checked without a read.
 //!
-//! An execution's id may return in another namespace. So an entry counts only for a call that proves its lease.
+//! An execution's id can be reused in another namespace. So the cache is keyed by the lease too, and is used only for
+//! calls that the engine rejects under any other lease.
 
 use leasehold_core::ids::{ExecutionId, LaneId, LeaseId};
 use std::collections::HashMap;

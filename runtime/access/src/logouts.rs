@@ -1,4 +1,6 @@
-//! Keeps the logouts that a node has read. It reads those of a key when a cookie of that key arrives.
+//! Caches the logouts of each key. They are read from the store when one of that key's cookies arrives.
+//!
+//! A login is identified by its *issuer* and its cookie's expiry. The issuer is an API key, or `None` for the root key.
 
 use crate::keys::{PATIENCE, READ_MAX, TRUST, cannot_verify};
 use leasehold_contract::{EngineError, EngineResult, Keystore};
@@ -19,6 +21,7 @@ pub(crate) struct Logouts {
     known: Mutex<HashMap<Option<ApiKeyId>, Known>>,
 }
 
+/// Returns true if the keystore does not support logouts.
 fn is_unstored(error: &EngineError) -> bool {
     matches!(error.root(), EngineError::Unavailable { .. })
 }
@@ -32,14 +35,17 @@ impl Logouts {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the logouts of a key. While the store is away the last read counts, so that the pages can say so.
+    /// Returns the logouts of a key. During an outage the last read stays in use, so that the dashboard can still show
+    /// the outage.
     pub async fn of(&self, issuer: Option<ApiKeyId>) -> EngineResult<Known> {
-        let (last, now) = (self.known().get(&issuer).cloned(), self.clock.monotonic());
+        let last = self.known().get(&issuer).cloned();
+        let now = self.clock.monotonic();
         let patience = match last {
             Some(fresh) if now < fresh.1 => return Ok(fresh),
             Some(_) => PATIENCE,
             None => READ_MAX,
         };
+
         let read = match &self.store {
             Some(store) => tokio::select! {
                 biased;
@@ -48,6 +54,7 @@ impl Logouts {
             },
             None => Err(EngineError::Unavailable { op: "load_ended_logins" }),
         };
+
         let mut known = self.known();
         let logins = match (read, known.get(&issuer)) {
             (Ok(logins), _) => Arc::new(logins),

@@ -68,15 +68,18 @@ impl Grant {
     /// Checks and sets its lanes, limits and ceilings.
     pub fn with_terms(self, terms: GrantTerms) -> EngineResult<Self> {
         let mut key = CreateApiKey::default();
-        (key.namespace, key.lanes, key.budget_ids) =
-            (self.namespace.clone(), terms.lanes.clone(), terms.budget_ids.clone());
-        (key.quota_policy_id, key.max_priority, key.max_retention_ms) =
-            (terms.quota_policy_id, terms.max_priority, terms.max_retention_ms);
+        key.namespace.clone_from(&self.namespace);
+        key.lanes.clone_from(&terms.lanes);
+        key.budget_ids.clone_from(&terms.budget_ids);
+        key.quota_policy_id = terms.quota_policy_id;
+        key.max_priority = terms.max_priority;
+        key.max_retention_ms = terms.max_retention_ms;
         key.check_confinement().map(|()| Self { terms, ..self })
     }
 }
 
-/// Adds up the grants that cover a namespace. All their budgets apply, the first quota and the lowest ceilings.
+/// Combines the grants that cover a namespace. All their scopes, lanes and budgets apply, with the first quota policy
+/// and the lowest ceilings.
 fn permissions_in(namespace: Option<&Namespace>, grants: &[&Grant]) -> Permissions {
     let covering = grants.iter().filter(|grant| grant.namespace.is_none() || grant.namespace.as_ref() == namespace);
     let all: Vec<_> = covering.clone().map(|grant| &grant.terms).collect();
@@ -108,8 +111,8 @@ fn header(field: &str, name: &str) -> EngineResult<String> {
     Ok(name)
 }
 
-/// Returns the value of a header. One of two values may come from the client.
-fn only<'a>(name: &str, values: &[&'a [u8]]) -> EngineResult<&'a str> {
+/// Returns the value of a header. A repeated header is rejected, because one of its values may come from the client.
+fn single_value<'a>(name: &str, values: &[&'a [u8]]) -> EngineResult<&'a str> {
     let refuse = |fault| Denial::Unauthorized.error(format!("the header {name} {fault}"));
     match values {
         [] => Ok(""),
@@ -154,16 +157,20 @@ impl Proxy {
         if !peer.is_some_and(|peer| self.from.iter().any(|range| range.contains(&peer.to_canonical()))) {
             return Ok(None);
         }
-        let (name, groups) = (single_value(&self.user_header, users)?, single_value(&self.groups_header, groups)?);
+
+        let name = single_value(&self.user_header, users)?;
+        let groups = single_value(&self.groups_header, groups)?;
         if name.is_empty() {
             return Ok(None);
         }
+
         let groups: Vec<_> = groups.split(',').map(str::trim).filter(|one| !one.is_empty()).map(String::from).collect();
         let own: Vec<_> = grants.iter().filter(|grant| groups.contains(&grant.group)).collect();
         if own.is_empty() {
             return Err(Denial::NoGrant
                 .error("none of your groups has been granted access; ask an administrator to add a grant"));
         }
+
         let granted = own.iter().map(|grant| permissions_in(grant.namespace.as_ref(), &own)).collect();
         let person = Caller::named(name, groups, Scopes::default(), None).map(|person| person.granted(granted));
         person.map(Some).map_err(|error| Denial::Unauthorized.error(error.to_string()))

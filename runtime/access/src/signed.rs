@@ -6,7 +6,7 @@
 //! lhr_ISSUER.GENERATION.EXPIRY.actor.ADDRESS_AND_FIELDS.SIGNATURE
 //! ```
 //!
-//! The issuer is the id of a key, or `root`. The signature is an HMAC-SHA256 of all before it.
+//! The issuer is the id of a key, or `root`. The signature is an HMAC-SHA256 of the text before it.
 
 use crate::caller::{Credential, TokenTarget};
 use base64::Engine as _;
@@ -58,7 +58,7 @@ pub(crate) struct Claims {
     /// The key, or none for the root key.
     pub issuer: Option<Credential>,
     pub expires_at: TimestampMs,
-    /// The subject of a read token.
+    /// The target of a read token, or `None` in a cookie.
     pub token_target: Option<TokenTarget>,
 }
 
@@ -66,13 +66,14 @@ fn keyed(secret: &SigningSecret) -> Hmac<Sha256> {
     Hmac::new_from_slice(secret.reveal()).expect("an HMAC takes a key of any length")
 }
 
-/// Returns the start of the signature of a text that is no cookie and no token.
+/// Derives a short public label from the secret. It signs a fixed text that is neither a cookie nor a token.
 pub(crate) fn label(secret: &SigningSecret) -> String {
     URL_SAFE_NO_PAD.encode(&keyed(secret).chain_update(b"label").finalize().into_bytes()[..6])
 }
 
 impl Claims {
-    /// Signs them. `root` is the digest of the server's token: what that token has issued ends when it changes.
+    /// Signs the claims. `root` is the digest of the root key. It is part of the signature if the root key is the
+    /// issuer, so that changing that key invalidates its cookies and tokens.
     pub fn sign(&self, secret: &SigningSecret, root: Option<&[u8; 32]>) -> Signed {
         let issuer = self.issuer.map_or_else(|| "root.0".to_owned(), |key| format!("{}.{}", key.id, key.generation));
         let mut text = match &self.token_target {
@@ -85,6 +86,7 @@ impl Claims {
                 format!("{READ_TOKEN}{issuer}.{}.actor.{}.", self.expires_at.0, URL_SAFE_NO_PAD.encode(json))
             }
         };
+
         let mut mac = keyed(secret);
         mac.update(text.as_bytes());
         if let (None, Some(root)) = (self.issuer, root) {

@@ -7,10 +7,11 @@ use futures::{FutureExt, stream};
 use leasehold_contract::{EngineError, EngineResult, Feed};
 use std::convert::Infallible;
 
-/// The repeated check of one caller.
+/// Checks a caller's credentials again whenever the last check has run out.
 pub(crate) struct Watch {
     access: Access,
     caller: Caller,
+    /// Completes when the next check is due.
     due: BoxFuture<'static, ()>,
 }
 
@@ -29,7 +30,8 @@ impl Watch {
         })
     }
 
-    /// Waits for a future. While a check is due the future rests, so nothing reaches a caller who is overdue.
+    /// Awaits a future, and fails if the credentials become invalid first. The future is not polled during a check, so
+    /// a revoked caller receives nothing even if the check is slow.
     pub async fn during<T>(&mut self, mut wait: impl Future<Output = T> + Unpin) -> EngineResult<T> {
         loop {
             tokio::select! {
@@ -41,7 +43,7 @@ impl Watch {
         }
     }
 
-    /// Returns a feed whose last item is the refusal, if one comes.
+    /// Wraps a feed so that it ends with the denial if the credentials become invalid.
     pub fn over<T: Send + 'static>(self, feed: Feed<T>) -> Feed<T> {
         Feed::new(stream::unfold(Some((self, feed)), |open| async {
             let (mut watch, mut feed) = open?;
@@ -57,7 +59,7 @@ impl Watch {
 }
 
 impl Access {
-    /// Waits until the caller's credentials have ended, and returns the refusal. For some callers it never ends.
+    /// Waits until the caller's credentials become invalid, and returns the denial. For some callers it never returns.
     pub async fn lapsed(&self, caller: &Caller) -> EngineError {
         let Err(error) = Watch::new(self, caller).during(future::pending::<Infallible>()).await;
         error

@@ -11,15 +11,16 @@ use leasehold_operations::Scope;
 use std::net::IpAddr;
 use std::time::Duration;
 
+/// The name under which a denial to issue a read token is logged.
 const READ_TOKEN: &str = "read_token";
 
-/// The most bytes of a token's fields, as JSON. A token must fit into a URL.
+/// The maximum size of an actor token's field names, as JSON. A token must fit into a URL.
 const FIELDS_BYTES_MAX: usize = 1024;
 
 impl Access {
     /// Checks the root key or an API key, and returns the value of a cookie that stands for it.
     pub async fn login(&self, key: &str, peer: Option<IpAddr>) -> EngineResult<Signed> {
-        // A pasted key may bring space or a byte order mark.
+        // A pasted key may come with whitespace or a byte order mark.
         let trimmed = key.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
         let is_root = self.is_root(key.as_bytes()) || self.is_root(trimmed.as_bytes());
         let found = if is_root { Ok(self.0.root.clone()) } else { self.resolve_api_key(trimmed).await };
@@ -27,7 +28,10 @@ impl Access {
         self.audited(&caller, "login", String::new(), Box::pin(self.cookie(&caller))).await
     }
 
-    /// The signed expiry names the login. So it is not cut to that of the key, which ends the login anyway.
+    /// Signs a login cookie.
+    ///
+    /// The signed expiry also identifies the login among those of its key. So it must differ from that of any login
+    /// that has been logged out, and it is not shortened to the key's expiry, which is checked separately.
     async fn cookie(&self, caller: &Caller) -> EngineResult<Signed> {
         let issuer = caller.credential();
         let (ended, _) = self.0.logouts.of(issuer.map(|key| key.id)).await?;
@@ -40,7 +44,7 @@ impl Access {
         Ok(Signed { expires_at: caller.expires_at().map_or(expires_at, |own| own.min(expires_at)), ..signed })
     }
 
-    /// Ends the login of a cookie, at every node within five seconds. A void cookie changes nothing.
+    /// Ends the login of a cookie, on every node within five seconds. An invalid cookie changes nothing.
     pub async fn logout(&self, cookie: &str, peer: Option<IpAddr>) -> EngineResult<()> {
         let caller = match self.resolve_signed(COOKIE, cookie).await {
             Err(error) if Denial::of(&error).is_some() => return Ok(()),
@@ -51,7 +55,8 @@ impl Access {
         self.audited(&caller, "logout", String::new(), Box::pin(end)).await
     }
 
-    /// Returns a token that opens the output, the state and the result of one execution. It ends with its key.
+    /// Returns a token that reads the output, state and result of one execution. It becomes invalid with the caller's
+    /// key.
     pub async fn read_token(&self, caller: &Caller, id: ExecutionId, ttl: Option<Duration>) -> EngineResult<Signed> {
         let expires_at = self.token_expiry(caller, ttl)?;
         let execution = self.0.engine.read_execution_info(id).await?.filter(|execution| caller.sees(execution));
@@ -73,6 +78,7 @@ impl Access {
         let expires_at = self.token_expiry(caller, ttl)?;
         let address = actor.clone().in_namespace(actor.namespace.as_ref().or(caller.namespace()).cloned()).address()?;
         caller.check_namespace(&address.namespace).inspect_err(|error| self.note_denial(error, caller, READ_TOKEN))?;
+
         let is_mixed = fields.len() > 1 && fields.iter().any(|field| field == "*");
         if fields.is_empty() || is_mixed || serde_json::json!(fields).to_string().len() > FIELDS_BYTES_MAX {
             return Err(EngineError::invalid_input(format!(
@@ -83,7 +89,7 @@ impl Access {
         self.token(caller, expires_at, TokenTarget::Actor(address, fields)).await
     }
 
-    /// Checks that the caller may issue a read token with this life, and returns its end.
+    /// Checks that the caller may issue a read token with this lifetime, and returns the token's expiry.
     fn token_expiry(&self, caller: &Caller, ttl: Option<Duration>) -> EngineResult<TimestampMs> {
         let allowed = match caller.kind() {
             CallerKind::Root | CallerKind::Anybody | CallerKind::Key => caller.require(Scope::Payloads, READ_TOKEN),
@@ -91,9 +97,11 @@ impl Access {
             _ => Err(Denial::ScopeMissing.error("you cannot create a read token with a login; use an API key")),
         };
         allowed.inspect_err(|error| self.note_denial(error, caller, READ_TOKEN))?;
+
         let ttl = ttl.unwrap_or(READ_TOKEN_TTL);
         if !(Duration::from_secs(1)..=READ_TOKEN_TTL_MAX).contains(&ttl) {
-            let (given, most) = (ttl.as_millis(), READ_TOKEN_TTL_MAX.as_millis());
+            let given = ttl.as_millis();
+            let most = READ_TOKEN_TTL_MAX.as_millis();
             return Err(EngineError::invalid_input(format!("ttl_ms: must be from 1000 to {most}, but is {given}")));
         }
         let end = self.now().plus(ttl.as_millis() as u64);

@@ -38,14 +38,17 @@ impl Caller {
         })
     }
 
-    /// Makes the checks of a row that need no subject. `scope` is the one that the arguments ask for.
+    /// Makes the checks of a row that do not depend on the ids in the arguments. `scope` is the scope that this call
+    /// needs.
     pub(crate) fn check(&self, row: &Operation, scope: Scope) -> EngineResult<()> {
+        // A read token may call only a few reads, and only those for its kind of target: an execution or an actor.
         if let Some(token_target) = &self.permissions().token_target
             && (!OF_READ_TOKEN.contains(&row.name)
                 || matches!(token_target, TokenTarget::Execution(..)) != (row.subject == Subject::Execution))
         {
             return Err(beyond_token());
         }
+
         self.require(scope, row.name)?;
         self.require(row.and_scope.unwrap_or(Scope::Any), row.name)?;
         if row.subject == Subject::Server {
@@ -54,7 +57,8 @@ impl Caller {
         if self.is_read_only && !row.reads {
             return Err(Denial::ReadOnly.error(format!("{} changes data, but this server is read-only", row.name)));
         }
-        // Such a key would outlast the setting of a token, and let its maker in.
+
+        // A key that was issued without authentication would stay valid once a token is set, and let its creator in.
         if self.kind() == CallerKind::Anybody && row.issues_key {
             return Err(EngineError::invalid_input(
                 "this server cannot issue API keys while authentication is off; set http.token first",
@@ -64,7 +68,7 @@ impl Caller {
     }
 }
 
-/// Returns the refusal of all that a read token does not open.
+/// Returns the denial for a call that a read token does not allow.
 pub(crate) fn beyond_token() -> EngineError {
     Denial::ScopeMissing.error(
         "a read token can only read the output, state and result of the execution or actor that it was issued for; \

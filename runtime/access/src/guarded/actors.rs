@@ -1,4 +1,8 @@
-//! Confines durable actors: their messages are creates, and their states belong to the prefix of their names.
+//! Confines the calls to durable actors.
+//!
+//! A message is checked like any other [new work](super::work). A tenant may message and read every actor in its
+//! namespace, but may change the state only of its own actors, whose names begin with `NAMESPACE:`. A read token shows
+//! only the listed fields of one actor's state.
 
 use super::Checked;
 use super::work::NewWork;
@@ -16,6 +20,7 @@ use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
 impl Checked {
+    /// Restricts a mailbox's address to the caller's namespace, and for a read token to the token's actor.
     pub(super) fn confine_mailbox(&self, name: &str, key: &str, namespace: &mut Option<Namespace>) -> EngineResult<()> {
         if let Some(TokenTarget::Actor(own, _)) = &self.caller.permissions().token_target {
             let namespace = namespace.get_or_insert_with(|| own.namespace.clone());
@@ -26,7 +31,7 @@ impl Checked {
         self.force_namespace(namespace)
     }
 
-    /// Refuses an actor whose name, or the kind of whose message, lacks the prefix of the caller's lanes.
+    /// Rejects an actor's name, or the kind of one of its messages, unless it begins with `NAMESPACE:`.
     pub(super) fn check_actor(&self, name: &str) -> EngineResult<()> {
         match self.caller.confinement() {
             Some(own) if name.split_once(':').is_none_or(|(prefix, _)| prefix != own.as_str()) => {
@@ -38,9 +43,10 @@ impl Checked {
         }
     }
 
-    /// Refuses a message in a lane whose workers do not serve its actor, because it would block the mailbox.
+    /// Rejects a message in a lane whose workers do not serve its actor. No worker would run it, so it would block the
+    /// mailbox.
     ///
-    /// The caller's own actor may be in any of its private lanes.
+    /// The caller's own actors may be in any of its private lanes.
     pub(super) async fn check_receiver(&self, work: NewWork<'_>) -> EngineResult<()> {
         let (Some(own), Some(actor)) = (self.caller.confinement(), work.actor) else { return Ok(()) };
         let lane = work.lane()?;
@@ -49,13 +55,17 @@ impl Checked {
         if (is_own && self.caller.owns_lane(&lane)) || (lane == usual && self.caller.may_use_lane(&lane)) {
             return Ok(());
         }
+
+        // In any other lane, a worker must have declared the actor.
         let state = &self.access.0;
         let mut lanes = state.actor_lanes.of(self.engine(), &*state.clock, actor, &lane).await?;
-        // The lanes of another tenant are not the caller's to know.
+        // The error below must not reveal another tenant's lane.
         lanes.retain(|one| lane_owner(one).is_none() || self.caller.may_use_lane(one));
         if lanes.contains(&lane) && self.caller.may_use_lane(&lane) {
             return Ok(());
         }
+
+        // Suggest a lane, preferably one that the caller may use.
         let served = lanes.iter().find(|one| self.caller.may_use_lane(one)).or_else(|| lanes.first()).unwrap_or(&usual);
         let remedy = if self.caller.may_use_lane(served) {
             "send the message in that lane".to_owned()
@@ -72,14 +82,15 @@ impl Checked {
         if self.caller.confinement().is_none() {
             return Ok(());
         }
-        let (lane, priority) = (item.lane_id.as_ref(), item.priority.unwrap_or(0));
+        let lane = item.lane_id.as_ref();
+        let priority = item.priority.unwrap_or(0);
         let verdict = self
             .confine_new_work(NewWork { lane, priority, actor: Some(actor), inherited: &[] }, &mut item.policy)
             .await;
         verdict.inspect_err(|error| self.access.note_denial(error, &self.caller, "send_to_actor"))
     }
 
-    /// A denial is the outcome of its item. Without `payloads` an ask shows no end, which would read as no result.
+    /// Sends the messages that pass their checks. A denial fails only its own message.
     pub(super) async fn send_to_actor(&self, mut args: SendToActor) -> EngineResult<SentToActor> {
         if args.items.len() > SEND_ITEMS_MAX {
             return Err(EngineError::invalid_input(format!(
@@ -87,25 +98,32 @@ impl Checked {
                 args.items.len()
             )));
         }
+
         let mut verdicts = Vec::with_capacity(args.items.len());
         for mut item in std::mem::take(&mut args.items) {
             verdicts.push(self.confine_message(&args.name, &mut item).await.map(|()| args.items.push(item)));
         }
+
         let mut stored = self.watched(self.engine().send_to_actor(args)).await?.items.into_iter();
         let mut next = || {
             let mut sent: SentMessage = stored.next().ok_or(EngineError::OutcomeUnknown { op: "send_to_actor" })??;
+            // Hide the state together with the result. Otherwise the ask would seem to have finished without one.
             if self.redacts() && (sent.result.is_some() || sent.result_base64.is_some()) {
-                (sent.public_state, sent.result, sent.result_base64) = (None, None, None);
+                sent.public_state = None;
+                sent.result = None;
+                sent.result_base64 = None;
             }
             EngineResult::Ok(sent)
         };
         Ok(verdicts.into_iter().map(|verdict| verdict.and_then(|()| next())).collect())
     }
 
+    /// Checks that the actor is the caller's own, and checks its tells and reminders as new work.
     pub(super) async fn finish_messages(&self, mut args: FinishMessages) -> EngineResult<MessagesFinished> {
         if args.messages.iter().any(|message| message.requests().next().is_some()) {
             self.caller.require(Scope::Submit, "sending a message with `tell` or setting a reminder")?;
         }
+
         if self.caller.confinement().is_some() {
             let front = self.engine().read_execution_info(args.execution_id).await?;
             let front = front.ok_or_else(EngineError::execution_not_found)?;
@@ -124,7 +142,7 @@ impl Checked {
         self.engine().finish_messages(args).await
     }
 
-    /// Keeps the members of a state that a read token lists.
+    /// Removes the fields of a state that the caller's read token does not list.
     fn shown_state(&self, mut snapshot: ActorSnapshot) -> EngineResult<ActorSnapshot> {
         if let (Some(TokenTarget::Actor(_, fields)), Some(state)) =
             (&self.caller.permissions().token_target, &snapshot.state)
@@ -144,7 +162,8 @@ impl Checked {
     }
 
     pub(super) async fn watch_actor(&self, args: WatchActor) -> EngineResult<ActorFeed> {
-        let (states, checked) = (self.engine().watch_actor(args).await?, self.clone());
+        let states = self.engine().watch_actor(args).await?;
+        let checked = self.clone();
         Ok(self.watch().over(Feed::new(states.map(move |snapshot| checked.shown_state(snapshot?)))))
     }
 }

@@ -15,10 +15,10 @@ use leasehold_core::time::{Rfc3339, TimestampMs};
 use leasehold_platform::Entropy;
 use serde_json::Value;
 
-/// The most by which the clocks of two nodes are taken to differ.
+/// The largest difference between two nodes' clocks that the search for an entry allows for.
 const SKEW_MS: u64 = 1000;
 
-/// Returns `name=value` for each member that is set, and that the target does not show.
+/// Formats a change as `name=value` pairs. Leaves out empty fields, and ids that the entry's target already shows.
 fn words(change: &Value, target: &[String]) -> Vec<String> {
     let word = |(name, value): (&String, &Value)| match value {
         Value::Null => None,
@@ -33,13 +33,16 @@ fn words(change: &Value, target: &[String]) -> Vec<String> {
 }
 
 impl Checked {
-    /// Stores the entry of a call, with a target and a detail from its names.
+    /// Stores the audit entry of a call. The names supply its *target*, which says what the call acts on, and its
+    /// detail.
     pub(super) async fn begin_audit(
         &self,
         operation: &str,
         names: &mut [Name<'_>],
     ) -> EngineResult<Option<OpenAuditEntry>> {
-        let (mut target, mut change, own) = (Vec::new(), None, self.caller.namespace());
+        let mut target = Vec::new();
+        let mut change = None;
+        let own = self.caller.namespace();
         for name in names {
             match name {
                 Name::Execution(id) | Name::Task(id) | Name::Input(id) | Name::Output(id) => target.push(id.plain()),
@@ -47,7 +50,7 @@ impl Checked {
                 Name::ExistingFlow(id) => target.push(id.to_string()),
                 Name::Lane(lane) => target.push(lane.to_string()),
                 Name::Namespace(given) => target.extend(given.as_ref().or(own).map(|name| format!("in {name}"))),
-                Name::Mailbox(name, key, given) => {
+                Name::Mailbox { name, key, namespace: given } => {
                     target.push(format!("{name}/{key}"));
                     target.extend(given.as_ref().or(own).map(|name| format!("in {name}")));
                 }
@@ -57,14 +60,15 @@ impl Checked {
                 Name::Job(id) => target.push(id.get_or_insert_with(|| self.access.0.entropy.uuid().into()).to_string()),
                 Name::Change(json) => change = Some(&*json),
                 Name::Scope(_)
-                | Name::Lease(..)
-                | Name::Handle(..)
+                | Name::Lease { .. }
+                | Name::Handle { .. }
                 | Name::State(_)
                 | Name::Priority(_)
                 | Name::Retention(_)
                 | Name::Everything(_) => {}
             }
         }
+
         let detail = match change {
             Some(Ok(change)) => words(change, &target).join(" "),
             Some(Err(error)) => error.to_string(),
@@ -73,7 +77,7 @@ impl Checked {
         self.access.begin_audit(&self.caller, operation, target.join(" "), &detail).await
     }
 
-    /// Audits a declaration that has changed something. That change stands, so a failure only goes to the log.
+    /// Audits a change of schedules after it was made. The change cannot be undone, so a failure is only logged.
     pub(super) async fn audit_declared(&self, operation: &str, names: &mut [Name<'_>]) {
         match self.begin_audit(operation, names).await {
             Ok(Some(begun)) => begun.end(None).await,
@@ -91,23 +95,30 @@ impl Checked {
 }
 
 impl Guarded {
-    /// Returns the name of the key or the person who has cancelled an execution, alone, with its flow or in bulk.
+    /// Returns the name of the API key or person that cancelled an execution, directly, with its flow or in a bulk job.
     ///
-    /// It needs only `read`. It is none unless that call is among the audit's 1,000 entries before the end.
+    /// It needs only the scope `read`. Commands do not record their caller, so this searches the last 1,000 audit
+    /// entries before the execution finished. It returns `None` if the cancel is not among them.
     pub async fn cancelled_by(&self, id: ExecutionId) -> EngineResult<Option<String>> {
         if !self.0.access.audits(self.caller()) {
             return Ok(None);
         }
+
         let names = ["cancelled_by", "created_at", "completed_at", "flow_id", "bulk_id"].map(String::from);
         let mut fields = self.read_exec_core_fields(id.home(), id, &names).await?;
         let [source, created, ended, flow, job] = names.map(|name| fields.remove(&name).flatten());
         let [created, ended] = [created, ended].map(|ms| ms?.parse().ok().map(TimestampMs));
         let (Some(source), Some(created), Some(ended)) = (source, created, ended) else { return Ok(None) };
+
         let mut list = ListAudit::default();
         list.since = Some(Rfc3339(TimestampMs(created.0 - SKEW_MS.cast_signed())));
-        (list.until, list.limit) = (Some(Rfc3339(ended.plus(SKEW_MS))), Some(1000));
+        list.until = Some(Rfc3339(ended.plus(SKEW_MS)));
+        list.limit = Some(1000);
+
+        // The source of the cancel says which operation to look for, and the entry's target must match.
         let source = CommandSource::parse(&source);
-        let (own, job) = (Some(id.plain()), job.map(|job| format!("cancel {job}")));
+        let own = Some(id.plain());
+        let job = job.map(|job| format!("cancel {job}"));
         let is_cause = |entry: &AuditView| {
             let target = match (entry.call.operation.as_str(), &source) {
                 ("cancel_execution", _) if entry.ended_at.is_some_and(|at| ended.since(at.0) <= SKEW_MS) => &own,
@@ -117,7 +128,8 @@ impl Guarded {
             };
             entry.outcome.as_deref() == Some("ok") && entry.call.target == *target
         };
-        // A repeat of a cancel succeeds too, so the oldest counts.
+
+        // A repeated cancel succeeds too, so take the oldest entry. The list has the newest first.
         Ok(self.0.engine().list_audit(list).await?.items.into_iter().rfind(is_cause).map(|entry| entry.call.caller))
     }
 }

@@ -1,4 +1,7 @@
-//! Confines the creates of executions, flows, children and undos.
+//! Confines the calls that create executions, flows, children and undos.
+//!
+//! A confined caller's new work is [checked and gets the caller's limits](super::work). A caller can also choose ids.
+//! If a foreign execution or flow has the chosen id, the call fails with `id_taken` instead of reporting a duplicate.
 
 use super::Checked;
 use super::work::{NewWork, actor_of};
@@ -14,7 +17,15 @@ use std::fmt::Display;
 
 type Outcomes = EngineResult<Vec<EngineResult<CreateOutcome>>>;
 
-/// Returns the refusal of a chosen id that is foreign. It says nothing else about its owner.
+/// Says who chose the ids of a bulk create.
+enum Ids {
+    /// The caller chose them, so they may exist already.
+    Chosen,
+    /// They were just generated.
+    New,
+}
+
+/// Returns the error for a chosen id that is foreign. It reveals nothing else about the id's owner.
 pub(super) fn taken(field: &str, id: &dyn Display) -> EngineError {
     Denial::IdTaken.error(format!("{field}: {id} is taken; choose another"))
 }
@@ -32,14 +43,16 @@ impl Checked {
         Ok(())
     }
 
-    /// A create changes nothing that has its id. So only a duplicate costs a read.
+    /// Turns the outcome `Duplicate` into `id_taken` if the execution with the chosen id is foreign.
+    ///
+    /// A create never changes an execution that has its id. So the owner can be checked afterwards, and only a
+    /// duplicate costs a read.
     async fn reject_foreign_duplicate(
         &self,
         chosen: ExecutionId,
         outcome: CreateOutcome,
     ) -> EngineResult<CreateOutcome> {
-        if outcome == (CreateOutcome::Duplicate { execution_id: chosen })
-            && self.sees(chosen, false).await? == Some(false)
+        if outcome == (CreateOutcome::Duplicate { execution_id: chosen }) && self.ownership(chosen).await?.is_foreign()
         {
             return Err(taken("execution_id", &chosen.plain()));
         }
@@ -63,17 +76,20 @@ impl Checked {
     }
 
     pub(super) async fn create_executions(&self, all: Vec<CreateExecution>) -> Outcomes {
-        self.create_all(all, false).await
+        self.create_all(all, Ids::Chosen).await
     }
 
     pub(super) async fn create_under_new_ids(&self, all: Vec<CreateExecution>) -> Outcomes {
-        self.create_all(all, true).await
+        self.create_all(all, Ids::New).await
     }
 
-    /// A denial is the outcome of its item, as every other refusal is.
-    async fn create_all(&self, all: Vec<CreateExecution>, has_new_ids: bool) -> Outcomes {
+    /// Creates the executions that pass their checks. A denial fails only its own item, like any other error.
+    async fn create_all(&self, all: Vec<CreateExecution>, ids: Ids) -> Outcomes {
         let engine = self.engine();
-        let create = |all| if has_new_ids { engine.create_under_new_ids(all) } else { engine.create_executions(all) };
+        let create = |all| match ids {
+            Ids::New => engine.create_under_new_ids(all),
+            Ids::Chosen => engine.create_executions(all),
+        };
         if self.caller.confinement().is_none() {
             return create(all).await;
         }
@@ -83,6 +99,7 @@ impl Checked {
                 all.len()
             )));
         }
+
         let mut verdicts = Vec::with_capacity(all.len());
         let mut passed = Vec::with_capacity(all.len());
         for mut args in all {
@@ -90,6 +107,8 @@ impl Checked {
             passed.extend(verdict.is_ok().then_some(args));
             verdicts.push(verdict);
         }
+
+        // The engine returns one outcome for each item that has passed. Merge those with the denials, in order.
         let mut created = create(passed).await?.into_iter();
         let mut outcomes = Vec::with_capacity(verdicts.len());
         for verdict in verdicts {
@@ -104,7 +123,7 @@ impl Checked {
         Ok(outcomes)
     }
 
-    /// The stored execution has the caller's limits, which must not count as a difference.
+    /// Adds the caller's limits to the request first. The stored execution has them, and they are not a difference.
     pub(super) async fn compare_execution(
         &self,
         existing: ExecutionId,
@@ -126,7 +145,7 @@ impl Checked {
         self.caller.check_namespace(&namespace)?;
         let outcome = self.engine().create_flow(flow_id, kind, namespace).await?;
         let is_new = matches!(outcome, CreateFlowOutcome::Created { .. });
-        if !is_new && self.caller.confinement().is_some() && self.sees_flow(flow_id).await? == Some(false) {
+        if !is_new && self.caller.confinement().is_some() && self.flow_ownership(flow_id).await?.is_foreign() {
             return Err(taken("flow_id", &flow_id));
         }
         Ok(outcome)
@@ -140,16 +159,20 @@ impl Checked {
         for node in &mut spec.nodes {
             self.confine_create(&mut node.execution).await?;
         }
-        // A repeat is known by a digest that a caller could match. So the owner is read first.
-        if self.sees_flow(spec.flow_id).await? == Some(false) {
+
+        // Check the owner before the call. The engine recognises a repeated flow by a digest, which a caller could
+        // match for a foreign flow.
+        if self.flow_ownership(spec.flow_id).await?.is_foreign() {
             return Err(taken("flow_id", &spec.flow_id));
         }
+
+        // The members' ids are checked only if the engine finds one in use. Reading them all in advance would cost as
+        // much as submitting the flow.
         let answer = self.engine().submit_flow(spec).await;
-        // The engine finds a member's id in use. Reading each before would cost as much as the flow.
         if let Err(error) = &answer
             && let Some(id) = error.refused_value(RefusalCause::IdTaken)
             && let Ok(id) = id.parse()
-            && self.sees(id, false).await? == Some(false)
+            && self.ownership(id).await?.is_foreign()
         {
             return Err(taken("execution_id", &id.plain()));
         }
@@ -166,14 +189,18 @@ impl Checked {
         self.engine().write_steps(args).await
     }
 
+    /// Checks the children and undos in a write of steps, with the lane, priority and budgets that they inherit.
     async fn confine_children(&self, args: &mut WriteSteps) -> EngineResult<()> {
         let parent = self.engine().read_execution_info(args.execution_id).await?;
         let parent = parent.ok_or_else(EngineError::execution_not_found)?;
         let terms = self.engine().read_execution_policy(ReadExecutionPolicy::new(args.execution_id)).await?;
-        // A method passes its lane on to no child.
+
+        // The children of an actor's method do not inherit its lane.
         let of_actors = MailboxAddress::capability_of("");
         let is_method = terms.required_capabilities.iter().any(|one| one.starts_with(&of_actors));
         let lane = (!is_method).then_some(&parent.lane_id);
+
+        // A child inherits its parent's budgets, but an undo does not.
         for entry in &mut args.entries {
             for (child, inherited) in [(&mut entry.child, &terms.budget_ids[..]), (&mut entry.undo, &[][..])] {
                 let Some(child) = child else { continue };
@@ -184,7 +211,9 @@ impl Checked {
         Ok(())
     }
 
-    /// Checks a child, an undo, a tell or a reminder. Unless it goes to an actor, it inherits from `default`.
+    /// Checks a child, an undo, a tell or a reminder, and adds the caller's limits.
+    ///
+    /// `default` has the values that it inherits. A message to an actor inherits none of them.
     pub(super) async fn confine_child(
         &self,
         parent: &ExecutionInfo,
@@ -195,11 +224,14 @@ impl Checked {
             let detail = "a child inherits its parent's namespace, which this API key cannot access";
             return Err(Denial::NamespaceRefused.error(detail));
         }
+
         let actor = actor_of(child.policy.as_ref().map(|json| &json.bytes()[..]))?;
         let default = if actor.is_some() { NewWork { actor: actor.as_deref(), ..NewWork::default() } } else { default };
-        // The worker has not chosen an inherited priority, so that is lowered and not refused.
+
+        // An inherited priority above the ceiling is lowered instead of rejected, because the worker did not choose it.
         child.priority = child.priority.or(self.caller.max_priority().filter(|most| default.priority > *most));
-        let (lane, priority) = (child.lane_id.as_ref().or(default.lane), child.priority.unwrap_or(default.priority));
+        let lane = child.lane_id.as_ref().or(default.lane);
+        let priority = child.priority.unwrap_or(default.priority);
         self.confine_new_work(NewWork { lane, priority, ..default }, &mut child.policy).await
     }
 }

@@ -1,4 +1,7 @@
-//! Lets a declaration of a task hold only what its key could submit, because operators submit tasks as declared.
+//! Checks the task declarations of a confined worker.
+//!
+//! Operators submit tasks with their declared priority and policy. So a declaration may contain only what the worker's
+//! own API key could submit.
 
 use super::Checked;
 use super::work::{NewWork, actor_of};
@@ -6,17 +9,20 @@ use crate::denial::Denial;
 use leasehold_contract::{DeclareTasks, EngineError, EngineResult, TaskDeclaration, TasksDeclared};
 
 impl Checked {
-    /// Leaves out each refused part, with a warning. A refusal of the call would leave the kinds without handlers.
+    /// Leaves out each part that is not allowed, and returns a warning for it. Rejecting the whole call would leave the
+    /// task kinds without declared handlers.
     pub(super) async fn declare_tasks(&self, mut args: DeclareTasks) -> EngineResult<TasksDeclared> {
         if self.caller.confinement().is_none() {
             return self.engine().declare_tasks(args).await;
         }
+
         let mut warnings = Vec::new();
         let mut warn = |subject: String, error: EngineError| {
             self.access.note_denial(&error, &self.caller, "declare_tasks");
             let cause = Denial::detail(&error).map_or_else(|| error.to_string(), str::to_owned);
             warnings.push(format!("{subject}: {cause}"));
         };
+
         for task in &mut args.tasks {
             let without = |part: &str| format!("the task {:?} is declared without its {part}", task.execution_kind);
             if let Err(error) = self.check_priority(task.priority.unwrap_or(0)) {
@@ -32,16 +38,18 @@ impl Checked {
                 Ok(()) => {}
             }
         }
+
         args.actors.retain(|name, _| {
             let verdict = self.check_actor(name);
             verdict.map_err(|error| warn(format!("the actor {name:?} is declared without its schema"), error)).is_ok()
         });
+
         let mut declared = self.engine().declare_tasks(args).await?;
         declared.warnings.extend(warnings);
         Ok(declared)
     }
 
-    /// The policy does not get the key's limits, because another key of the namespace may submit the task.
+    /// Checks a policy without adding the caller's limits, because another key in the namespace may submit the task.
     async fn check_declared_policy(&self, task: &TaskDeclaration) -> EngineResult<()> {
         let Some(policy) = task.policy.as_ref().map(|json| &json.bytes()[..]) else { return Ok(()) };
         let actor = actor_of(Some(policy))?;

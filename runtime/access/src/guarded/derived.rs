@@ -1,4 +1,7 @@
-//! Guards the derived operations, from their rows and the names in their arguments.
+//! Lists the [`Name`]s of the *derived* operations, whose trait methods are generated from the table of operations.
+//!
+//! Each of them takes one struct of arguments. The `names!` block implements [`Names`] for those structs, and the macro
+//! at the end implements the traits for `Guarded`.
 
 use super::subject::Name::{
     self, Budget, Change, Execution, Flow, Label, Lane, Lease, Mailbox, Namespace, Quota, State, Task,
@@ -8,11 +11,12 @@ use leasehold_core::ids::{BudgetId, ExecutionId};
 use leasehold_operations::Scope;
 use serde_json::{json, to_value};
 
-/// Arguments that list what decides about access to them.
+/// Lists the parts of an operation's arguments that the access check and the audit log need.
 trait Names {
     fn names(&mut self) -> Vec<Name<'_>>;
 }
 
+/// Each entry is `Type OtherType => |args| names;`.
 macro_rules! names {
     ($($($type:ident)+ => |$args:pat_param| $names:expr;)*) => {$($(
         impl Names for contract::$type {
@@ -24,12 +28,12 @@ macro_rules! names {
     )+)*};
 }
 
-/// Spending proves no lease, so the execution is read each time.
+/// Names a charge to a budget. It carries no fence, so the execution's lane is read each time.
 fn spending(budget_id: BudgetId, execution_id: Option<ExecutionId>) -> Vec<Name<'static>> {
-    [Budget(budget_id)].into_iter().chain(execution_id.map(|id| Lease(id, None))).collect()
+    [Budget(budget_id)].into_iter().chain(execution_id.map(Name::unfenced)).collect()
 }
 
-/// Gives the audit all arguments as the change.
+/// Puts all the arguments into the audit entry.
 macro_rules! whole {
     ($args:ident) => {
         Change(to_value(&*$args))
@@ -38,10 +42,11 @@ macro_rules! whole {
 
 macro_rules! mailbox {
     ($args:ident) => {
-        Mailbox(&$args.name, &$args.key, &mut $args.namespace)
+        Mailbox { name: &$args.name, key: &$args.key, namespace: &mut $args.namespace }
     };
 }
 
+/// Converts the arguments of a `_with_warnings` operation to those of the operation that it extends.
 macro_rules! with_warnings {
     ($args:ident as $released:ident) => {
         contract::$released::from($args.clone())
@@ -56,15 +61,17 @@ names! {
         => |args| vec![Execution(&mut args.execution_id)];
     ListSteps => |args| vec![Task(&mut args.execution_id)];
     GiveBack DeclineTask AppendFrame WriteSteps FinishMessages
-        => |args| vec![Lease(args.execution_id, Some(args.fence.lease_id))];
+        => |args| vec![Lease { id: args.execution_id, checked_lease: Some(args.fence.lease_id) }];
     SetFlowRetention => |args| {
+        // Without a maximum age, the flow either inherits the server's rule or is kept for ever.
         let kept_ms = args.max_age_ms.unwrap_or(if args.inherit { 0 } else { u64::MAX });
         vec![whole!(args), Flow(&mut args.flow_id), Name::Retention(kept_ms)]
     };
     SetLaneState SetLaneShares => |args| vec![whole!(args), Lane(args.lane_id.clone())];
     WatchLane DescribeLane ReadLaneDemand => |args| vec![Lane(args.lane_id.clone())];
     ReadStats => |args| args.lane_id.clone().map(Lane).into_iter().collect();
-    ReadThroughput => |args| args.lane_id.clone().map(Lane).into_iter().chain([Namespace(&mut args.namespace)]).collect();
+    ReadThroughput
+        => |args| args.lane_id.clone().map(Lane).into_iter().chain([Namespace(&mut args.namespace)]).collect();
 
     SendToActor ReadActor WatchActor DescribeMailbox => |args| vec![mailbox!(args)];
     PauseMailbox => |args| vec![mailbox!(args), Change(Ok(json!({"reason": args.reason})))];
@@ -119,21 +126,23 @@ names! {
     };
     ReadQuotaPolicyLimits => |args| vec![Quota(args.quota_policy_id)];
 
-    // Their methods of `Checked` confine these.
+    // These operations are confined by their methods on `Checked`.
     StartBulk => |args| {
-        let (change, priority) = (whole!(args), Name::Priority(args.priority.unwrap_or(0)));
+        let change = whole!(args);
+        let priority = Name::Priority(args.priority.unwrap_or(0));
         let job = (!args.dry_run || args.bulk_id.is_some()).then_some(Name::Job(&mut args.bulk_id));
         [change, priority, Label(if args.dry_run { &"preview" } else { &args.action })].into_iter().chain(job).collect()
     };
     ImportActors => |args| {
         let names: std::collections::BTreeSet<_> = args.items.iter().map(|item| &item.name).collect();
         let states = args.items.len();
-        vec![Change(Ok(json!({"states": states, "overwrite": args.overwrite, "dry_run": args.dry_run, "names": names})))]
+        let change = json!({"states": states, "overwrite": args.overwrite, "dry_run": args.dry_run, "names": names});
+        vec![Change(Ok(change))]
     };
     DescribeBulk CancelBulk => |args| vec![Label(&args.bulk_id)];
     ListBulks ListBudgets ListQuotaPolicies => |_| Vec::new();
 
-    // The rows refuse these to a confined caller. Their names are only for the audit.
+    // The rows of these operations reject confined callers, so their names serve only the audit log.
     CreateBudgetWithWarnings CreateBudget UpdateBudgetWithCalendar UpdateBudget StopBudget ResumeBudget DeleteBudget
     ResetBudget ReleaseBudget
         => |args| vec![whole!(args), Budget(args.budget_id)];

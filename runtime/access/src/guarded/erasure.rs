@@ -5,7 +5,7 @@ use crate::denial::Denial;
 use leasehold_contract::{ERASE_IDS_MAX, EngineResult, EraseExecutions, ExecutionsErased};
 
 impl Checked {
-    /// One execution in such a lane refuses the whole call, also in a dry run.
+    /// If any execution is in such a lane, the whole call is rejected, even in a dry run.
     pub(super) async fn erase_executions(&self, args: EraseExecutions) -> EngineResult<ExecutionsErased> {
         if self.caller.confinement().is_some() {
             // The engine rejects a longer list.

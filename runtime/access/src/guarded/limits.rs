@@ -1,4 +1,4 @@
-//! Keeps a confined caller's spending apart, and lists only its limits.
+//! Keeps tenants' reports and reservations in a budget apart, and lists only a confined caller's own limits.
 
 use super::Checked;
 use base64::Engine as _;
@@ -11,7 +11,8 @@ use leasehold_contract::{
 use leasehold_core::command::KIND_BYTES_MAX;
 use sha2::{Digest, Sha256};
 
-/// Declares an operation that spends under a key, and its form with warnings.
+/// Implements an operation that charges a budget, and its `_with_warnings` form. The closure selects the idempotency
+/// key or reservation key in the arguments.
 macro_rules! spending {
     ($($name:ident($args:ident) $warning:ident($wrapped:ident) |$given:ident| $key:expr;)*) => {$(
         pub(super) async fn $name(&self, mut $given: c::$args) -> EngineResult<c::UsageOutcome> {
@@ -28,11 +29,11 @@ macro_rules! spending {
 }
 
 impl Checked {
-    /// Replaces the key of a report or a reservation by one that no other namespace can send.
+    /// Replaces the key of a report or a reservation with one that no other namespace can send.
     ///
-    /// A budget has one space of keys. Otherwise a tenant could settle what another worker has reserved there.
+    /// All users of a budget share one space of keys, so a tenant could otherwise settle another worker's reservation.
     fn namespace_key(&self, key: Option<&mut String>) {
-        // An empty key is none, and the engine refuses the other malformed ones.
+        // Leave invalid keys unchanged. The engine treats an empty key as absent, and rejects the others.
         let is_key = |key: &&mut String| (1..=KIND_BYTES_MAX).contains(&key.len()) && !key.contains('\0');
         if let (Some(own), Some(key)) = (self.caller.confinement(), key.filter(is_key)) {
             *key = format!("{own}:{}", URL_SAFE_NO_PAD.encode(Sha256::digest(key.as_bytes())));
@@ -54,7 +55,8 @@ impl Checked {
         if self.caller.confinement().is_none() {
             return self.engine().list_budgets(args).await;
         }
-        let (mut page, limit) = (BudgetPage::default(), super::lists::page_length(args.limit, 100)?);
+        let mut page = BudgetPage::default();
+        let limit = super::lists::page_length(args.limit, 100)?;
         for &budget_id in self.caller.permissions().budget_ids.iter().filter(|id| Some(**id) > args.cursor) {
             if page.items.len() == limit {
                 page.next = page.items.last().map(|last| last.budget_id);

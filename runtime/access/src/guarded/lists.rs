@@ -1,21 +1,21 @@
-//! Confines the answers that no argument narrows to one namespace: lanes, counts, flows, bulk jobs and explanations.
+//! Removes other namespaces' data from lists, statistics and explanations.
+//!
+//! The arguments of these operations cannot restrict the whole response to one namespace. So the response is filtered
+//! afterwards for a confined caller.
 
 use super::Checked;
-use super::creates::taken;
 use leasehold_contract::{
-    BulkReport, BulkReports, CancelBulk, DescribeBulk, EngineError, EngineResult, EngineStats, ErrorPage,
-    ExecutionEvents, ExplainExecution, Explanation, LaneChange, LanePage, LaneSharesSet, LaneStats, ListBulks,
-    ListErrors, ListExecutionEvents, ReadStats, ReadThroughput, RecentFlowPage, SetLaneShares, SetLaneState, StartBulk,
-    ThroughputSeries,
+    EngineError, EngineResult, EngineStats, ErrorPage, ExecutionEvents, ExplainExecution, Explanation, LaneChange,
+    LanePage, LaneSharesSet, LaneStats, ListErrors, ListExecutionEvents, ReadStats, ReadThroughput, RecentFlowPage,
+    SetLaneShares, SetLaneState, ThroughputSeries,
 };
-use leasehold_core::bulk::{self, Order};
 use leasehold_core::explain::{Cause, Topic};
-use leasehold_core::ids::{BulkId, FlowId, LANE_BYTES_MAX, LaneId, Namespace};
+use leasehold_core::ids::{FlowId, LANE_BYTES_MAX, LaneId, Namespace};
 use leasehold_core::state::PublicState;
 
 const PAGE_MAX: u32 = 1000;
 
-/// Checks the length of a page that the engine does not cut.
+/// Checks the `limit` of a page that this crate assembles, and which the engine therefore does not check.
 pub(super) fn page_length(given: Option<u32>, default: u32) -> EngineResult<usize> {
     match given.unwrap_or(default) {
         limit @ 1..=PAGE_MAX => Ok(limit as usize),
@@ -23,7 +23,9 @@ pub(super) fn page_length(given: Option<u32>, default: u32) -> EngineResult<usiz
     }
 }
 
-/// Returns the last name before those of a namespace's private lanes. `9` precedes the colon, and `~` ends ASCII.
+/// Returns the cursor at which a namespace's private lanes begin: the last possible name before `NAMESPACE:`.
+///
+/// That is `NAMESPACE9~~~…`, because `9` directly precedes `:` in ASCII, and `~` is the last printable character.
 fn before_lanes(namespace: &Namespace) -> EngineResult<Option<LaneId>> {
     Ok(Some(format!("{:~<LANE_BYTES_MAX$}", format!("{namespace}9")).parse()?))
 }
@@ -46,6 +48,7 @@ fn sum(lanes: &[LaneStats]) -> LaneStats {
 }
 
 impl Checked {
+    /// Lanes are sorted by name, so the private lanes are adjacent. The list ends at the first other lane.
     pub(super) async fn list_lanes(&self, cursor: Option<LaneId>, limit: usize) -> EngineResult<LanePage> {
         let Some(own) = self.caller.confinement() else { return self.engine().list_lanes(cursor, limit).await };
         let mut page = self.engine().list_lanes(cursor.max(before_lanes(own)?), limit).await?;
@@ -54,11 +57,16 @@ impl Checked {
         Ok(page)
     }
 
+    /// Returns the statistics of a confined caller's private lanes, with a total that covers only those lanes.
     pub(super) async fn read_stats(&self, args: ReadStats) -> EngineResult<EngineStats> {
         let Some(own) = self.caller.confinement() else { return self.watched(self.engine().read_stats(args)).await };
         let limit = page_length(args.limit, 200)?;
+
+        // Read all private lanes, whichever page was requested, because the total needs them.
         let is_own = |lane: &Option<LaneId>| lane.as_ref().is_some_and(|lane| self.caller.owns_lane(lane));
-        let (mut lanes, mut cursor, mut is_exact) = (Vec::new(), before_lanes(own)?, true);
+        let mut lanes = Vec::new();
+        let mut cursor = before_lanes(own)?;
+        let mut is_exact = true;
         let mut stats = loop {
             let page = ReadStats { cursor, limit: Some(PAGE_MAX), ..args.clone() };
             let mut page = self.watched(self.engine().read_stats(page)).await?;
@@ -69,9 +77,14 @@ impl Checked {
                 break page;
             }
         };
-        (stats.total, stats.exact) = (sum(&lanes), is_exact);
+
+        // Replace or remove the parts that describe the whole server.
+        stats.total = sum(&lanes);
+        stats.exact = is_exact;
         stats.stuck.clear();
         self.hide_nodes(&mut stats.missing_nodes);
+
+        // Cut out the requested page.
         let mut rest = lanes.into_iter().filter(|lane| lane.lane_id > args.cursor);
         stats.items.extend(rest.by_ref().take(limit));
         stats.next = rest.next().and_then(|_| stats.items.last()?.lane_id.clone());
@@ -93,21 +106,21 @@ impl Checked {
         Ok(page)
     }
 
-    /// The log may hold events of a foreign execution that had the same id.
+    /// Filters by namespace, because the log may have events of an earlier, foreign execution with the same id.
     pub(super) async fn list_execution_events(&self, args: ListExecutionEvents) -> EngineResult<ExecutionEvents> {
         let mut page = self.engine().list_execution_events(args).await?;
         page.items.retain(|event| self.is_own(event.labels.as_ref().map(|labels| &labels.namespace)));
         Ok(page)
     }
 
-    /// Keeps the fact that counts are missing, without the addresses of the nodes.
+    /// Hides the addresses of unreachable nodes from a confined caller. It still sees that counts are missing.
     fn hide_nodes(&self, nodes: &mut [String]) {
         if self.caller.confinement().is_some() {
             nodes.fill("a node".to_owned());
         }
     }
 
-    /// The warning about a new lane suggests a similar one, of any namespace.
+    /// Replaces the warning about a new lane, which may suggest a similar lane of another namespace.
     fn hide_similar(&self, lane: &LaneId, warnings: &mut [String]) {
         if self.caller.confinement().is_some() {
             warnings.fill(format!("the lane {lane} is new; check its spelling"));
@@ -115,13 +128,15 @@ impl Checked {
     }
 
     pub(super) async fn set_lane_state(&self, args: SetLaneState) -> EngineResult<LaneChange> {
-        let (lane, mut change) = (args.lane_id.clone(), self.engine().set_lane_state(args).await?);
+        let lane = args.lane_id.clone();
+        let mut change = self.engine().set_lane_state(args).await?;
         self.hide_similar(&lane, &mut change.warnings);
         Ok(change)
     }
 
     pub(super) async fn set_lane_shares(&self, args: SetLaneShares) -> EngineResult<LaneSharesSet> {
-        let (lane, mut set) = (args.lane_id.clone(), self.engine().set_lane_shares(args).await?);
+        let lane = args.lane_id.clone();
+        let mut set = self.engine().set_lane_shares(args).await?;
         self.hide_similar(&lane, &mut set.warnings);
         Ok(set)
     }
@@ -133,7 +148,7 @@ impl Checked {
         }
     }
 
-    /// Keeps the cause of a blocker that lies outside the namespace, and drops its detail.
+    /// Hides the details of blockers and limits outside the caller's namespace. The caller still sees each cause.
     pub(super) async fn explain_execution(&self, args: ExplainExecution) -> EngineResult<Explanation> {
         let mut explanation = self.engine().explain_execution(args).await?;
         if let Some(approval) = explanation.approval.as_mut().filter(|_| self.redacts()) {
@@ -142,16 +157,20 @@ impl Checked {
         if self.caller.confinement().is_none() {
             return Ok(explanation);
         }
+
+        // The execution's lane and flow may belong to somebody else, although the execution is the caller's.
         let execution = self.engine().read_execution_info(explanation.execution_id).await?;
         let execution = execution.filter(|one| self.caller.sees(one)).ok_or_else(EngineError::execution_not_found)?;
         let has_own_flow = match execution.flow_id {
-            Some(flow_id) => self.sees_flow(flow_id).await? == Some(true),
+            Some(flow_id) => self.flow_ownership(flow_id).await?.is_own(),
             None => true,
         };
+
         let limits = self.caller.limits();
         for foreign in explanation.limits.iter_mut().filter(|limit| !limits.contains(&limit.id)) {
             foreign.name = None;
         }
+
         for blocker in explanation.blockers.iter_mut().chain(&mut explanation.warnings) {
             let is_own = match Cause::parse(&blocker.cause).map(Cause::topic) {
                 Some(Topic::Own) => true,
@@ -163,61 +182,12 @@ impl Checked {
             if !is_own {
                 "the cause is outside this namespace; ask an operator of the server for details"
                     .clone_into(&mut blocker.detail);
-                (blocker.command, blocker.changes_at, blocker.ahead, blocker.limit_id) = (None, None, None, None);
+                blocker.command = None;
+                blocker.changes_at = None;
+                blocker.ahead = None;
+                blocker.limit_id = None;
             }
         }
         Ok(explanation)
-    }
-
-    fn owns_job(&self, report: &BulkReport) -> bool {
-        self.is_own(report.filter.namespace.as_ref())
-    }
-
-    /// Returns whether a job is the caller's; none if it is unknown.
-    async fn sees_job(&self, bulk_id: BulkId) -> EngineResult<Option<bool>> {
-        match self.engine().describe_bulk(DescribeBulk::new(bulk_id)).await {
-            Err(error) if error == bulk::unknown(bulk_id) => Ok(None),
-            report => Ok(Some(self.owns_job(&report?))),
-        }
-    }
-
-    async fn check_job(&self, bulk_id: BulkId) -> EngineResult<()> {
-        if self.caller.confinement().is_some() && self.sees_job(bulk_id).await? != Some(true) {
-            return Err(bulk::unknown(bulk_id));
-        }
-        Ok(())
-    }
-
-    pub(super) async fn start_bulk(&self, mut args: StartBulk) -> EngineResult<BulkReport> {
-        if self.caller.confinement().is_some() {
-            // The forced namespace must not make an empty filter pass.
-            let StartBulk { action, filter, priority, reason, .. } = args.clone();
-            Order { action, filter: filter.filter()?, limit: filter.limit, priority, reason }.checked()?;
-            self.force_namespace(&mut args.filter.namespace)?;
-            if let Some(bulk_id) = args.bulk_id
-                && self.sees_job(bulk_id).await? == Some(false)
-            {
-                return Err(taken("bulk_id", &bulk_id));
-            }
-        }
-        self.engine().start_bulk(args).await
-    }
-
-    pub(super) async fn describe_bulk(&self, args: DescribeBulk) -> EngineResult<BulkReport> {
-        let bulk_id = args.bulk_id;
-        self.check_job(bulk_id).await?;
-        let report = self.watched(self.engine().describe_bulk(args)).await?;
-        Some(report).filter(|report| self.owns_job(report)).ok_or_else(|| bulk::unknown(bulk_id))
-    }
-
-    pub(super) async fn cancel_bulk(&self, args: CancelBulk) -> EngineResult<BulkReport> {
-        self.check_job(args.bulk_id).await?;
-        self.engine().cancel_bulk(args).await
-    }
-
-    pub(super) async fn list_bulks(&self, args: ListBulks) -> EngineResult<BulkReports> {
-        let mut reports = self.engine().list_bulks(args).await?;
-        reports.items.retain(|report| self.owns_job(report));
-        Ok(reports)
     }
 }

@@ -2,13 +2,22 @@
 //!
 //! Every method takes the same path:
 //!
-//! 1. [`Guarded::enter`] checks the scopes of the operation's row, and begins its entry in the audit.
-//! 2. For a confined caller it also checks each [`Name`] in the arguments (`subject`).
-//! 3. The call goes to [`Checked`]. An operation that needs more than names has a method there. All others reach the
-//!    engine through `Deref`.
-//! 4. [`ActiveCall::leave`] counts a denial and ends the entry.
+//! 1. [`Guarded::enter`] checks the scopes in the operation's row, and stores an audit entry if the row is audited.
+//! 2. For a confined caller or a read token, it also checks each [`Name`]: an id, lane or limit in the arguments.
+//! 3. The call goes to [`Checked`]. An operation that needs further checks, or a filtered response, has a method of the
+//!    same name there. All others reach the engine through `Deref`.
+//! 4. [`ActiveCall::leave`] counts a denial, and adds the outcome to the audit entry.
 //!
-//! `derived` and `written` list the names of each operation. One that is missing there does not compile.
+//! `derived.rs` and `written.rs` list the names of each operation, and an operation that is missing there does not
+//! compile. `subject.rs` checks the names. The other files have the methods of `Checked`, by topic. The [crate's
+//! documentation](crate) defines *confined*, *foreign* and *private*.
+//!
+//! # What a tenant can do
+//!
+//! A tenant can serve, count and pause only its private lanes. It can store state only for actors named
+//! `NAMESPACE:NAME`, but can read and message the other actors in its namespace. It cannot read `/metrics`, set a
+//! `quota_key` or a `fair_key`, change budgets and quotas, or call operations that span all namespaces. It shares the
+//! namespace's idempotency keys and mailboxes with the operator.
 //!
 //! A tenant could try to bypass its lanes and limits through work that the operator has put in its namespace. So these
 //! calls are checked against the tenant's API key:
@@ -25,10 +34,21 @@
 //!   stay within its maximum priority and retention.
 //! * Adding a flow member or a dependency, or changing a join: the waiting member must have the key's limits.
 //! * Completing a flow member without its lease: its lane must be allowed, because other members receive its result.
+//!
+//! # What tenants share
+//!
+//! A tenant can learn that an id is taken (`id_taken`), and can infer activity from cursors and latency. The message of
+//! a 404 tells it up to what time retention has deleted executions. `explain` tells it, without details, that a shared
+//! lane or someone else's limit is delaying its work, and the findings show that limit's id.
+//!
+//! Tenants share the limits on connections, event feeds and bulk jobs. They also share the audit log, the list of
+//! errors and the last 100 bulk jobs, so a busy tenant can push out the others' entries.
 
-/// Implements operations. An entry is the method's signature and the [`Name`]s in its arguments.
+/// Implements a trait of the engine for [`Guarded`]. Each entry is `method(arguments) -> Outcome = names;`, where
+/// `names` is an expression that lists the [`Name`]s in the arguments.
 ///
-/// `method as operation` checks a method by the row of another.
+/// `method as operation` checks the method against the row of another operation. Methods after the block are copied
+/// into the `impl` unchanged.
 macro_rules! guard {
     (
         $trait:path { $($name:ident $(as $row:ident)? ($($arg:ident: $type:ty),*) -> $outcome:ty = $names:expr;)* }
@@ -51,6 +71,7 @@ macro_rules! guard {
 
 mod actors;
 mod audit;
+mod bulks;
 mod creates;
 mod declarations;
 mod derived;
@@ -77,9 +98,10 @@ use std::fmt;
 use std::ops::Deref;
 use subject::{ErrorFixes, Name};
 
-/// Returns the row by which a call is checked. One that leaves its audit open does not compile.
+/// Returns the row against which a call is checked. It is evaluated at compile time.
 const fn row(name: &str) -> &'static Operation {
     let row = leasehold_operations::named(name);
+    // This panics, and so fails the build, if the row does not say whether it is audited.
     let _ = row.is_audited(row.scope);
     match row.extends {
         Some(released) if row.keeps_released_name => leasehold_operations::named(released),
@@ -87,18 +109,20 @@ const fn row(name: &str) -> &'static Operation {
     }
 }
 
-/// An engine as one caller may use it. It is cheap to make and to clone.
+/// An engine that checks each call against one caller. It is cheap to create and to clone.
 ///
-/// Make one for each request: only its feeds and long calls notice a revocation.
+/// Create one for each request. It does not check the caller's credentials again, except during feeds and long calls.
 #[derive(Clone)]
 pub struct Guarded(Checked);
 
-/// The engine for a call whose scopes and names have passed.
+/// Runs a call whose scopes and names have passed their checks.
 #[derive(Clone)]
 struct Checked {
     access: Access,
     caller: Caller,
+    /// See [`Guarded::behind_route`].
     is_behind_route: bool,
+    /// See [`Guarded::for_pages`].
     is_for_pages: bool,
 }
 
@@ -134,7 +158,7 @@ impl Access {
     }
 }
 
-/// A call that has entered.
+/// A call between [`Guarded::enter`] and [`ActiveCall::leave`].
 struct ActiveCall<'g> {
     checked: &'g Checked,
     row: &'static Operation,
@@ -148,16 +172,20 @@ impl Guarded {
         &self.0.caller
     }
 
-    /// Lets a handler make its further reads without their scopes. [`Access::admit`] must have passed its route.
+    /// Waives the scopes of the auxiliary reads that an HTTP handler makes, whose rows have `is_further_read`.
+    ///
+    /// [`Access::admit`] must already have accepted the caller for the handler's route.
     pub fn behind_route(self) -> Self {
         Self(Checked { is_behind_route: true, ..self.0 })
     }
 
-    /// Gives each vote the caller's name, and allows only one vote, at a waitpoint of the caller.
+    /// Applies the dashboard's rules for approvals: the caller votes under its own name, only once, and only at a
+    /// waitpoint that [`Caller::may_vote_at`] allows.
     pub fn for_pages(self) -> Self {
         Self(Checked { is_for_pages: true, ..self.0 })
     }
 
+    /// Checks a call before it runs. A rejected call is counted, and its audit entry is completed.
     fn enter<'g: 'n, 'n>(
         &'g self,
         row: &'static Operation,
@@ -178,16 +206,20 @@ impl Guarded {
 
 impl<'g> ActiveCall<'g> {
     async fn check(&mut self, mut names: Vec<Name<'_>>) -> EngineResult<()> {
-        let (Checked { access, caller, is_behind_route, .. }, row) = (self.checked, self.row);
+        let Checked { access, caller, is_behind_route, .. } = self.checked;
+        let row = self.row;
         let scope = match names.first() {
             Some(Name::Scope(scope)) => *scope,
             _ if *is_behind_route && row.is_further_read => Scope::Any,
             _ => row.scope,
         };
         caller.check(row, scope)?;
+
+        // The audit entry comes before the check of the names, so that it has the caller's ids instead of stand-ins.
         if row.is_audited(scope) && access.audits(caller) {
             self.audit = self.checked.begin_audit(row.name, &mut names).await?;
         }
+
         if caller.is_restricted() {
             for name in names {
                 self.checked.confine(name, &mut self.fixes).await?;
@@ -196,6 +228,7 @@ impl<'g> ActiveCall<'g> {
         Ok(())
     }
 
+    /// Finishes a call with its error, if it has failed.
     fn leave<'e>(self, mut error: Option<&'e mut EngineError>) -> BoxFuture<'e, ()>
     where
         'g: 'e,

@@ -1,4 +1,4 @@
-//! Removes the users' values from answers to a caller without `payloads`.
+//! Removes payloads, results and other user data from the responses to a caller without the scope `payloads`.
 
 use super::Checked;
 use leasehold_contract::{
@@ -9,6 +9,7 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_operations::Scope;
 
 impl Checked {
+    /// Returns true if user data must be left out of the responses.
     pub(super) fn redacts(&self) -> bool {
         !self.caller.has(Scope::Payloads)
     }
@@ -17,9 +18,11 @@ impl Checked {
         let mut page = self.engine().list_steps(args).await?;
         if self.redacts() {
             for entry in &mut page.items {
-                (entry.value, entry.value_base64) = (None, None);
+                entry.value = None;
+                entry.value_base64 = None;
                 if let Some(undo) = &mut entry.undo {
-                    (undo.payload, undo.input_payload) = (None, None);
+                    undo.payload = None;
+                    undo.input_payload = None;
                 }
             }
         }
@@ -37,9 +40,11 @@ impl Checked {
         Ok(view)
     }
 
+    /// Removes the work that a schedule submits, which contains payloads, unless the caller may read them.
     pub(super) fn shown_schedule(&self, mut answer: ScheduleAnswer) -> ScheduleAnswer {
         if self.redacts() {
-            (answer.execution, answer.flow) = (None, None);
+            answer.execution = None;
+            answer.flow = None;
         }
         answer
     }

@@ -1,4 +1,7 @@
-//! Judges each call that makes a schedule run by the schedule's target, and audits changed declarations.
+//! Confines the calls that define a schedule or make it run, and audits changed definitions.
+//!
+//! A schedule's *target* is the execution or flow that it submits. Defining a schedule checks the target as [new
+//! work](super::work). Triggering, backfilling or resuming it checks the stored target.
 
 use super::Checked;
 use super::subject::Name::{Change, Label, Namespace};
@@ -23,6 +26,7 @@ fn targets<'a>(
 }
 
 impl Checked {
+    /// Checks the target of a new definition, and adds the caller's limits to each of its executions.
     fn confine_schedule(&self, schedule: &mut PutSchedule) -> EngineResult<()> {
         if self.caller.confinement().is_none() {
             return Ok(());
@@ -36,9 +40,12 @@ impl Checked {
         Ok(())
     }
 
+    /// Writes an audit entry only if the definition has changed, and therefore after the call.
     pub(super) async fn put_schedule(&self, mut args: PutSchedule) -> EngineResult<ScheduleAnswer> {
         self.confine_schedule(&mut args)?;
-        let (name, mut namespace) = (args.name.clone(), args.namespace.clone());
+
+        let name = args.name.clone();
+        let mut namespace = args.namespace.clone();
         let change = json!({
             "cron": args.cron,
             "time_zone": args.time_zone,
@@ -47,6 +54,7 @@ impl Checked {
             "lane": args.execution.as_ref().map(|one| &one.lane_id),
             "flow": args.flow.as_ref().map(|flow| &flow.flow_kind),
         });
+
         let answer = self.engine().put_schedule(args).await?;
         if answer.outcome != ScheduleOutcome::Unchanged {
             self.audit_declared("put_schedule", &mut [Label(&name), Namespace(&mut namespace), Change(Ok(change))])
@@ -57,7 +65,8 @@ impl Checked {
 
     pub(super) async fn declare_schedules(&self, mut args: DeclareSchedules) -> EngineResult<SchedulesDeclared> {
         args.schedules.iter_mut().try_for_each(|schedule| self.confine_schedule(schedule))?;
-        let (owner, mut namespace) = (args.owner.clone(), args.namespace.clone());
+        let owner = args.owner.clone();
+        let mut namespace = args.namespace.clone();
         let answer = self.engine().declare_schedules(args).await?;
         if !(answer.changed.is_empty() && answer.retired.is_empty()) {
             let change = Change(Ok(json!({"changed": answer.changed.join(","), "retired": answer.retired.join(",")})));
@@ -66,9 +75,10 @@ impl Checked {
         Ok(answer)
     }
 
-    /// Refuses a schedule whose runs the caller could not create.
+    /// Rejects a schedule whose target the caller could not submit itself.
     ///
-    /// Returns false if a confined caller finds none. Its call must then not reach one that appears meanwhile.
+    /// Returns false if the caller is confined and the schedule does not exist. The call must then not reach the
+    /// engine, where it could find an unchecked schedule that was created meanwhile.
     async fn may_run(&self, name: &str) -> EngineResult<bool> {
         let Some(own) = self.caller.confinement() else { return Ok(true) };
         let mut read = GetSchedule::new(name);

@@ -1,7 +1,12 @@
-//! Checks what the arguments of a confined caller name.
+//! Checks the ids, lanes and limits in the arguments of a confined caller, or of the holder of a read token.
 //!
-//! A foreign id must get the answer of an unknown one, and an unknown id may become foreign at any moment.
-//! So both are replaced by a *stand-in*, a random id that nothing has, and the engine answers for that.
+//! Each operation lists the relevant parts of its arguments as [`Name`]s. [`Checked::confine`] accepts, rejects or
+//! rewrites each of them before the engine sees the call.
+//!
+//! A caller must not be able to tell a foreign id from an unknown one. So a foreign id is replaced by a *stand-in*, a
+//! random id that nothing has, and the engine gives its usual response for an unknown id. An unknown id is replaced
+//! too, because another namespace could take it between the check and the call. If the engine's error quotes the
+//! stand-in, [`Checked::fix_error`] puts the caller's id back.
 
 use super::Checked;
 use crate::caller::{TokenTarget, beyond_token};
@@ -15,70 +20,107 @@ use leasehold_platform::Entropy;
 use std::fmt::Display;
 use uuid::Uuid;
 
-/// A part of a call's arguments that decides about access.
+/// Something that a call's arguments name, and that the access check or the audit log needs.
+///
+/// A variant holds a mutable reference if the check may rewrite that argument.
 pub(super) enum Name<'a> {
-    /// The scope that these arguments need in place of the row's. It stands first.
+    /// The scope that these arguments need instead of the row's scope. It must come first in the list.
     Scope(Scope),
-    /// An execution of the caller's namespace.
+    /// An execution, which must be in the caller's namespace.
     Execution(&'a mut ExecutionId),
-    /// The same, or for a worker one that it may be given.
+    /// An execution that a worker reads in order to run it. It must be in the caller's namespace or, if the caller has
+    /// the scope `work`, in one of its private lanes.
     Task(&'a mut ExecutionId),
-    /// An execution of its namespace whose input the call decides. The caller must be allowed to create it.
+    /// An execution whose payload the call can change, such as a flow member that gets a dependency. It must be in the
+    /// caller's namespace, and have a lane and limits with which the caller could have created it.
     Input(&'a mut ExecutionId),
-    /// An execution of its namespace whose result the call decides. In a flow that is the input of others.
+    /// An execution whose result the call sets. It must be in the caller's namespace. If it is a flow member, the
+    /// caller must also be allowed to use its lane, because other members receive the result.
     Output(&'a mut ExecutionId),
-    /// The name, the key and the namespace of a mailbox.
-    Mailbox(&'a str, &'a str, &'a mut Option<Namespace>),
-    /// The name of an actor whose state the call changes.
+    /// The address of a mailbox. Its namespace is treated like [`Self::Namespace`].
+    Mailbox { name: &'a str, key: &'a str, namespace: &'a mut Option<Namespace> },
+    /// The name of an actor whose state the call changes. It must begin with `NAMESPACE:`.
     State(&'a str),
-    /// A priority within the caller's ceiling.
+    /// A priority, which must not exceed the caller's ceiling.
     Priority(i32),
-    /// A time of retention within the caller's ceiling.
+    /// A retention time in milliseconds, which must not exceed the caller's ceiling.
     Retention(u64),
-    /// A flow of the caller's namespace.
+    /// A flow, which must be in the caller's namespace.
     Flow(&'a mut FlowId),
-    /// The same, where the partition of a stand-in would show in the answer.
+    /// Like [`Self::Flow`], but a foreign or unknown flow is rejected immediately as not found. A stand-in could belong
+    /// to another partition than the call's executions, which the engine's error would reveal.
     ExistingFlow(FlowId),
-    /// An execution in a private lane. It has a lease if the engine refuses the call under any other.
-    Lease(ExecutionId, Option<LeaseId>),
-    /// The same in a handle, with true if the engine refuses the call under any other lease.
-    Handle(&'a Handle, bool),
-    /// A private lane.
+    /// An execution that a worker is running. It must be in one of the caller's private lanes.
+    ///
+    /// `checked_lease` is set only if the engine rejects the call under any other lease. The lane can then be looked up
+    /// in [`KnownLeases`](crate::leases::KnownLeases) instead of the store.
+    Lease { id: ExecutionId, checked_lease: Option<LeaseId> },
+    /// Like [`Self::Lease`], for the execution and the lease in a worker's handle.
+    Handle { handle: &'a Handle, engine_checks_lease: bool },
+    /// A lane, which must be private to the caller.
     Lane(LaneId),
-    /// A namespace, which becomes the caller's if it is absent.
+    /// A namespace, which must be the caller's. An absent one is set to the caller's.
     Namespace(&'a mut Option<Namespace>),
-    /// A budget of the caller.
+    /// A budget, which must be assigned to the caller.
     Budget(BudgetId),
-    /// The quota policy of the caller.
+    /// A quota policy, which must be assigned to the caller.
     Quota(QuotaPolicyId),
-    /// Something of all namespaces.
+    /// Describes something that spans all namespaces. A confined caller is rejected.
     Everything(&'static str),
-    /// A text for the audit, which is not checked.
+    /// Text for the target of the audit entry. It is not checked.
     Label(&'a (dyn Display + Sync)),
-    /// The id of a new bulk job. The audit chooses one if it is absent.
+    /// The id of a new bulk job. If it is absent, the audit generates it, so that the entry can name the job.
     Job(&'a mut Option<BulkId>),
-    /// A JSON object with the change, for the audit. It must hold no payload and no secret.
+    /// A JSON object that describes the change in the audit entry. It must contain no payload and no secret.
     Change(serde_json::Result<serde_json::Value>),
 }
 
 impl Name<'_> {
-    /// Names a write under a fence.
-    pub fn fenced(execution_id: ExecutionId, fence: FenceTriple) -> Self {
-        Self::Lease(execution_id, fence.shape().ok().flatten().map(|fence| fence.lease_id))
+    /// Names a write that the engine checks against a fence.
+    pub fn fenced(id: ExecutionId, fence: FenceTriple) -> Self {
+        Self::Lease { id, checked_lease: fence.shape().ok().flatten().map(|fence| fence.lease_id) }
+    }
+
+    /// Names a worker's call that can succeed without the current lease. The execution's lane is then always read.
+    pub const fn unfenced(id: ExecutionId) -> Self {
+        Self::Lease { id, checked_lease: None }
     }
 }
 
-/// The facts that the checks of a call leave for its error.
+/// Says who has an id, from the caller's point of view.
+pub(super) enum Ownership {
+    Own,
+    Foreign,
+    /// Nothing has the id.
+    Unknown,
+}
+
+impl Ownership {
+    /// Returns the ownership of something that exists.
+    pub const fn of_existing(is_own: bool) -> Self {
+        if is_own { Self::Own } else { Self::Foreign }
+    }
+
+    pub const fn is_own(&self) -> bool {
+        matches!(self, Self::Own)
+    }
+
+    pub const fn is_foreign(&self) -> bool {
+        matches!(self, Self::Foreign)
+    }
+}
+
+/// The facts about a call's checks that [`Checked::fix_error`] needs.
 #[derive(Default)]
 pub(super) struct ErrorFixes {
-    /// Each stand-in with the id that it replaces.
+    /// Each stand-in, followed by the id that it replaces.
     stand_ins: Vec<(Uuid, Uuid)>,
-    /// An execution that has passed without a read.
+    /// The execution whose lane was taken from the cache of leases, without a read.
     remembered: Option<ExecutionId>,
 }
 
 impl Checked {
-    /// Refuses or replaces a name that is not the caller's.
+    /// Checks one name. Returns a denial or substitutes a stand-in if the name is not the caller's.
     pub(super) async fn confine(&self, name: Name<'_>, fixes: &mut ErrorFixes) -> EngineResult<()> {
         let permissions = self.caller.permissions();
         let mut stand_in = |id| {
@@ -88,6 +130,7 @@ impl Checked {
         };
         let is_task = matches!(name, Name::Task(_));
         let is_input = matches!(name, Name::Input(_));
+
         match name {
             Name::Scope(_) | Name::Label(_) | Name::Job(_) | Name::Change(_) => {}
             Name::Input(id) | Name::Output(id) => {
@@ -98,36 +141,36 @@ impl Checked {
                     None => *id = ExecutionId::from_parts(id.partition(), stand_in(id.uuid())),
                 }
             }
-            Name::Mailbox(name, key, namespace) => self.confine_mailbox(name, key, namespace)?,
+            Name::Mailbox { name, key, namespace } => self.confine_mailbox(name, key, namespace)?,
             Name::State(name) => self.check_actor(name)?,
             Name::Priority(priority) => self.check_priority(priority)?,
             Name::Retention(ms) => self.check_retention(ms)?,
             Name::Execution(id) | Name::Task(id) => {
-                if permissions
-                    .token_target
-                    .as_ref()
-                    .is_some_and(|one| !matches!(one, TokenTarget::Execution(own, _) if *own == *id))
+                if let Some(target) = &permissions.token_target
+                    && !matches!(target, TokenTarget::Execution(own, _) if *own == *id)
                 {
                     return Err(beyond_token());
                 }
-                if self.sees(*id, is_task).await? != Some(true) {
+
+                let ownership = if is_task { self.task_ownership(*id).await? } else { self.ownership(*id).await? };
+                if !ownership.is_own() {
                     *id = ExecutionId::from_parts(id.partition(), stand_in(id.uuid()));
                 }
             }
             Name::Flow(id) => {
-                if self.sees_flow(*id).await? != Some(true) {
+                if !self.flow_ownership(*id).await?.is_own() {
                     *id = stand_in(id.as_uuid()).into();
                 }
             }
             Name::ExistingFlow(id) => {
-                if self.sees_flow(id).await? != Some(true) {
+                if !self.flow_ownership(id).await?.is_own() {
                     return Err(EngineError::not_found(Entity::Flow));
                 }
             }
-            Name::Lease(id, lease_id) => self.check_lease(id, lease_id, fixes).await?,
-            Name::Handle(handle, is_proven) => {
+            Name::Lease { id, checked_lease } => self.check_lease(id, checked_lease, fixes).await?,
+            Name::Handle { handle, engine_checks_lease } => {
                 let held = self.decode_handle(handle)?;
-                self.check_lease(held.execution_id, is_proven.then_some(held.lease_id), fixes).await?;
+                self.check_lease(held.execution_id, engine_checks_lease.then_some(held.lease_id), fixes).await?;
             }
             Name::Lane(lane) => self.check_private(&lane)?,
             Name::Namespace(given) => self.force_namespace(given)?,
@@ -138,14 +181,16 @@ impl Checked {
         Ok(())
     }
 
-    /// Makes an error read as if there had been no stand-in, and no remembered lease.
+    /// Rewrites the engine's error so that it reveals neither a stand-in nor a foreign execution.
     pub(super) async fn fix_error(&self, error: &mut EngineError, fixes: &ErrorFixes) {
         if let EngineError::Validation { detail, .. } = error {
             for (stand_in, id) in &fixes.stand_ins {
                 *detail = detail.replace(&stand_in.to_string(), &id.to_string());
             }
         }
-        // The lease may be long gone, and the refusal may describe a foreign execution with the same id.
+
+        // The cached lease may have ended long ago, and a foreign execution may have reused the id. The error would
+        // then describe that execution. So make the check that the cache has skipped.
         if let Some(id) = fixes.remembered
             && let Err(other) = self.lane_of_lease(id).await
         {
@@ -153,28 +198,36 @@ impl Checked {
         }
     }
 
-    /// Reads a handle as the engine will.
+    /// Decodes a handle in the same way as the engine will.
     pub(super) fn decode_handle(&self, handle: &Handle) -> EngineResult<HandlePayload> {
         handle.decode(BackendTag::parse(self.backend_label()).unwrap_or(handle.backend))
     }
 
-    /// Returns whether an execution is the caller's; none if it is unknown.
-    pub(super) async fn sees(&self, id: ExecutionId, is_task: bool) -> EngineResult<Option<bool>> {
-        let is_worker = is_task && self.caller.has(Scope::Work);
-        let found = self.engine().read_execution_info(id).await?;
-        Ok(found.map(|found| self.caller.sees(&found) || is_worker && self.caller.owns_lane(&found.lane_id)))
+    /// Reads an execution to find out whether it is the caller's.
+    pub(super) async fn ownership(&self, id: ExecutionId) -> EngineResult<Ownership> {
+        let Some(found) = self.engine().read_execution_info(id).await? else { return Ok(Ownership::Unknown) };
+        Ok(Ownership::of_existing(self.caller.sees(&found)))
     }
 
-    /// Returns whether a flow is the caller's; none if it is unknown.
-    pub(super) async fn sees_flow(&self, id: FlowId) -> EngineResult<Option<bool>> {
-        Ok(self.engine().get_flow_namespace(id).await?.map(|found| self.is_own(Some(&found))))
+    /// Like [`Self::ownership`], but a worker also owns the foreign executions in its private lanes, which it must run.
+    pub(super) async fn task_ownership(&self, id: ExecutionId) -> EngineResult<Ownership> {
+        let Some(found) = self.engine().read_execution_info(id).await? else { return Ok(Ownership::Unknown) };
+        let may_run = self.caller.has(Scope::Work) && self.caller.owns_lane(&found.lane_id);
+        Ok(Ownership::of_existing(self.caller.sees(&found) || may_run))
     }
 
-    /// Returns true if the caller may see what has this namespace, or has none.
+    /// Reads a flow's namespace to find out whether the flow is the caller's.
+    pub(super) async fn flow_ownership(&self, id: FlowId) -> EngineResult<Ownership> {
+        let Some(namespace) = self.engine().get_flow_namespace(id).await? else { return Ok(Ownership::Unknown) };
+        Ok(Ownership::of_existing(self.is_own(Some(&namespace))))
+    }
+
+    /// Returns true if the caller may see something in this namespace. A confined caller sees nothing without one.
     pub(super) fn is_own(&self, namespace: Option<&Namespace>) -> bool {
         self.caller.confinement().is_none_or(|own| Some(own) == namespace)
     }
 
+    /// Checks that an execution is in one of the caller's private lanes. A cached lease saves the read.
     async fn check_lease(
         &self,
         id: ExecutionId,
@@ -186,6 +239,7 @@ impl Checked {
             fixes.remembered = Some(id);
             return Ok(());
         }
+
         let lane = self.lane_of_lease(id).await?;
         if let Some(lease_id) = lease_id {
             leases.add(id, lease_id, lane);
@@ -193,7 +247,8 @@ impl Checked {
         Ok(())
     }
 
-    /// Reads the lane of an execution, which must be private. A handle names one too, but anybody can write a handle.
+    /// Reads an execution's lane, and checks that it is private. The lane in a handle is not trusted, because anybody
+    /// can forge a handle.
     async fn lane_of_lease(&self, id: ExecutionId) -> EngineResult<LaneId> {
         let found = self.engine().read_execution_info(id).await?;
         let found = found.filter(|found| self.caller.sees(found) || self.caller.owns_lane(&found.lane_id));
@@ -209,11 +264,13 @@ impl Checked {
         }
     }
 
+    /// For a confined caller, fills in an absent namespace and rejects any other than its own.
     pub(super) fn force_namespace(&self, given: &mut Option<Namespace>) -> EngineResult<()> {
         let Some(own) = self.caller.confinement() else { return Ok(()) };
         self.caller.check_namespace(given.get_or_insert_with(|| own.clone()))
     }
 
+    /// Rejects a budget or quota policy that is not assigned to the caller.
     pub(super) fn check_limit(&self, kind: &str, id: &dyn Display, is_own: bool) -> EngineResult<()> {
         if is_own {
             return Ok(());

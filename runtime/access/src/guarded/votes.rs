@@ -1,6 +1,7 @@
-//! Gives the vote of a person, or from a page, the name of its caller. The partition counts that name once.
+//! Makes a person vote on an approval under their own name. The partition counts each name only once.
 //!
-//! Elsewhere the holder of `approve` vouches for the names that it sends.
+//! This applies to personal API keys, to people behind a proxy and to all dashboard users who are logged in. Any other
+//! caller with the scope `approve` is trusted with the voters' names that it sends.
 
 use super::Checked;
 use crate::denial::Denial;
@@ -28,7 +29,7 @@ impl Checked {
         self.vote(DeliverApproval::new(execution_id, lane_id, waitpoint, signal_id, signal_name, "")).await
     }
 
-    /// With a waitpoint's token, a personal key could vote under any name.
+    /// Rejects a personal API key's signal to an approval. With the waitpoint's token, it could vote under any name.
     pub(super) async fn deliver_signal(&self, args: DeliverSignal) -> EngineResult<SignalOutcome> {
         if self.caller.is_personal()
             && self.caller.credential().is_some()
@@ -42,9 +43,13 @@ impl Checked {
         self.engine().deliver_signal(args).await
     }
 
+    /// Checks that the caller may vote at the chosen waitpoint, and delivers the vote under the caller's name.
     async fn vote(&self, mut args: DeliverApproval) -> EngineResult<SignalOutcome> {
-        let (execution_id, name) = (args.execution_id, self.caller.name());
+        let execution_id = args.execution_id;
+        let name = self.caller.name();
         let refuse = |detail: String| Err(Denial::VoteRefused.error(detail));
+
+        // The request names its waitpoint by id or by key.
         let list = ListPendingWaitpoints { execution_id, after: None, limit: Some(1000) };
         let mut open = self.engine().list_pending_waitpoints(list).await?.entries;
         open.retain(|waitpoint| waitpoint.activated_at.is_some());
@@ -58,6 +63,7 @@ impl Checked {
                     .to_owned(),
             );
         };
+
         let key = &chosen.waitpoint_key;
         if !self.caller.may_vote_at(key, open.len() == 1) {
             return refuse(format!(
@@ -68,8 +74,10 @@ impl Checked {
         if approval.votes.iter().any(|vote| vote.counted && vote.by == name) {
             return Err(voted_already(name));
         }
+
         args.waitpoint = WaitpointName::Id(chosen.waitpoint_id);
-        (args.source_identity, args.idempotency_key) = (name.to_owned(), personal_key(name));
+        args.source_identity = name.to_owned();
+        args.idempotency_key = personal_key(name);
         self.engine().deliver_approval(args).await
     }
 }

@@ -1,7 +1,8 @@
-//! Confines the ids of waitpoints, which callers choose and a whole partition shares.
+//! Protects the ids of waitpoints. Callers choose them, and all namespaces in a partition share one space of ids.
 
 use super::Checked;
 use super::creates::taken;
+use super::subject::Ownership;
 use leasehold_contract::{EngineResult, FenceTriple, Handle, SuspendArgs, SuspendOutcome, WaitpointTokenRead};
 use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::partition::Partition;
@@ -16,27 +17,27 @@ impl Checked {
     ) -> EngineResult<Option<WaitpointTokenRead>> {
         let read = self.engine().read_waitpoint_token(partition, id).await?;
         match &read {
-            Some(read) if self.caller.is_restricted() && self.sees(read.execution_id, false).await? != Some(true) => {
-                Ok(None)
-            }
+            Some(read) if self.caller.is_restricted() && !self.ownership(read.execution_id).await?.is_own() => Ok(None),
             _ => Ok(read),
         }
     }
 
-    /// Refuses a new waitpoint whose id is foreign, and gives a pending one that is not the caller's a stand-in.
+    /// Rejects a new waitpoint whose id is foreign. An existing waitpoint that is not the caller's gets a
+    /// [stand-in](super::subject).
     async fn confine_waitpoints(&self, execution_id: ExecutionId, args: &mut SuspendArgs) -> EngineResult<()> {
-        // The engine's own check bounds the reads, and sees the ids as they were given.
+        // Validate first. That limits the number of reads below, and its errors quote the ids without stand-ins.
         leasehold_core::suspension::validate(&args.waitpoints, &args.resume_condition, args.timeout_at, args.now)?;
+
         for binding in &mut args.waitpoints {
             let id = binding.waitpoint_id();
-            let is_own = match self.engine().read_waitpoint_token(execution_id.home(), id).await? {
-                Some(read) if read.execution_id == execution_id => Some(true),
-                Some(read) => self.sees(read.execution_id, true).await?,
-                None => None,
+            let ownership = match self.engine().read_waitpoint_token(execution_id.home(), id).await? {
+                Some(read) if read.execution_id == execution_id => Ownership::Own,
+                Some(read) => self.task_ownership(read.execution_id).await?,
+                None => Ownership::Unknown,
             };
             match binding {
-                WaitpointBinding::Fresh { .. } if is_own == Some(false) => return Err(taken("waitpoint_id", &id)),
-                WaitpointBinding::UsePending { waitpoint_id, .. } if is_own != Some(true) => {
+                WaitpointBinding::Fresh { .. } if ownership.is_foreign() => return Err(taken("waitpoint_id", &id)),
+                WaitpointBinding::UsePending { waitpoint_id, .. } if !ownership.is_own() => {
                     *waitpoint_id = self.access.0.entropy.uuid().into();
                 }
                 _ => {}

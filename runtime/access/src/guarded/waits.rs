@@ -1,4 +1,8 @@
 //! Checks the caller again during feeds and long calls.
+//!
+//! Two things can change while a call waits. The caller's credentials can expire or be revoked, which a [`Watch`]
+//! detects. The execution can also be deleted and its id reused in another namespace, so its owner is read again before
+//! any data is returned.
 
 use super::Checked;
 use crate::watch::Watch;
@@ -13,7 +17,7 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use std::time::Duration;
 
-/// The most items of a followed execution that share one read of its owner.
+/// The maximum number of feed items that share one check of the execution's owner.
 const ITEMS_AT_ONCE: usize = 64;
 
 macro_rules! subscriptions {
@@ -29,7 +33,7 @@ impl Checked {
         Watch::new(&self.access, &self.caller)
     }
 
-    /// Waits for a call, and drops it once the caller's credentials have ended.
+    /// Awaits a call, but drops it and fails if the caller's credentials expire or are revoked first.
     pub(super) async fn watched<T>(&self, call: BoxFuture<'_, EngineResult<T>>) -> EngineResult<T> {
         if self.caller.credential().is_none() && self.caller.expires_at().is_none() {
             return call.await;
@@ -37,9 +41,9 @@ impl Checked {
         self.watch().during(call).await?
     }
 
-    /// Refuses what was read under an id that has meanwhile returned as a foreign execution.
+    /// Fails if the id now belongs to a foreign execution, from which the data just read may have come.
     async fn check_still_own(&self, id: ExecutionId) -> EngineResult<()> {
-        if self.caller.is_restricted() && self.sees(id, false).await? == Some(false) {
+        if self.caller.is_restricted() && self.ownership(id).await?.is_foreign() {
             return Err(EngineError::execution_not_found());
         }
         Ok(())
@@ -53,7 +57,8 @@ impl Checked {
         subscribe_instance_tags(SubscribeInstanceTags);
     }
 
-    /// The engine reads as late as the caller asks, so the execution may be another one by then.
+    /// Checks the owner after each batch of items. The engine reads an item only when the caller asks for it, and by
+    /// then the id may have been reused.
     pub(super) async fn follow_execution(&self, args: FollowExecution) -> EngineResult<FollowFeed> {
         let id = args.execution_id;
         let mut feed = self.engine().follow_execution(args).await?;

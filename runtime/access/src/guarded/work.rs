@@ -1,7 +1,12 @@
-//! Judges the work of a confined caller by its lane, its limits and its ceilings.
+//! Checks the lane, limits and ceilings of a confined caller's work.
 //!
-//! Each call that creates an execution or decides its payload ends here, whatever its route. New work gets the
-//! caller's limits. Stored work must have them.
+//! Every call that creates an execution or sets its payload is checked here, whatever its route:
+//!
+//! * New work goes through [`Checked::check_new_work`], which also adds the caller's limits to its policy.
+//! * Work that is already stored must have those limits. [`Checked::check_schedule_target`] checks the work of a
+//!   schedule, and [`Checked::check_could_create`] an execution.
+//!
+//! A *hook* is the `after_failure` task in a policy. It is checked like any other work.
 
 use super::Checked;
 use crate::denial::Denial;
@@ -30,15 +35,15 @@ pub(super) fn actor_of(policy: Option<&[u8]>) -> EngineResult<Option<String>> {
     Ok(MailboxPolicy::from_policy(policy.unwrap_or_default())?.filter(|to| to.actor).map(|to| to.name))
 }
 
-/// The place of new work.
+/// The properties of a new execution that are checked, apart from its policy.
 #[derive(Clone, Copy, Default)]
 pub(super) struct NewWork<'a> {
     /// The lane. By default it is the actor's, or else `default`.
     pub lane: Option<&'a LaneId>,
     pub priority: i32,
-    /// The actor of a message.
+    /// The actor that receives it, if it is a message.
     pub actor: Option<&'a str>,
-    /// The budgets that it would get if its policy named none.
+    /// The budgets that it inherits from its parent if its policy names none.
     pub inherited: &'a [BudgetId],
 }
 
@@ -52,13 +57,14 @@ impl NewWork<'_> {
     }
 }
 
-/// Returns the place and the policy of a hook, which inherits neither.
+/// Returns a hook as new work, with its policy. A hook inherits no lane, priority or limits.
 fn work_of(hook: &Hook) -> (NewWork<'_>, String) {
     let work = NewWork { lane: hook.lane_id.as_ref(), priority: hook.priority.unwrap_or(0), ..NewWork::default() };
     (work, Value::Object(hook.policy.clone().unwrap_or_default()).to_string())
 }
 
 impl Checked {
+    /// Rejects a lane to which the caller may not submit.
     pub(super) fn check_lane(&self, lane: &LaneId) -> EngineResult<()> {
         match self.caller.confinement() {
             Some(own) if !self.caller.may_use_lane(lane) => Err(Denial::LaneRefused.error(format!(
@@ -95,7 +101,7 @@ impl Checked {
         self.check_priority(work.priority)
     }
 
-    /// Checks new work. Returns its policy with the caller's limits, or none if that stays as it is.
+    /// Checks new work. Returns its policy with the caller's limits added, or `None` if the policy needs no change.
     ///
     /// A message to an actor must also pass [`Self::check_receiver`].
     pub(super) fn check_new_work(&self, work: NewWork<'_>, policy: Option<&[u8]>) -> EngineResult<Option<String>> {
@@ -103,7 +109,7 @@ impl Checked {
         self.with_own_limits(policy, work.inherited)
     }
 
-    /// Checks new work, and gives its policy the caller's limits.
+    /// Checks new work, including the receiver of a message, and adds the caller's limits to its policy.
     pub(super) async fn confine_new_work(&self, work: NewWork<'_>, policy: &mut Option<JsonText>) -> EngineResult<()> {
         self.check_receiver(work).await?;
         if let Some(json) = self.check_new_work(work, policy.as_ref().map(|json| &json.bytes()[..]))? {
@@ -114,7 +120,7 @@ impl Checked {
         Ok(())
     }
 
-    /// Checks the stored target of a schedule. It may have further limits.
+    /// Checks the work that a stored schedule submits. It must have the caller's limits, and may have others too.
     pub(super) fn check_schedule_target(&self, work: NewWork<'_>, policy: Option<&[u8]>) -> EngineResult<()> {
         self.check_lane_and_priority(work)?;
         let json = policy.unwrap_or(b"{}");
@@ -127,7 +133,7 @@ impl Checked {
         self.check_has_limits(&ExecutionPolicy::from_json(json)?.budget_ids, extras.quota_policy_id)
     }
 
-    /// Checks an execution whose payload a call may decide.
+    /// Checks that a stored execution is in a lane that the caller may use, and has the caller's limits.
     pub(super) async fn check_could_create(&self, execution: &ExecutionInfo) -> EngineResult<()> {
         self.check_lane(&execution.lane_id)?;
         if self.caller.limits().is_empty() {
@@ -138,7 +144,8 @@ impl Checked {
     }
 
     fn check_has_limits(&self, budgets: &[BudgetId], quota: Option<QuotaPolicyId>) -> EngineResult<()> {
-        let (own, name) = (self.caller.permissions(), self.caller.name());
+        let own = self.caller.permissions();
+        let name = self.caller.name();
         if own.budget_ids.iter().all(|id| budgets.contains(id))
             && own.quota_policy_id.is_none_or(|id| Some(id) == quota)
         {
@@ -150,9 +157,9 @@ impl Checked {
         )))
     }
 
-    /// Checks a hook as new work, and returns it with the caller's limits.
+    /// Checks a hook as new work, and returns it with the caller's limits added.
     fn confine_hook(&self, given: &Value) -> EngineResult<Value> {
-        // The engine's own reader refuses the hook of a hook, which bounds the recursion.
+        // This parser rejects a hook inside a hook, which ends the recursion through `check_new_work`.
         let mut hook = Extras::from_policy(json!({HOOK: given}).to_string().as_bytes())?.hook()?.unwrap_or_default();
         let (work, policy) = work_of(&hook);
         if let Some(json) = self.check_new_work(work, Some(policy.as_bytes()))? {
@@ -161,7 +168,7 @@ impl Checked {
         Ok(json!(hook))
     }
 
-    /// Checks the limits of a policy. Returns it with the caller's own, or none if it stays as it is.
+    /// Checks a policy, and returns it with the caller's limits added. Returns `None` if it needs no change.
     pub(super) fn with_own_limits(
         &self,
         policy: Option<&[u8]>,
@@ -172,6 +179,8 @@ impl Checked {
         let mut members: Map<String, Value> = serde_json::from_slice(json)
             .map_err(|error| ExecutionPolicy::from_json(json).err().unwrap_or_else(|| malformed(error.to_string())))?;
         let given = |name| members.get(name).filter(|value| !value.is_null()).cloned();
+
+        // The policy may name only the caller's own limits.
         let named = given(BUDGETS).map(serde_json::from_value::<Vec<BudgetId>>).transpose();
         let named = named.map_err(|error| malformed(format!("{BUDGETS}: {error}")))?;
         for id in named.iter().flatten() {
@@ -181,6 +190,7 @@ impl Checked {
         if let Some(id) = quota.map_err(|error| malformed(format!("{QUOTA}: {error}")))? {
             self.check_limit("quota policy", &id, permissions.quota_policy_id == Some(id))?;
         }
+
         for (member, gain) in [("quota_key", "the whole quota"), ("fair_key", "its own share of the lane")] {
             if given(member).is_some() {
                 let detail = format!(
@@ -190,14 +200,21 @@ impl Checked {
                 return Err(Denial::LimitRefused.error(detail));
             }
         }
-        // The engine refuses a time that is no whole number.
+
+        // A value that is not a whole number passes here, because the engine rejects it.
         self.check_retention(given("retention_ms").and_then(|ms| ms.as_u64()).unwrap_or(0))?;
+
         if let Some(hook) = given(HOOK) {
             members.insert(HOOK.to_owned(), self.confine_hook(&hook)?);
         }
-        // The partition then judges the execution that holds the idempotency key.
+
+        // A debounce or replace changes the execution that holds the idempotency key. Only the partition knows which
+        // one that is, so it gets the caller's shared lanes and checks that execution itself.
         let changes_holder = Duplicates::from_policy(json)?.changes_holder();
         members.extend(changes_holder.then(|| ("confined".to_owned(), json!(permissions.lanes))));
+
+        // The caller's budgets all apply, even if the policy names only some. Listing them would switch off
+        // inheritance, so the inherited budgets are listed too.
         if !permissions.budget_ids.is_empty() {
             let others = inherited.iter().filter(|id| named.is_none() && !permissions.budget_ids.contains(id));
             members.insert(
@@ -206,6 +223,7 @@ impl Checked {
             );
         }
         members.extend(permissions.quota_policy_id.map(|id| (QUOTA.to_owned(), id.to_string().into())));
+
         let has_limits = !permissions.budget_ids.is_empty() || permissions.quota_policy_id.is_some();
         Ok((has_limits || changes_holder).then(|| Value::Object(members).to_string()))
     }

@@ -1,6 +1,7 @@
 //! Confines polls and the registry of workers.
 //!
-//! Callers choose the ids of polls and instances, and the engine compares them across namespaces.
+//! Callers choose the ids of their polls and worker instances, and the engine compares those ids across namespaces. So
+//! a poll's id is combined with the namespace, and an instance id that another namespace uses is rejected.
 
 use super::Checked;
 use super::creates::taken;
@@ -14,21 +15,28 @@ use leasehold_core::ids::{LaneId, PollId, RequestId, WorkerInstanceId};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
+/// The number of running executions that `list_workers` reads concurrently.
 const READS_AT_ONCE: usize = 16;
 
 impl Checked {
-    /// Returns an id that no other namespace can send. A repeat gets the tasks of its id, whatever their lanes.
+    /// Replaces a confined caller's poll id with one that no other namespace can send.
+    ///
+    /// A retried poll gets the tasks that were claimed under its id, whatever their lanes. With another tenant's id, a
+    /// caller would get that tenant's tasks.
     fn namespaced_request_id(&self, given: Option<RequestId>) -> Option<RequestId> {
         let (Some(own), Some(given)) = (self.caller.confinement(), given) else { return given };
         let confined = |id: RequestId| {
             let digest = Sha256::new().chain_update(id.as_uuid()).chain_update(own.as_str()).finalize();
             Uuid::from_bytes(std::array::from_fn(|index| digest[index]))
         };
+
+        // A `PollId` has one form for the first try and one for retries. Both must map to the same new poll.
         let Some(poll) = PollId::of(given) else { return Some(confined(given).into()) };
         let poll = PollId(confined(poll.repeat()).as_u64_pair().0);
         Some(if given.may_be_repeat() { poll.repeat() } else { poll.first() })
     }
 
+    /// Caches the lane of a claimed task, so that the worker's calls under this lease need no read.
     fn remember_lease(&self, Task { claimed, .. }: &Task) {
         if self.caller.confinement().is_some() {
             self.access.0.leases.add(claimed.execution_id, claimed.lease_id, claimed.lane_id.clone());
@@ -67,15 +75,16 @@ impl Checked {
         self.watched(self.engine().claim(lane, capabilities, &policy)).await
     }
 
-    /// Returns true if the caller is confined, and its namespace does not list the instance.
+    /// Returns true if the caller is confined, and the instance is not registered in its namespace.
     ///
-    /// It asks by a heartbeat, because the list of workers reads all leases.
+    /// It finds out by sending a heartbeat, because listing the workers would read all leases.
     async fn lacks_instance(&self, instance: &WorkerInstanceId) -> EngineResult<bool> {
         let Some(own) = self.caller.confinement() else { return Ok(false) };
         let beat = HeartbeatWorker { worker_instance_id: instance.clone(), namespace: Some(own.clone()) };
         Ok(self.engine().heartbeat_worker(beat).await? == HeartbeatOutcome::NotRegistered)
     }
 
+    /// Rejects an instance id that is registered in another namespace. Only a new instance needs that search.
     pub(super) async fn register_worker(&self, args: RegisterWorker) -> EngineResult<RegisterOutcome> {
         let instance = &args.worker_instance_id;
         let mut list = self.lacks_instance(instance).await?.then(ListWorkers::default);
@@ -89,7 +98,8 @@ impl Checked {
         self.engine().register_worker(args).await
     }
 
-    /// The engine also forgets the polls of an instance with this id that is not listed here.
+    /// Does not pass on an unregistered id, because the engine would still forget the polls of a foreign instance that
+    /// has it.
     pub(super) async fn mark_worker_dead(&self, args: MarkWorkerDead) -> EngineResult<MarkDeadOutcome> {
         if self.lacks_instance(&args.worker_instance_id).await? {
             return Ok(MarkDeadOutcome::NotRegistered);
@@ -97,10 +107,10 @@ impl Checked {
         self.engine().mark_worker_dead(args).await
     }
 
-    /// A private lane may hold an execution of another namespace, whose lanes the reason would name.
+    /// Hides the reason if the task is foreign, which it can be even in a private lane. The reason would name the other
+    /// namespace's lanes.
     pub(super) async fn decline_task(&self, args: DeclineTask) -> EngineResult<TaskDeclined> {
-        let is_foreign =
-            self.caller.confinement().is_some() && self.sees(args.execution_id, false).await? != Some(true);
+        let is_foreign = self.caller.confinement().is_some() && !self.ownership(args.execution_id).await?.is_own();
         let mut declined = self.engine().decline_task(args).await?;
         if is_foreign {
             "no handler for a task of another namespace".clone_into(&mut declined.reason);
@@ -108,7 +118,8 @@ impl Checked {
         Ok(declined)
     }
 
-    /// A foreign worker that never registered may hold leases under the id of a listed one.
+    /// Removes foreign executions from each worker's `running`. An unregistered foreign worker may hold leases under
+    /// the same instance id.
     pub(super) async fn list_workers(&self, args: ListWorkers) -> EngineResult<WorkerPage> {
         let mut page = self.engine().list_workers(args).await?;
         if self.caller.confinement().is_none() {

@@ -1,8 +1,9 @@
-//! Guards the operations whose signatures are written by hand.
+//! Lists the [`Name`]s of the operations whose trait methods are written by hand. `derived.rs` has the others.
 //!
-//! An operation without names is refused to a confined caller by its row, or confined by its method of `Checked`.
+//! An empty list does not mean that the operation is unchecked. Either its row rejects confined callers, or its method
+//! on `Checked` confines the call, or the operation concerns nobody's data.
 
-use super::subject::Name::{self, Change, Execution, ExistingFlow, Flow, Input, Lane, Lease, Output, Task};
+use super::subject::Name::{self, Change, Execution, ExistingFlow, Flow, Input, Lane, Output, Task};
 use bytes::Bytes;
 use leasehold_contract as c;
 use leasehold_contract::{CancelExecution, EdgeDirection, FenceTriple, Handle};
@@ -20,12 +21,17 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Names a write that only the lease of the handle can make.
-fn held(handle: &Handle) -> Vec<Name<'_>> {
-    vec![Name::Handle(handle, true)]
+/// Names a call that the engine accepts only under the handle's lease.
+fn checked_lease(handle: &Handle) -> Vec<Name<'_>> {
+    vec![Name::Handle { handle, engine_checks_lease: true }]
 }
 
-/// An end without a fence is an operator's.
+/// Names a call that can succeed although the handle's lease is not the current one.
+fn unchecked_lease(handle: &Handle) -> Vec<Name<'_>> {
+    vec![Name::Handle { handle, engine_checks_lease: false }]
+}
+
+/// Names a completion or a failure. Without a fence it is an operator's action, and needs the scope `operate`.
 fn ending(id: &mut ExecutionId, fence: FenceTriple) -> Vec<Name<'_>> {
     if fence == FenceTriple::NONE {
         return vec![Name::Scope(Scope::Operate), Execution(id)];
@@ -33,14 +39,16 @@ fn ending(id: &mut ExecutionId, fence: FenceTriple) -> Vec<Name<'_>> {
     vec![Name::fenced(*id, fence)]
 }
 
-/// A worker's cancel is a write under its lease. The repeat of any cancel succeeds, so it proves no lease.
+/// Names a cancel, which needs the scope `work` if a worker sends it. A repeated cancel succeeds under any fence, so
+/// the engine cannot be relied on to check the lease.
 fn cancelling(args: &mut CancelExecution) -> Vec<Name<'_>> {
     if args.source.is_worker() {
-        return vec![Name::Scope(Scope::Work), Lease(args.execution_id, None)];
+        return vec![Name::Scope(Scope::Work), Name::unfenced(args.execution_id)];
     }
     vec![Execution(&mut args.execution_id), Change(Ok(json!({"reason": args.reason})))]
 }
 
+/// Like [`ending`], but an operator's completion also sets a result that other flow members may receive.
 fn completing(args: &mut c::CompleteExecution) -> Vec<Name<'_>> {
     if args.fence == FenceTriple::NONE {
         return vec![Name::Scope(Scope::Operate), Output(&mut args.execution_id)];
@@ -48,6 +56,7 @@ fn completing(args: &mut c::CompleteExecution) -> Vec<Name<'_>> {
     ending(&mut args.execution_id, args.fence)
 }
 
+/// Names a vote on an approval. `by` is the voter that the request claims, and goes only into the audit entry.
 fn voting<'a>(id: &'a mut ExecutionId, vote: &str, by: &str, at: &c::WaitpointName) -> Vec<Name<'a>> {
     vec![Execution(id), Change(Ok(json!({"vote": vote, "sent_as": by, "at": at.key(), "waitpoint_id": at.id()})))]
 }
@@ -61,6 +70,7 @@ fn end_of(direction: &mut EdgeDirection) -> &mut ExecutionId {
     id
 }
 
+/// Names the flow and both ends of a dependency. The downstream can receive the upstream's result as its payload.
 macro_rules! edge {
     ($args:ident) => {
         vec![
@@ -84,7 +94,7 @@ guard! { c::Executions {
     create_under_new_ids as create_executions(args: Vec<c::CreateExecution>) -> Vec<c::EngineResult<c::CreateOutcome>>
         = vec![];
     cancel_execution(args: CancelExecution) -> c::Cancelled = cancelling(&mut args);
-    cancel(handle: &Handle, reason: String) -> c::Cancelled = vec![Name::Handle(handle, false)];
+    cancel(handle: &Handle, reason: String) -> c::Cancelled = unchecked_lease(handle);
     replay_execution(args: c::ReplayExecution) -> c::Replayed = execution!(args.execution_id);
     replay_execution_with_warnings(args: c::ReplayExecution) -> c::ReplayAnswer = execution!(args.execution_id);
     change_priority(args: c::ChangePriority) -> c::Changed = vec![
@@ -92,7 +102,8 @@ guard! { c::Executions {
         Name::Priority(args.new_priority),
         Change(Ok(json!({"priority": args.new_priority}))),
     ];
-    progress(handle: &Handle, percent: Option<u8>, message: Option<String>) -> c::ProgressUpdated = held(handle);
+    progress(handle: &Handle, percent: Option<u8>, message: Option<String>) -> c::ProgressUpdated
+        = checked_lease(handle);
     expire_execution(args: c::ExpireExecution) -> c::ExpireOutcome = execution!(args.execution_id);
     promote_delayed(args: c::PromoteDelayed) -> c::PromoteOutcome = execution!(args.execution_id);
     set_execution_tag(args: c::SetExecutionTag) -> c::TagSet = execution!(args.execution_id);
@@ -109,14 +120,14 @@ guard! { c::Leases {
     issue_grant_and_claim(args: c::IssueGrantAndClaim) -> c::Claimed = vec![];
     claim_resumed_execution(args: c::ClaimResumedExecution) -> c::Claimed = vec![];
     claim_from_resume_grant(token: c::ResumeToken) -> Option<Handle> = vec![];
-    renew(handle: &Handle) -> c::Renewed = held(handle);
+    renew(handle: &Handle) -> c::Renewed = checked_lease(handle);
     renew_lease(args: c::RenewLease) -> c::Renewed = vec![Name::fenced(args.execution_id, args.fence)];
-    complete(handle: &Handle, result: Option<Bytes>) -> c::Completed = held(handle);
+    complete(handle: &Handle, result: Option<Bytes>) -> c::Completed = checked_lease(handle);
     complete_execution(args: c::CompleteExecution) -> c::Completed = completing(&mut args);
-    fail(handle: &Handle, reason: c::FailureReason, class: FailureClass) -> c::FailOutcome = held(handle);
+    fail(handle: &Handle, reason: c::FailureReason, class: FailureClass) -> c::FailOutcome = checked_lease(handle);
     fail_execution(args: c::FailExecution) -> c::FailOutcome = ending(&mut args.execution_id, args.fence);
-    delay(handle: &Handle, until: TimestampMs) -> c::Delayed = held(handle);
-    wait_children(handle: &Handle) -> c::Delayed = held(handle);
+    delay(handle: &Handle, until: TimestampMs) -> c::Delayed = checked_lease(handle);
+    wait_children(handle: &Handle) -> c::Delayed = checked_lease(handle);
     revoke_lease(args: c::RevokeLease) -> c::RevokeOutcome = execution!(args.execution_id);
     mark_lease_expired_if_due(args: c::MarkLeaseExpired) -> c::MarkExpiredOutcome = execution!(args.execution_id);
     issue_reclaim_grant(args: c::IssueReclaimGrant) -> c::ReclaimGrantOutcome = vec![];
@@ -126,7 +137,7 @@ guard! { c::Leases {
     block_execution_for_admission(args: c::BlockExecution) -> c::BlockOutcome = execution!(args.execution_id);
     unblock_execution(args: c::UnblockExecution) -> c::Unblocked = execution!(args.execution_id);
 }
-    /// Each completion enters and leaves as a call of its own.
+    /// Checks and audits each completion separately, and passes the accepted ones to the engine in one call.
     async fn complete_executions(&self, mut all: Vec<c::CompleteExecution>) -> Vec<c::EngineResult<c::Completed>> {
         let row = const { super::row("complete_execution") };
         let mut entering = Vec::with_capacity(all.len());
@@ -134,8 +145,10 @@ guard! { c::Leases {
             entering.push(self.enter(row, completing(args)));
         }
         let calls = futures::future::join_all(entering).await;
+
         let admitted = all.into_iter().zip(&calls).filter_map(|(args, call)| call.is_ok().then_some(args)).collect();
         let mut decided = self.0.complete_executions(admitted).await.into_iter();
+
         let mut answers = Vec::with_capacity(calls.len());
         for call in calls {
             answers.push(match call {
@@ -155,13 +168,14 @@ guard! { c::Leases {
     }
 }
 
-// The repeat of a suspension is found by its key, and signals by their attempt. Neither proves a lease.
+// The engine recognises a repeated suspension by its idempotency key, and finds signals by their attempt. So these
+// calls can succeed without the current lease.
 guard! { c::Suspension {
-    create_waitpoint(handle: &Handle, key: String, expires_in_ms: u64) -> c::PendingWaitpoint = held(handle);
-    suspend(handle: &Handle, args: c::SuspendArgs) -> c::SuspendOutcome = vec![Name::Handle(handle, false)];
+    create_waitpoint(handle: &Handle, key: String, expires_in_ms: u64) -> c::PendingWaitpoint = checked_lease(handle);
+    suspend(handle: &Handle, args: c::SuspendArgs) -> c::SuspendOutcome = unchecked_lease(handle);
     suspend_by_triple(id: ExecutionId, fence: FenceTriple, args: c::SuspendArgs) -> c::SuspendOutcome
-        = vec![Lease(id, None)];
-    observe_signals(handle: &Handle) -> Vec<c::ResumeSignal> = vec![Name::Handle(handle, false)];
+        = vec![Name::unfenced(id)];
+    observe_signals(handle: &Handle) -> Vec<c::ResumeSignal> = unchecked_lease(handle);
     read_suspension(id: ExecutionId) -> Option<c::SuspensionView> = vec![Task(&mut id)];
     deliver_signal(args: c::DeliverSignal) -> c::SignalOutcome = execution!(args.execution_id);
     deliver_approval_signal(args: c::DeliverApprovalSignal) -> c::SignalOutcome = {
@@ -175,7 +189,7 @@ guard! { c::Suspension {
         = vec![Name::Label(&id)];
     list_pending_waitpoints(args: c::ListPendingWaitpoints) -> c::PendingWaitpointPage = execution!(args.execution_id);
     list_suspended(partition: Partition, cursor: Option<SuspendedCursor>, limit: usize) -> c::SuspendedPage = vec![];
-    close_waitpoint(args: c::CloseWaitpoint) -> c::CloseWaitpointOutcome = vec![Lease(args.execution_id, None)];
+    close_waitpoint(args: c::CloseWaitpoint) -> c::CloseWaitpointOutcome = vec![Name::unfenced(args.execution_id)];
     expire_suspension(id: ExecutionId) -> c::ExpireSuspensionOutcome = execution!(id);
     seed_waitpoint_hmac_secret(args: c::SeedHmacSecret) -> Seeded = vec![Name::Label(&args.kid)];
     rotate_waitpoint_hmac_secret_all(args: c::RotateHmacSecret) -> Vec<c::PartitionRotation>
