@@ -17,8 +17,11 @@ use std::time::Duration;
 #[must_use]
 pub struct Call {
     pub(crate) name: &'static str,
+    /// True if the call changes nothing, so that a lost response is not an unknown outcome.
     pub(crate) reads: bool,
+    /// True if the call may be sent again after it may have taken effect.
     pub(crate) repeatable: bool,
+    /// See [`Self::optional`].
     pub(crate) optional: bool,
     /// Goes to the first address only.
     pub(crate) is_for_one_node: bool,
@@ -26,8 +29,11 @@ pub struct Call {
     pub(crate) deadline: Option<Duration>,
     method: Method,
     path: String,
+    /// The content type and the body.
     pub(crate) body: Option<(&'static str, Bytes)>,
+    /// See [`Self::waiting`].
     pub(crate) wait: Duration,
+    /// Why the arguments cannot be sent. The builder methods cannot fail, so [`Self::request`] reports it.
     invalid: Option<String>,
 }
 
@@ -41,9 +47,10 @@ impl Call {
     /// Calls a derived operation. Arguments that the path does not name become the query of a `GET`, or else the body.
     pub fn with_arguments(row: &Operation, arguments: &impl Serialize) -> Self {
         if row.is_verbatim && row.path_parameters().next().is_none() {
-            // A `Value` cannot hold all that is JSON, such as 1e400.
+            // Skip the conversion to a `Value`, which cannot hold every JSON text, such as 1e400.
             return Self::new(row, &[]).json(arguments);
         }
+
         let Ok(Value::Object(mut fields)) = serde_json::to_value(arguments) else {
             return Self { invalid: Some("arguments: must be a JSON object".to_owned()), ..Self::new(row, &[]) };
         };
@@ -51,8 +58,10 @@ impl Call {
             row.path_parameters().map(|name| fields.remove(name).as_ref().map(text).unwrap_or_default()).collect();
         let call = Self::new(row, &texts.iter().map(|text| text as _).collect::<Vec<_>>());
         let call = call.waiting(Duration::from_millis(fields.get("block_ms").and_then(Value::as_u64).unwrap_or(0)));
+
         if row.is_verbatim {
-            // `fields` has lost the text of a user's JSON. The server takes a body that repeats the path.
+            // `fields` no longer has the exact text of the user's JSON, so send the original arguments. The server
+            // accepts a body that repeats the path's parameters.
             return call.json(arguments);
         }
         if row.has_no_body() { call.query(&fields) } else { call.json(&fields) }
@@ -60,7 +69,9 @@ impl Call {
 
     /// Calls a route outside the table. It counts as a write that is not repeatable.
     pub fn route(name: &'static str, method: Method, pattern: &str, parameters: &[&(dyn Display + Sync)]) -> Self {
-        let (mut path, mut invalid, mut parameters) = (String::new(), None, parameters.iter());
+        let mut path = String::new();
+        let mut invalid = None;
+        let mut parameters = parameters.iter();
         let mut parts = pattern.split(['{', '}']);
         while let Some(literal) = parts.next() {
             path.push_str(literal);

@@ -20,14 +20,15 @@ use tokio::task::JoinSet;
 /// The time limit for a TCP connection.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
 
-/// A node that stops answers with `Connection: close` for 5 s first. A connection whose last answer is more recent
-/// than this cannot be closing, so no write gets an unknown outcome from a planned stop.
+/// The time for which an idle connection is reused. A node that shuts down first responds with `Connection: close` for
+/// 5 s. So a connection that was used more recently than this is not about to close, and a planned shutdown causes no
+/// unknown outcomes.
 const IDLE_MAX: Duration = Duration::from_secs(3);
 
 /// The silence after which TCP probes a connection.
 const KEEPALIVE: Duration = Duration::from_secs(20);
 
-/// The largest read buffer of a connection, and so the largest head of an answer. A feed keeps its buffer while it waits.
+/// The maximum read buffer of a connection, which also limits a response's headers. An idle feed keeps its buffer.
 const BUFFER_BYTES_MAX: usize = 64 << 10;
 
 /// Firewalls in front of servers often refuse requests without this header.

@@ -30,7 +30,8 @@ impl Timer for TokioTimer {
     }
 }
 
-/// Also counts a commit that a slow store has rolled back, as it may at the start of a burst. That had no effect either.
+/// Returns true for an overload, and for a commit that a slow store has rolled back, as can happen at the start of a
+/// burst. Neither has had any effect.
 pub(crate) fn is_busy(error: &EngineError) -> bool {
     is_overload(error) || error.code() == "retry_exhausted"
 }

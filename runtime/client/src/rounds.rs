@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep_until};
 
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 
-/// The rounds of one call.
+/// The retry state of one call. A *round* is one try at each address.
 pub(crate) struct Rounds {
     began: Instant,
     patience: Duration,
@@ -47,7 +47,8 @@ impl Rounds {
         self.overload_ms = Some(advice_ms.unwrap_or(0));
     }
 
-    /// Notes a broken connection, also one that a proxy reports. Behind a load balancer, the next one may reach another node.
+    /// Notes a broken connection, even one that a proxy reports. Behind a load balancer, a new connection may reach
+    /// another node.
     pub fn connection_broke(&mut self) {
         self.has_broken = true;
     }
@@ -61,6 +62,7 @@ impl Rounds {
             return has_time;
         }
 
+        // A broken connection earns one immediate retry, after the first round only.
         let at_once = (std::mem::take(&mut self.is_first) && self.has_broken).then_some(Duration::ZERO);
         let fits = |pause: &Duration| *pause < self.patience.saturating_sub(self.began.elapsed());
         let Some(pause) = self.pause.or(at_once).filter(fits) else { return false };

@@ -1,4 +1,11 @@
-//! Chooses the address of a call, and decides if the call may go on to the next one.
+//! Sends a call to one of several addresses, and fails over to the next.
+//!
+//! A call starts at the *preferred* address, which stays the same until a call fails there. The call moves on to the
+//! next address only if the failed try certainly had no effect, or if the call is safe to repeat. One pass over all
+//! addresses is a *round*, and [`Rounds`] decides whether another follows.
+//!
+//! If any try had an unknown outcome, that is the error of the whole call, unless a server later gives a final
+//! response.
 
 use crate::call::Call;
 use crate::client::Client;
@@ -15,12 +22,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// The limits of a call.
+/// The time limits of a call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Times {
     /// The time that one address has to answer.
     pub deadline: Duration,
-    /// The time within which further rounds may begin.
+    /// The time within which another round may begin.
     pub patience: Duration,
     /// The time for which a 429 is retried.
     pub overload: Duration,
@@ -60,9 +67,9 @@ pub(crate) struct Servers {
     pub clients: Vec<Client>,
     /// The address that calls try first. It moves on when that address fails.
     preferred: AtomicUsize,
-    /// Set by the first call that succeeds. It proves that the addresses lead to a server.
+    /// Set by the first successful call, which proves that the addresses lead to a server.
     has_reached_server: AtomicBool,
-    /// Has one more owner for each call under way.
+    /// Each running call holds a clone, so the reference count gives their number.
     in_flight: Arc<()>,
 }
 
@@ -88,34 +95,38 @@ impl Servers {
 
     /// Returns the whole answer, or `None` for the "not found" of an optional call.
     pub async fn respond(&self, call: &Call, times: Times, map: &ErrorMap) -> EngineResult<Option<Response>> {
-        let answer = self.send_with_failover(call, times, map, false).await?;
+        let answer = self.send_with_failover(call, times, map, Wait::ForBody).await?;
         Ok(if let Some(Answer::Whole(response)) = answer { Some(response) } else { None })
     }
 
     /// Returns the answer as soon as its headers have arrived.
     pub async fn open(&self, call: &Call, times: Times, map: &ErrorMap) -> EngineResult<Option<Download>> {
-        let answer = self.send_with_failover(call, times, map, true).await?;
+        let answer = self.send_with_failover(call, times, map, Wait::ForHeaders).await?;
         Ok(if let Some(Answer::Open(download)) = answer { Some(download) } else { None })
     }
 
-    /// Tries each address once in a round. Further rounds follow while a node names a time to come back.
+    /// Tries the addresses in turn, until one gives a final response or the call must not be sent again.
     async fn send_with_failover(
         &self,
         call: &Call,
         times: Times,
         ErrorMap(map): &ErrorMap,
-        streams: bool,
+        wait: Wait,
     ) -> EngineResult<Option<Answer>> {
         let _in_flight = self.in_flight.clone();
         let first = if call.is_for_one_node { 0 } else { self.preferred.load(Ordering::Relaxed) };
-        let (mut index, mut unknown) = (first, None);
+        let mut index = first;
+        let mut unknown_outcome = None;
         let mut rounds = Rounds::new(times.patience.min(times.deadline), call.wait, times.overload_limit());
+
         loop {
             let client = &self.clients[index];
-            let answer = send_once(client, call.request(times.deadline)?, streams).await;
+            let answer = send_once(client, call.request(times.deadline)?, wait).await;
             if answer.as_ref().is_ok_and(Answer::is_success) {
                 self.has_reached_server.store(true, Ordering::Relaxed);
             }
+
+            // Return a final response. For any other, find out whether the request may have taken effect.
             let (error, may_have_run) = match answer {
                 Ok(open @ Answer::Open(_)) => return Ok(Some(open)),
                 Ok(Answer::Whole(response)) if self.is_outage(call, &response) => {
@@ -134,9 +145,9 @@ impl Servers {
                         (error, false)
                     }
                     Err(error) if is_address_fault(&error) => (error, true),
-                    // This address did not judge the call, so an earlier try may still have taken effect.
+                    // This error says nothing about an earlier try, which may still have taken effect.
                     Err(error) if error.is_retryable() || matches!(error.code(), "unauthorized" | "unavailable") => {
-                        return Err(unknown.unwrap_or(error));
+                        return Err(unknown_outcome.unwrap_or(error));
                     }
                     answer => return answer,
                 },
@@ -150,32 +161,47 @@ impl Servers {
                 }
             };
             if matches!(error, EngineError::OutcomeUnknown { .. }) {
-                unknown = Some(error.clone());
+                unknown_outcome = Some(error.clone());
             }
+
+            // A call for one particular node never fails over, but it does wait out an overload.
             if call.is_for_one_node && is_overload(&error) && rounds.next().await {
                 continue;
             }
+
             let failed = index;
             index = (index + 1) % self.clients.len();
-            // A call that fails late must not undo the choice of those that have moved on.
+            // Advance the preferred address only if it is still the failed one. Other calls may have moved on already.
             self.preferred.compare_exchange(failed, index, Ordering::Relaxed, Ordering::Relaxed).unwrap_or_default();
-            if call.is_for_one_node || (may_have_run && !call.repeatable) || (index == first && !rounds.next().await) {
-                return Err(unknown.unwrap_or(error));
+
+            let may_resend = !call.is_for_one_node && (!may_have_run || call.repeatable);
+            let is_round_over = index == first;
+            if !may_resend || (is_round_over && !rounds.next().await) {
+                return Err(unknown_outcome.unwrap_or(error));
             }
         }
     }
 
-    /// Returns true if a proxy has answered because it got no answer from a server.
+    /// Returns true if the response comes from a proxy that could not reach a server.
     fn is_outage(&self, call: &Call, response: &Response) -> bool {
         let envelope = || Envelope::read(&response.bytes);
         match response.status.as_u16() {
-            // A gateway's JSON may have an `error` too.
+            // A gateway's own JSON may have an `error` field too, but it has no `code`.
             500.. => envelope().is_none_or(|envelope| envelope.code.is_none()),
-            // Some proxies lose the route while no server is up. Others block routes of writes in this way for good.
+            // Some proxies respond with 404 while no server is up. Others use it to block writes permanently, so it
+            // counts only for reads.
             404 => call.reads && self.has_reached_server.load(Ordering::Relaxed) && envelope().is_none(),
             _ => false,
         }
     }
+}
+
+/// The part of a successful response that a call waits for.
+#[derive(Clone, Copy)]
+enum Wait {
+    ForBody,
+    /// The caller reads the body as a stream.
+    ForHeaders,
 }
 
 enum Answer {
@@ -192,8 +218,8 @@ impl Answer {
     }
 }
 
-async fn send_once(client: &Client, request: Request<'_>, streams: bool) -> Result<Answer, Error> {
-    if !streams {
+async fn send_once(client: &Client, request: Request<'_>, wait: Wait) -> Result<Answer, Error> {
+    if matches!(wait, Wait::ForBody) {
         return client.send(request).await.map(Answer::Whole);
     }
     let deadline = request.deadline;
@@ -204,7 +230,7 @@ async fn send_once(client: &Client, request: Request<'_>, streams: bool) -> Resu
     download.finish(deadline).await.map(Answer::Whole)
 }
 
-/// Returns true if another address may answer better.
+/// Returns true if the failure may be specific to this address, so that another one may succeed.
 fn is_address_fault(error: &EngineError) -> bool {
     matches!(error.root(), EngineError::Transport { .. } | EngineError::OutcomeUnknown { .. })
 }
@@ -217,21 +243,26 @@ pub(crate) fn is_work_moving(error: &EngineError) -> bool {
     )
 }
 
+/// Converts an error status into the engine's error. Returns `None` for the "not found" of an optional call.
 fn read_response(call: &Call, response: Response, map: &Map) -> EngineResult<Option<Answer>> {
     if response.status.is_success() {
         return Ok(Some(Answer::Whole(response)));
     }
+
     let limited = response.too_many_requests();
     let Response { status, bytes, .. } = response;
-    // A proxy's own page is not repeated: it may echo the request's headers.
+    // Do not quote a proxy's error page, because it may echo the request's headers.
     let foreign =
         || Envelope { error: status.canonical_reason().unwrap_or_default().to_owned(), ..Envelope::default() };
     let own = Envelope::read(&bytes);
     let envelope = own.clone().unwrap_or_else(foreign);
+
+    // A code such as `execution_not_found` means that the thing is absent. A missing route is still an error.
     let names_a_thing = envelope.error.ends_with("_not_found") && !envelope.error.contains(' ');
     if call.optional && status == StatusCode::NOT_FOUND && names_a_thing {
         return Ok(None);
     }
+
     if let Some(cause) = &envelope.cause {
         tracing::debug!(op = call.name, ?cause, "the server reported a store error");
     }
@@ -239,7 +270,8 @@ fn read_response(call: &Call, response: Response, map: &Map) -> EngineResult<Opt
     Err(map(call.name, Cause::Refused(status, own.as_ref()), error))
 }
 
-/// Returns the error of a call that only a proxy has answered. Its page is not repeated: it may echo headers.
+/// Returns the error for a proxy that could not reach a server. It does not quote the proxy's page, which may echo
+/// headers.
 fn proxy_outage_error(call: &Call, client: &Client, status: StatusCode) -> EngineError {
     if !call.reads {
         return EngineError::OutcomeUnknown { op: call.name };

@@ -54,7 +54,8 @@ impl Authority {
         Self(Arc::new(RootCertStore::empty()))
     }
 
-    /// Names the provider, because the process-wide default belongs to the application.
+    /// Builds the TLS settings. It names the crypto provider, because the process-wide default belongs to the
+    /// application.
     pub(crate) fn config(&self) -> Result<ClientConfig, Error> {
         #[allow(deprecated, reason = "newer rustls deprecates ring, which lacks post-quantum exchange but builds fast")]
         let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));

@@ -14,14 +14,24 @@
 //!  └── handler × n    one tokio task per execution, at most `slots`
 //! ```
 //!
-//! The fleet calls its engine through `dyn Engine`. A [`Host`] adds time and an [`Intake`] of tasks.
+//! Embedded and remote Rust workers share this loop. The fleet calls its engine through `dyn Engine`. A [`Host`]
+//! supplies its clock and its [`Intake`], the source of claimed tasks. The fleet grants the intake one *credit* for
+//! each task that it can accept.
 //!
 //! Handlers run on the runtime that has started the fleet. The loops and the reports run on the host's background
-//! runtime if it has one, so a handler that blocks its thread does not stop renewals.
+//! runtime if it has one, so a handler that blocks its thread does not stop renewals. An embedded node has none if it
+//! uses the memory store, or a supplied clock or backend, because these may depend on the application's runtime.
 //!
-//! A fleet has `slots + prefetch` *places*. Each credit at the intake, task in transit, waiting task and running
-//! handler occupies one. A finished handler frees its place while its outcome is being committed. Once the pending
-//! outcomes outnumber the places, each further one keeps its place, which slows down claiming.
+//! A *slot* is the capacity for one handler, and the *prefetch* is a queue of claimed tasks that wait for a slot. A
+//! fleet has `slots + prefetch` *places*. Each credit at the intake, task in transit, waiting task and running handler
+//! occupies one.
+//!
+//! When a handler returns, the fleet *settles* its task: it reports the outcome. The handler's place is free while that
+//! outcome is being committed. Once the pending outcomes outnumber the places, each further one keeps its place, which
+//! slows down claiming.
+//!
+//! A task that cannot start in time, or finish before a shutdown, is *given back* to its queue without using a retry.
+//! If its handler had started, that run is *cut off*, and the next is a *rerun*.
 //!
 //! A task waits while all slots run handlers. It is renewed meanwhile, and goes back when the fleet stops claiming.
 //!
@@ -33,7 +43,20 @@
 //! The engine decides whether a lease is valid. The fleet detects a loss from a refused renewal or its own
 //! clock, and cancels the handler's token. The fence rejects the handler's later commands.
 //!
+//! # Time limits
+//!
+//! The fleet measures leases and time limits in *steady time*, its host's clock that never jumps.
+//!
+//! An attempt timeout takes effect at the worker's first renewal after the limit, so a crash leads to a reclaim
+//! instead. The fleet therefore renews exactly at the limit (`timeouts.rs`), or postpones that renewal if the handler
+//! has lost time (`timing.rs`). The engine also gives each attempt an *allowance* of 30 s: running time before its
+//! waits and delays that is refunded, because a proxy may have held up the call. See
+//! `docs/design/workers.md#attempt-timeouts`.
+//!
 //! # Failures
+//!
+//! A *suspect* is a task that has been reclaimed so often that it may be crashing its workers. Fleets keep suspects
+//! apart from each other (`suspects.rs`).
 //!
 //! A panic fails the attempt at once. After too many panics within a window, the fleet stops claiming and
 //! reports itself unhealthy.

@@ -111,6 +111,7 @@ impl Pool {
             panics: FailureWindow::new(options.panics_max, options.panics_window),
             openings: 0,
         };
+
         let wanted = watch::Sender::new(if state.claims() { Wanted::Claim(0) } else { Wanted::Rest });
         Self {
             background: host.background(),

@@ -1,6 +1,10 @@
 //! Retries a lease holder's calls during an outage, with exponential backoff.
 //!
 //! That is safe, because the engine recognises duplicates and the fence rejects calls under an old lease.
+//!
+//! For a remote worker, a missing response, 408, 429 and 5xx count as an outage. A call is retried within 1 s, or
+//! within 2 s if `retry_after_ms` asks for longer. Reports, steps and their undos are retried until the server accepts
+//! or rejects them.
 
 use crate::Fault;
 use crate::lease::Lease;

@@ -1,6 +1,16 @@
 //! Reports a handler's outcome to the engine.
 //!
 //! An invalid result or a refused suspension fails the attempt permanently.
+//!
+//! A handler that returns after its timeout or deadline has its steps stored, but no completion is sent: the worker
+//! renews until the engine ends the attempt.
+//!
+//! If the lease expires during an outage, the handler is cancelled and its finished steps are stored. If it succeeds
+//! without noticing, its result is reported. Otherwise the task is given back, or left to expire if `max_reclaim_count`
+//! is 0.
+//!
+//! Unreported outcomes stay in memory, so the fleet stops claiming once it has a few of them for each place. If the
+//! worker stops first, those tasks run again.
 
 use crate::Fault;
 use crate::lease::{Lease, Returned, means_lost};

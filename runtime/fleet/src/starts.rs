@@ -3,6 +3,8 @@
 //! Time limits count from the claim. A task that has waited for a blocked runtime would start with too little time, so
 //! it is given back unstarted and gets its full time with the next claim. The fleet then claims one task at a time,
 //! and one more with each start.
+//!
+//! [`crate::lateness`] defines how long a task may wait.
 
 use crate::capacity::State;
 use crate::lateness::is_late;

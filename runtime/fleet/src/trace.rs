@@ -1,4 +1,9 @@
 //! Opens the span of a run, and connects it to the trace of its submit.
+//!
+//! The span `run KIND` is a consumer span with a link to the span that submitted it. Its attributes are `execution_id`,
+//! `kind`, `attempt`, `link.trace_id` and `link.span_id`. The span `step NAME` covers one try of a step, and has the
+//! attribute `name`. A run or a try that fails has the status `ERROR`. The Python and TypeScript SDKs use the same
+//! spans, without the two `link.` attributes.
 
 use crate::lease::Lease;
 use leasehold_contract::Task;

@@ -31,7 +31,8 @@ pub(crate) async fn issue(
     let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
     let path =
         format!("/v1/actors/{}/watch?key={}&namespace={}", encoded(&name), encoded(&key), encoded(namespace.as_str()));
-    let (actor, ttl) = (ReadActor::new(name, key).in_namespace(namespace), request.ttl_ms.map(Duration::from_millis));
+    let actor = ReadActor::new(name, key).in_namespace(namespace);
+    let ttl = request.ttl_ms.map(Duration::from_millis);
     let signed = api.access.actor_token(&api.caller, &actor, request.fields, ttl).await?;
     Ok(Unstored(Json(ActorTokenAnswer::new(signed.text, Rfc3339(signed.expires_at), path))))
 }

@@ -28,18 +28,21 @@ pub(crate) struct Api {
 
 /// The state of the router, shared by all requests; clones are cheap.
 #[derive(Clone)]
-pub(crate) struct Server(Arc<Shared>, Arc<dyn Engine>);
+pub(crate) struct Server {
+    shared: Arc<Shared>,
+    unguarded: Arc<dyn Engine>,
+}
 
-/// The settings and the state that the HTTP face adds to the engine.
+/// The settings and state that the HTTP server adds to the engine.
 pub(crate) struct Shared {
     pub access: Access,
     pub limits: BodyLimits,
     pub bound: Arc<Bound>,
     pub partitions: PartitionConfig,
     pub entropy: Arc<dyn Entropy>,
-    /// Places flows whose caller gives no id.
+    /// Chooses the partition of a flow whose caller gives no id.
     pub new_flows: Runs,
-    /// The same of executions outside of flows.
+    /// Chooses the partition of an execution without an id that is not in a flow.
     pub new_executions: Runs,
     pub health: HealthCheck,
     pub hmac_grace_ms: u64,
@@ -50,6 +53,7 @@ pub(crate) struct Shared {
     pub failures: Throttle,
     /// Locked while a backup is made or sent.
     pub backups: Arc<Mutex<()>>,
+    /// Locked while the keys that sign waitpoint tokens are being changed.
     keys: Mutex<()>,
 }
 
@@ -80,12 +84,12 @@ impl Server {
             backups: Arc::default(),
             keys: Mutex::new(()),
         };
-        Self(Arc::new(shared), engine)
+        Self { shared: Arc::new(shared), unguarded: engine }
     }
 
     /// Returns the engine without any check, for the server's own reads. A handler's [`Api`] does not lead to it.
     pub fn unguarded(&self) -> &dyn Engine {
-        &*self.1
+        &*self.unguarded
     }
 
     /// Returns the state of a handler that serves this caller.
@@ -100,7 +104,7 @@ impl Shared {
         refusal.caused_by(|| self.extras.store_trouble.as_ref().and_then(|trouble| trouble()))
     }
 
-    /// Keeps other changes of the key rings out while it lives.
+    /// Locks out other changes of the waitpoint signing keys. Fails with 429 if one is running.
     pub fn keys_alone(&self) -> Result<MutexGuard<'_, ()>, Refusal> {
         let busy = |_| EngineError::ResourceExhausted { pool: "key changes", max: 1, retry_after_ms: Some(1000) };
         Ok(self.keys.try_lock().map_err(busy)?)
@@ -108,14 +112,14 @@ impl Shared {
 }
 
 impl Api {
-    /// Returns the retention rules of all lanes, whatever the caller may see. No answer may show them.
+    /// Returns the retention rules of all lanes, without an access check. They must not appear in a response.
     pub async fn retention_rules(&self) -> EngineResult<RetentionSettings> {
         self.server.unguarded().get_retention(GetRetention::default()).await
     }
 
     /// The store behind the engine, which is part of every handle.
     pub fn tag(&self) -> BackendTag {
-        // A label that names no store can only make handles be refused.
+        // The fallback is harmless: with the wrong tag, handles are only rejected.
         BackendTag::parse(self.engine.backend_label()).unwrap_or(BackendTag::Memory)
     }
 }
@@ -132,6 +136,6 @@ impl Deref for Server {
     type Target = Shared;
 
     fn deref(&self) -> &Shared {
-        &self.0
+        &self.shared
     }
 }

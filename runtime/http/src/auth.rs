@@ -8,13 +8,19 @@ use axum::extract::{ConnectInfo, Request};
 use leasehold_access::Caller;
 use std::net::SocketAddr;
 
-/// Returns the caller. A cookie or a proxy's header counts for nothing here, because a browser sends them unasked.
-pub(crate) async fn caller(server: &Server, request: &mut Request, takes_query: bool) -> Result<Caller, Refusal> {
+/// Returns the caller. With `accepts_query_token`, a read token may also come from the query string.
+///
+/// Cookies and a proxy's headers are ignored here, because a browser sends them even for another site's requests.
+pub(crate) async fn caller(
+    server: &Server,
+    request: &mut Request,
+    accepts_query_token: bool,
+) -> Result<Caller, Refusal> {
     if !server.access.has_token() {
         guard::check(request, &server.extras.hosts, &server.cors)?;
     }
     let peer = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|peer| peer.ip().to_canonical());
-    if takes_query && let Some(token) = take_from_query(request)? {
+    if accepts_query_token && let Some(token) = take_from_query(request)? {
         return Ok(Box::pin(server.access.resolve_read_token(&token, peer)).await?);
     }
     let presented = presented(request);

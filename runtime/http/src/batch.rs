@@ -1,8 +1,12 @@
-//! `POST /v1/batch`: runs completions, failures, renewals, writes of steps, finishes and one poll at the same time.
+//! `POST /v1/batch`: runs a worker's completions, failures, renewals, writes of steps, finishes and one poll
+//! concurrently.
 //!
-//! Each call goes through the handler of its own route. The poll cannot wait, because it would delay the other answers.
+//! Each call goes through the handler of its own route. The poll cannot wait for work, because that would delay the
+//! other responses. For the same reason, [`in_time`] stops waiting for slow calls once the response has a lease to
+//! deliver.
 //!
-//! The types of these names in `leasehold_wire` are exhaustive. They read and write the same JSON, without steps.
+//! `leasehold_wire` has released types of the same names, which cannot gain variants. The types here have the same
+//! JSON, plus the newer calls.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
@@ -28,13 +32,16 @@ use std::time::Duration;
 use tokio::sync::watch;
 use utoipa::ToSchema;
 
-/// The longest that a new or renewed lease waits for the other calls. It runs out meanwhile.
+/// The longest that a new or renewed lease waits for the other calls. That time is lost from the lease.
 const LEASE_DELAY_MAX: Duration = Duration::from_millis(250);
 
 /// Calls that run at the same time. Each succeeds or fails by itself.
 ///
 /// Once one call has granted or renewed a lease, the server waits at most 250 ms for the other writes, so that the
 /// lease reaches you in time. A slower write returns `outcome_unknown`, and you should retry it.
+///
+/// The body has the same size limit as `complete`. A call that fails has the outcome `refused`, with its status and its
+/// error in `answer`. A write of steps has the outcome `written` even if it parks.
 #[derive(Deserialize, ToSchema)]
 pub(crate) struct BatchRequest {
     /// At most 512, with at most one poll.
@@ -125,11 +132,15 @@ pub(crate) async fn handle(
     Ok(Json(BatchAnswer { items: answers.into_iter().map(|answer| answer.unwrap_or_else(refused)).collect() }))
 }
 
-/// Checks the number of calls, with `others` beside them. Rotates them left into their order, and returns by how many.
+/// Checks the number of calls, counting `others` that the request has elsewhere, and puts them into starting order.
+///
+/// If the batch finishes messages, it is rotated left so that the poll starts first. Returns the length of that
+/// rotation, which the caller must undo on the responses.
 pub(crate) fn arrange(items: &mut [BatchCall], others: usize) -> Result<usize, Refusal> {
     ids::within("items", (items.len() + others) as u64, 0, BATCH_MAX as u64)?;
     ids::within("items with poll_tasks", items.iter().filter(|call| call.is_poll()).count() as u64, 0, 1)?;
-    // The poll must be open when a finish frees the next message, so that one commit does both.
+
+    // The poll must already be open when a finish frees the next message, so that one commit does both.
     let finishes = items.iter().any(|call| matches!(call, BatchCall::FinishMessages(_)));
     let shift = items.iter().position(|call| finishes && call.is_poll()).unwrap_or(0);
     items.rotate_left(shift);
@@ -144,14 +155,18 @@ pub(crate) fn forbid_wait(request: &mut PollTasksRequest) -> Result<(), Refusal>
     Ok(())
 }
 
-/// Awaits a call, but returns `outcome_unknown` once it delays another call's lease. A poll has its own bound.
+/// Awaits one call of a batch. The calls share `has_lease`, which is set when one of them gets a lease.
+///
+/// From then on, a call has [`LEASE_DELAY_MAX`] left before it fails with `outcome_unknown`. A poll is exempt, because
+/// it has its own time limit.
 pub(crate) async fn in_time<T>(
     has_lease: &watch::Sender<bool>,
     is_poll: bool,
     call: impl Future<Output = Result<T, Refusal>>,
     grants_lease: fn(&T) -> bool,
 ) -> Result<T, Refusal> {
-    let (mut call, mut leases) = (std::pin::pin!(call), has_lease.subscribe());
+    let mut call = std::pin::pin!(call);
+    let mut leases = has_lease.subscribe();
     let early = tokio::select! {
         biased;
         answer = &mut call => Some(answer),
@@ -163,6 +178,7 @@ pub(crate) async fn in_time<T>(
             .await
             .map_err(|_| EngineError::OutcomeUnknown { op: "batch" })??,
     };
+
     if grants_lease(&answer) {
         has_lease.send_if_modified(|has| !std::mem::replace(has, true));
     }

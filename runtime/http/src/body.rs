@@ -1,4 +1,10 @@
-//! Reads a body within its limits of size and time, unpacks it, and parses it strictly.
+//! Reads a request's body within its limits of size and time, decompresses it, and parses it strictly.
+//!
+//! A body can be UTF-8 or UTF-16. Unknown fields are rejected, except for a field `now`, which is ignored. A whole
+//! number may be written as `60000.0`.
+//!
+//! An upload gets 408 if it pauses for more than 30 s, or averages less than 8 KiB/s after its first 30 s. While the
+//! [bound on bodies in flight](crate::bound) is rejecting requests, any upload that takes more than 30 s gets 408.
 
 use crate::api::Api;
 use crate::bound::{Rank, Share};
@@ -19,10 +25,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Fields that every request may carry without effect. Time is the store's.
+/// Fields that every request may carry, and that have no effect. The engine uses the store's clock.
 pub(crate) const IGNORED: &[&str] = &["now"];
 
-/// The slowest average pace of a body, after the first timeout.
+/// An upload earns one second beyond `body_timeout` for each this many bytes.
 const BYTES_PER_SECOND_MIN: u64 = 8 << 10;
 
 /// The bytes that are unpacked between two checks of the size.
@@ -33,7 +39,7 @@ pub(crate) trait Requested: DeserializeOwned + Send {
     /// The remedy for a body over its limit.
     const WHEN_TOO_LARGE: &str = "send less at once, or store large data elsewhere and send a reference to it";
 
-    /// True if it submits work. Its body then yields to those of running work.
+    /// True if the request submits work. Under memory pressure it is then rejected before those of running work.
     const ADDS_WORK: bool = false;
 
     /// Returns the largest size of its body.
@@ -97,7 +103,7 @@ impl<T: Requested> Body<T> {
     }
 }
 
-/// The head of a body, read into `T`, and the raw bytes behind it.
+/// A body in the exchange format: its JSON part, read into `T`, and the raw bytes after it.
 pub(crate) struct Headed<T>(pub T, pub Bytes);
 
 impl<T: Requested> FromRequest<Api> for Headed<T> {
@@ -135,7 +141,7 @@ fn is_json(headers: &HeaderMap) -> bool {
     essence == "application/json" || (essence.starts_with("application/") && essence.ends_with("+json"))
 }
 
-/// Returns the whole body, unpacked. The limit and the bound of all bodies hold before and after unpacking.
+/// Returns the whole body, decompressed. `limit` and the shared bound apply both before and after decompression.
 async fn read(request: Request, api: &Api, limit: usize, adds_work: bool, remedy: &str) -> Result<Vec<u8>, Refusal> {
     let (mut parts, mut body) = request.into_parts();
     let share = parts.extensions.remove::<Arc<Share>>().unwrap_or_else(|| Share::new(&api.bound));
@@ -147,15 +153,21 @@ async fn read(request: Request, api: &Api, limit: usize, adds_work: bool, remedy
         let route = parts.extensions.get::<MatchedPath>().map_or(parts.uri.path(), MatchedPath::as_str);
         Err(Refusal::too_large(limit, route.to_owned(), remedy))
     };
+
+    // Reserve the declared length before reading, so that an admitted upload can always finish.
     let announced = parts.headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok()).unwrap_or(0);
     admit(announced)?;
-    let (started, mut bytes, refusals) = (Instant::now(), Vec::new(), api.bound.refusals());
+
+    let started = Instant::now();
+    let mut bytes = Vec::new();
+    let refusals = api.bound.refusals();
     loop {
-        // A slow sender keeps its share only while nobody else needs it.
+        // A slow upload earns extra time only while no other request is being rejected for lack of memory.
         let is_in_the_way = api.bound.has_refused_since(refusals, rank(announced.max(bytes.len())));
         let earned = Duration::from_secs(if is_in_the_way { 0 } else { bytes.len() as u64 / BYTES_PER_SECOND_MIN });
         let patience = api.extras.body_timeout.saturating_sub(started.elapsed().saturating_sub(earned));
         let Some(frame) = tokio::time::timeout(patience, body.frame()).await.map_err(|_| too_slow())? else { break };
+
         let unreadable = |error| {
             let message = format!("the body could not be read: {error}");
             Refusal::worded(StatusCode::BAD_REQUEST, &message, "unreadable_body", &message)
@@ -166,6 +178,7 @@ async fn read(request: Request, api: &Api, limit: usize, adds_work: bool, remedy
             bytes.extend_from_slice(data);
         }
     }
+
     unpack(&parts.headers, bytes, &admit)
 }
 

@@ -1,7 +1,10 @@
-//! Bounds the bytes of all request bodies in flight.
+//! Limits the total size of all request bodies in flight.
 //!
-//! A request takes its share before its body is read, and returns it when its answer is ready. Large bodies that add
-//! work may fill only a part of the bound. So a flood of them cannot fail renewals and completions.
+//! A request takes its [`Share`] of the [`Bound`] before its body is read, and returns it when its response is ready.
+//! Bodies that add work may fill only part of the bound, so a flood of them cannot make renewals and completions fail.
+//!
+//! A rejected request gets 429 `resource_exhausted` with `Retry-After`. A client can send `Expect: 100-continue` to
+//! avoid uploading a body that will be rejected.
 
 use crate::error::Refusal;
 use crate::options::BodyLimits;
@@ -13,14 +16,14 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 /// The largest body that counts as small.
 const SMALL_BYTES_MAX: usize = 16 << 10;
 
-/// The right of a body to the bound.
+/// The priority of a body, which decides how much of the bound may be in use when it is admitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rank {
-    /// A large body that adds work, or one that is larger than any completion.
+    /// A large body that adds work, or one that is larger than any completion. It is admitted up to 3/4 of the bound.
     Low,
-    /// A small body that adds work, or a large one that does not.
+    /// A small body that adds work, or a large one that does not, such as a result. It is admitted up to 15/16.
     Middle,
-    /// A small body that adds no work, such as a renewal or a poll.
+    /// A small body that adds no work, such as a renewal or a poll. It may use the whole bound.
     High,
 }
 
@@ -102,7 +105,7 @@ impl Share {
         Arc::new(Self { bound: bound.clone(), bytes: AtomicUsize::new(0) })
     }
 
-    /// Grows to `bytes`, or returns the refusal 429.
+    /// Grows the share to `bytes`, or returns a 429 if the bound has no room for it.
     pub fn cover(&self, bytes: usize, rank: Rank) -> Result<(), Refusal> {
         let more = bytes.saturating_sub(self.bytes.load(Relaxed));
         if more == 0 {

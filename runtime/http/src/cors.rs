@@ -97,10 +97,11 @@ fn origin(entry: &str) -> Option<HeaderValue> {
     if spelled { HeaderValue::from_str(&entry.to_ascii_lowercase()).ok() } else { None }
 }
 
-/// The rule and whether callers present a token, in a header of their own.
+/// The state of the CORS middleware.
 #[derive(Clone, Debug)]
 pub(crate) struct Policy {
     pub cors: Cors,
+    /// True if the server has a token, so that a page must be allowed to send `Authorization`.
     pub token: bool,
 }
 
@@ -132,6 +133,7 @@ pub(crate) async fn apply(State(policy): State<Policy>, request: Request, next: 
     vary(&policy, response)
 }
 
+/// Adds the headers of a successful preflight.
 fn permit(policy: &Policy, request: &Request, origin: &HeaderValue, response: &mut Response) {
     let asked = |name| request.headers().get(name).cloned();
     let (methods, headers) = match (&policy.cors, policy.token) {
@@ -178,7 +180,10 @@ fn is_preflight(request: &Request) -> bool {
         && request.headers().get(ACCESS_CONTROL_REQUEST_METHOD).is_some_and(|method| method == "GET")
 }
 
-/// Answers the preflight of a read token. It cannot know the credential, but the answer to a key stays hidden from a foreign page.
+/// Allows a preflight on a route that read tokens can use, from any origin.
+///
+/// A preflight does not show which credentials will follow. If they are an API key, the response still lacks the header
+/// that lets a foreign page read it.
 pub(crate) fn token_preflight(request: &Request) -> Option<Response> {
     is_preflight(request).then(|| {
         let asked = request.headers().get(ACCESS_CONTROL_REQUEST_HEADERS).cloned();
@@ -188,7 +193,7 @@ pub(crate) fn token_preflight(request: &Request) -> Option<Response> {
     })
 }
 
-/// Shows an answer to every origin, and to no cache.
+/// Lets any origin read a response, and forbids caching it.
 pub(crate) fn for_any_origin(mut response: Response) -> Response {
     response.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));

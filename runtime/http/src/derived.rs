@@ -1,4 +1,8 @@
-//! Serves the derived operations, whose arguments and outcomes are their own JSON.
+//! Serves the *derived* operations, whose routes are generated from the table of operations.
+//!
+//! Their argument and outcome types are also their JSON. So every route does the same: [`given`] collects the arguments
+//! from the path, query and body, [`Given::read`] converts them to the operation's type, and the outcome is returned as
+//! JSON. Only `send_to_actor` and the feeds have their own handlers.
 
 use crate::api::Api;
 use crate::body::{Body, IGNORED, NoBody, Requested};
@@ -25,6 +29,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::pin::pin;
 
+/// Mounts the route of one row.
 macro_rules! route {
     (call send_to_actor($args:ident) -> $outcome:ident, $row:ident, $routes:ident) => {
         let handler = move |State(api): State<Api>, trace: Traced, request: Request| async move {
@@ -99,7 +104,7 @@ fn prepare_policies(args: &mut dyn Any) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Returns the answer of a blocking read once the server stops.
+/// Waits until the server stops, and returns the error that ends a waiting read.
 async fn stopped(closing: Option<Closing>) -> Refusal {
     Closing::closed(closing.map(Extension)).await;
     contract::EngineError::ResourceExhausted { pool: "draining", max: 0, retry_after_ms: Some(1000) }.into()
@@ -107,8 +112,11 @@ async fn stopped(closing: Option<Closing>) -> Refusal {
 
 /// The arguments of a request, before they have a type.
 enum Given {
+    /// The parameters of a `GET` or `DELETE`.
     Query(axum::http::Uri),
+    /// A parsed body.
     Fields(Value),
+    /// A body that contains users' JSON, whose [exact text must be kept](crate::verbatim).
     Text(Vec<u8>),
 }
 
@@ -142,6 +150,8 @@ async fn given(row: &Operation, request: Request, api: &Api) -> Result<Given, Re
     let Segments::<BTreeMap<String, String>>(mut path) = Segments::from_request_parts(&mut parts, api).await?;
     // An application may nest the router under a prefix with parameters of its own.
     path.retain(|name, _| row.path_parameters().any(|own| own == name));
+
+    // Some routes with a body also take these parameters in the query. They are treated like those of the path.
     if row.in_namespace {
         path.extend(query::read::<NamespaceQuery>(&parts.uri)?.0.namespace.map(|name| ("namespace".to_owned(), name)));
     }
@@ -153,19 +163,23 @@ async fn given(row: &Operation, request: Request, api: &Api) -> Result<Given, Re
                 .filter_map(|(name, text)| Some((name.to_owned(), text?))),
         );
     }
+
     if row.has_no_body() {
         let query = form_urlencoded::Serializer::new(parts.uri.query().unwrap_or_default().to_owned())
             .extend_pairs(path)
             .finish();
         let uri = format!("/?{query}").parse().map_err(|error| Refusal::invalid_input(format!("query: {error}")))?;
         if row.method == "DELETE" {
-            // A namespace in an unread body would delete the wrong thing.
+            // Reject a body instead of ignoring it. If it named a namespace, the wrong thing would be deleted.
             NoBody::from_request(Request::from_parts(parts, body), api).await?;
         }
         return Ok(Given::Query(uri));
     }
-    let (request, limit) = (Request::from_parts(parts, body), api.limits.of_row(row.body_bytes));
+
+    let request = Request::from_parts(parts, body);
+    let limit = api.limits.of_row(row.body_bytes);
     if row.is_verbatim {
+        // A route that adds to a mailbox submits work, which lowers its body's rank.
         let fields = if row.at_address && row.grows {
             Body::<NewWork>::within(limit, request, api).await?.0.0
         } else {

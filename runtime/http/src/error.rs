@@ -1,9 +1,8 @@
-//! Refusals: the one envelope and the status that goes with each error.
+//! Defines [`Refusal`], the error response of every route, and maps the engine's errors to it.
 //!
-//! `error` is what the wire protocol calls the error; several of the engine's
-//! kinds share a name there. Every refusal has a `code`, which is the engine's own if
-//! it has one, and a `message` with only the cause. `kind` and `retryable` stand where a caller may come back:
-//! on contention, on 429 and on 5xx.
+//! A refusal has a `code`, which is the engine's own if it has one, and a `message` with the cause. `error` is an older
+//! field, in which several codes share a name. `kind` and `retryable` are present if a retry could make sense: on
+//! contention, 429 and 5xx.
 //!
 //! | Error | Status | `error` |
 //! |---|---|---|
@@ -39,14 +38,15 @@ struct Inner {
 }
 
 impl Refusal {
-    /// A refusal of the HTTP face itself. Programs may compare `error`, so its text never changes.
+    /// Builds an error of the HTTP server itself. Programs may compare `error`, so its text must never change.
     pub fn worded(status: StatusCode, error: impl Into<String>, code: &str, message: impl Into<String>) -> Self {
-        let (code, message) = (Some(code.to_owned()), Some(message.into()));
+        let code = Some(code.to_owned());
+        let message = Some(message.into());
         let envelope = Envelope { error: error.into(), code, message, ..Envelope::default() };
         Self(Box::new(Inner { status, envelope, from_store: false }))
     }
 
-    /// A refusal of the HTTP face whose `error` is its code and its message.
+    /// Like [`Self::worded`], with `code: message` as the `error`.
     pub fn coded(status: StatusCode, code: &str, message: &str) -> Self {
         Self::worded(status, format!("{code}: {message}"), code, message)
     }
@@ -85,7 +85,7 @@ impl Refusal {
         self
     }
 
-    /// Replaces the engine's general words by the cause, if the store may be the cause.
+    /// Replaces the engine's generic message with the store's current problem, if the store may be the cause.
     pub fn caused_by(mut self, trouble: impl FnOnce() -> Option<String>) -> Self {
         if self.0.from_store
             && let Some(cause) = trouble()
@@ -98,7 +98,7 @@ impl Refusal {
         self
     }
 
-    /// A create that differs from the execution its key or id stands for.
+    /// Builds the 409 for a create that differs from the existing execution with its key or id.
     pub fn different(execution: Named, differs: Vec<String>) -> Self {
         let detail = if differs == [leasehold_contract::DIFFERS_UNKNOWN] {
             "the idempotency key belongs to a finished execution that was removed, \
@@ -120,7 +120,7 @@ impl Refusal {
         matches!(self.0.envelope.error.as_str(), "execution_not_found" | "flow_not_found" | "result_not_found")
     }
 
-    /// Adds the horizon of retention.
+    /// Adds the time up to which retention has deleted finished work.
     pub fn removed_up_to(self, at: leasehold_core::time::Rfc3339) -> Self {
         self.with_hint(&format!("if it ended by {at}, retention may have removed it"))
     }
@@ -174,11 +174,12 @@ impl Refusal {
     /// Credentials that cannot be checked now. It is no 401, because workers exit on that.
     fn cannot_verify(error: &EngineError) -> Self {
         let mut refusal = Self::worded(StatusCode::SERVICE_UNAVAILABLE, error.to_string(), error.code(), cause(error));
-        (refusal.0.envelope.facts, refusal.0.envelope.retry_after_ms) = (Facts::of(error), Some(1000));
+        refusal.0.envelope.facts = Facts::of(error);
+        refusal.0.envelope.retry_after_ms = Some(1000);
         refusal.retryable(kind(error.root()))
     }
 
-    /// The node is not well.
+    /// Builds the 503 of a failed health check.
     pub fn unhealthy(reason: &str) -> Self {
         Self::coded(StatusCode::SERVICE_UNAVAILABLE, "unhealthy", reason).retryable("unhealthy")
     }
@@ -188,7 +189,7 @@ impl Refusal {
         Self::worded(StatusCode::GATEWAY_TIMEOUT, reason, "outcome_unknown", reason).retryable("timeout")
     }
 
-    /// The same refusal under another status.
+    /// Replaces the status.
     pub fn with_status(mut self, status: StatusCode) -> Self {
         self.0.status = status;
         self
@@ -225,6 +226,7 @@ impl From<EngineError> for Refusal {
         if let EngineError::Transport { backend: "keys", .. } = root {
             return Self::cannot_verify(&error);
         }
+
         let status = status(root);
         let may_retry = matches!(root, EngineError::Contention { .. })
             || status == StatusCode::TOO_MANY_REQUESTS
@@ -249,6 +251,7 @@ impl From<EngineError> for Refusal {
             facts: Facts::of(&error),
             ..Envelope::default()
         };
+
         let from_store = matches!(
             root,
             EngineError::Contention { kind: ContentionKind::RetryExhausted }
@@ -289,6 +292,7 @@ const fn status(error: &EngineError) -> StatusCode {
     }
 }
 
+/// Returns the field `error`.
 fn name(error: &EngineError, status: StatusCode) -> String {
     match error {
         EngineError::Validation { kind, detail } => {
@@ -318,6 +322,7 @@ const fn state_name(kind: StateKind) -> &'static str {
         | StateKind::FlowAlreadyTerminal
         | StateKind::BudgetExceeded
         | StateKind::BudgetSoftExceeded => kind.code(),
+
         StateKind::StaleLease
         | StateKind::LeaseExpired
         | StateKind::LeaseRevoked
@@ -331,6 +336,7 @@ const fn state_name(kind: StateKind) -> &'static str {
         | StateKind::StreamClosed
         | StateKind::StreamAlreadyClosed
         | StateKind::AlreadySatisfied => "already_satisfied",
+
         StateKind::TargetNotSignalable
         | StateKind::ResumeConditionNotMet
         | StateKind::ExecutionNotInFlow

@@ -1,6 +1,7 @@
 //! `POST /v1/exchange`: a [batch](crate::batch) whose completions and tasks have a compact form.
 //!
-//! A call that is alone behaves as on its own route: a poll may wait, and a refusal is that of the request.
+//! A call that is alone behaves as on its own route: a poll may wait, and an error fails the whole request.
+//! [`leasehold_wire::exchange`] describes the format.
 
 use crate::answer::Octets;
 use crate::api::Api;
@@ -25,7 +26,7 @@ use tokio::sync::watch;
 
 pub(crate) static ROW: Operation = row!(work exchange: POST "/v1/exchange" [needs(Work, Nothing)]);
 
-/// The head of a request.
+/// The JSON part of a request.
 #[derive(Deserialize)]
 pub(crate) struct Calls {
     #[serde(default)]
@@ -42,7 +43,7 @@ impl Requested for Calls {
     }
 }
 
-/// The head of an answer. Those to the completions come first.
+/// The JSON part of a response. The responses to the completions come first.
 #[derive(Serialize)]
 struct Answers {
     items: Vec<Answer>,
@@ -51,6 +52,7 @@ struct Answers {
 #[derive(Serialize)]
 #[serde(untagged)]
 enum Answer {
+    /// Always 0, the shortest JSON for a success.
     Completed(u8),
     Polled {
         outcome: &'static str,
@@ -77,17 +79,21 @@ pub(crate) async fn handle(
     Headed(Calls { completions, mut items }, results): Headed<Calls>,
 ) -> Result<Octets, Refusal> {
     let shift = batch::arrange(&mut items, completions.len())?;
-    let (is_alone, has_lease) = (items.len() + completions.len() == 1, watch::Sender::new(false));
+    let is_alone = items.len() + completions.len() == 1;
+    let has_lease = watch::Sender::new(false);
+
     let completing = complete(&api, commands(&api, completions, &results)?, &has_lease);
     let calls = items.into_iter().map(|call| {
         in_time(&has_lease, call.is_poll(), run(&api, call, is_alone, closing.as_ref()), Answer::has_lease)
     });
     let (completed, mut others) = join(completing, join_all(calls)).await;
     others.rotate_right(shift);
+
     let refused =
         |refusal| if is_alone { Err(refusal) } else { Ok(Answer::Other(BatchOutcome::refused(&api, refusal))) };
     let answers = completed.into_iter().map(|done| done.map(|()| Answer::Completed(0))).chain(others);
     let head = Answers { items: answers.map(|answer| answer.or_else(refused)).collect::<Result<_, _>>()? };
+
     let tail = head.items.iter().find_map(|answer| match answer {
         Answer::Polled { payloads, .. } => Some(&payloads[..]),
         _ => None,
@@ -97,13 +103,15 @@ pub(crate) async fn handle(
         .map_err(|error| Refusal::coded(StatusCode::INTERNAL_SERVER_ERROR, "outcome_unknown", &error.to_string()))
 }
 
-/// Gives each completion its result. Wrong sizes refuse all, because they would shift the later results.
+/// Gives each completion its part of the raw results. A wrong size fails the whole request, because it would shift all
+/// later results.
 fn commands(
     api: &Api,
     all: Vec<Completion>,
     mut results: &[u8],
 ) -> Result<Vec<EngineResult<CompleteExecution>>, Refusal> {
-    let (named, sent) = (all.iter().filter_map(Completion::size).fold(0, usize::saturating_add), results.len());
+    let named = all.iter().filter_map(Completion::size).fold(0, usize::saturating_add);
+    let sent = results.len();
     if named != sent {
         return Err(Refusal::invalid_input(format!(
             "completions: the result sizes add up to {named} bytes, but {sent} bytes were sent"
@@ -117,7 +125,7 @@ fn commands(
     Ok(all.into_iter().map(command).collect())
 }
 
-/// Makes one call for each partition, so that a stalled partition costs the others no answer.
+/// Makes one call for each partition, so that a stalled partition does not hold up the others' responses.
 async fn complete(
     api: &Api,
     commands: Vec<EngineResult<CompleteExecution>>,
@@ -131,6 +139,7 @@ async fn complete(
             Err(error) => answers[at] = Some(Err(Refusal::from(error))),
         }
     }
+
     let calls = groups.into_values().map(|(places, group)| async move {
         (places, in_time(has_lease, false, async { Ok(api.engine.complete_executions(group).await) }, |_| false).await)
     });
@@ -139,6 +148,8 @@ async fn complete(
             answers[at] = Some(outcome.map(drop).map_err(Refusal::from));
         }
     }
+
+    // A completion without a response was cut short by `in_time`.
     let late = || Err(EngineError::OutcomeUnknown { op: ROW.name }.into());
     answers.into_iter().map(|answer| answer.unwrap_or_else(late)).collect()
 }

@@ -1,6 +1,10 @@
-//! Runs the checks that all routes but `/healthz` and the probes share, and reports failures of the server.
+//! The middleware around all routes except `/healthz` and the probes.
 //!
-//! They form one layer, because each layer costs every request several allocations.
+//! [`apply`] resolves the caller, reserves memory for the body and records the metrics. After the handler, it adds the
+//! cause to an error and logs the server's own failures. All this is one layer, because each layer costs every request
+//! several allocations.
+//!
+//! Each route then calls [`admit`] to check the caller's scopes.
 
 use crate::api::{Api, Server};
 use crate::bound::Share;
@@ -30,17 +34,20 @@ pub(crate) fn admit(server: Server, rows: &[&Operation], request: &mut Request) 
 pub(crate) async fn apply(State(server): State<Server>, request: Request, next: Next) -> Response {
     let metrics = server.extras.metrics.as_ref();
     let begun = metrics.map(|_| (RouteLabel::of(&request), tokio::time::Instant::now()));
-    let response = if cors::is_for_read_token(&request) {
+    let is_for_read_token = cors::is_for_read_token(&request);
+
+    let response = if is_for_read_token {
         let preflight = cors::token_preflight(&request);
         cors::for_any_origin(match preflight {
             Some(preflight) => preflight,
-            None => respond(&server, request, true, next).await,
+            None => respond(&server, request, is_for_read_token, next).await,
         })
     } else if let Some(home) = home_of_browser(&server, &request) {
         Redirect::to(home).into_response()
     } else {
-        respond(&server, request, false, next).await
+        respond(&server, request, is_for_read_token, next).await
     };
+
     if let Some((metrics, (route, at))) = metrics.zip(begun) {
         metrics.observe(route.as_str(), response.status().as_u16(), at.elapsed());
     }
@@ -65,18 +72,19 @@ impl RouteLabel {
     }
 }
 
-/// Returns the first page, if a browser asks for `/`.
+/// Returns the dashboard's first page, if a browser asks for `/`.
 fn home_of_browser<'a>(server: &'a Server, request: &Request) -> Option<&'a str> {
     let pages =
         server.extras.pages.as_ref().filter(|_| request.uri().path() == "/" && request.method() == Method::GET)?;
     request.headers().get(ACCEPT)?.to_str().ok()?.contains("text/html").then_some(pages.home())
 }
 
-async fn respond(server: &Server, mut request: Request, takes_query: bool, next: Next) -> Response {
-    match auth::caller(server, &mut request, takes_query).await {
+async fn respond(server: &Server, mut request: Request, accepts_query_token: bool, next: Next) -> Response {
+    match auth::caller(server, &mut request, accepts_query_token).await {
         Ok(caller) => request.extensions_mut().insert(Resolved(caller)),
         Err(refusal) => return report(server, refusal),
     };
+
     let uri = request.uri().clone();
     // The handler keeps the body's content until it answers, so the share must outlive the request.
     let share = (!request.body().is_end_stream()).then(|| Share::new(&server.bound));
@@ -85,6 +93,8 @@ async fn respond(server: &Server, mut request: Request, takes_query: bool, next:
     }
     let mut response = next.run(request).await;
     drop(share);
+
+    // An error response carries its `Refusal` if there may be something to add or to log.
     let Some(refusal) = response.extensions_mut().remove::<Refusal>() else { return response };
     if refusal.may_be_removed() {
         return Box::pin(crate::horizon::explain(server, uri.path(), refusal)).await.into_response();

@@ -1,8 +1,11 @@
-//! Keeps web pages away from a server that asks for no token.
+//! Protects a server without a token from malicious web pages.
 //!
-//! A page of any site can make the operator's browser send a `POST` to
-//! loopback; the browser then adds `Origin`. A site can also point its own name
-//! at loopback (DNS rebinding) and read answers; that name then stands in `Host`.
+//! A page on any site can make the operator's browser send a `POST` to loopback, and the browser then adds `Origin`. A
+//! site can also point its own host name at loopback and read the responses (DNS rebinding), and that name is then in
+//! `Host`.
+//!
+//! On an address other than loopback, `Host` is checked only if `http.hosts` is set. The health checks accept any
+//! `Host`.
 
 use crate::cors::Cors;
 use crate::error::Refusal;
@@ -108,6 +111,8 @@ pub(crate) fn check(request: &Request, hosts: &Hosts, cors: &Cors) -> Result<(),
     };
     let listener = request.extensions().get::<Listening>().copied();
     let is_mounted = matches!(listener, Some(Listening::Mounted));
+
+    // DNS rebinding: every host name in the request must be allowed.
     if (listener.is_some_and(Listening::may_be_loopback) || !hosts.0.is_empty())
         && let Some(host) = named().find(|host| !hosts.allows(host, listener))
     {
@@ -119,6 +124,8 @@ pub(crate) fn check(request: &Request, hosts: &Hosts, cors: &Cors) -> Result<(),
         let message = format!("the Host `{}` is not an allowed host name for this server; {remedy}", quoted(host));
         return Err(Refusal::coded(StatusCode::FORBIDDEN, "host_not_allowed", &message));
     }
+
+    // Cross-site writes: the origin must be this server's own, or be allowed by CORS.
     let is_own = |origin: &[u8]| {
         let authority = origin.strip_prefix(b"http://").or_else(|| origin.strip_prefix(b"https://"));
         authority.is_some_and(|authority| named().any(|host| host.eq_ignore_ascii_case(authority)))

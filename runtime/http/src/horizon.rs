@@ -1,10 +1,10 @@
-//! Adds the reach of retention to the refusal of an unknown execution or flow.
+//! Adds a hint to the 404 for an execution or flow: the time up to which retention has deleted finished work.
 
 use crate::api::Server;
 use crate::error::Refusal;
 use leasehold_contract::ReadRemovalHorizon;
 
-/// Names the horizon of the partition that the path leads to, if that has removed anything.
+/// Adds that time, the *horizon*, for the partition of the id in the path, if retention has deleted anything there.
 pub(crate) async fn explain(server: &Server, path: &str, refusal: Refusal) -> Refusal {
     let after = |word: &str| {
         let segment = path.split('/').skip_while(|segment| *segment != word).nth(1)?;

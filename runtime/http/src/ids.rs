@@ -1,4 +1,4 @@
-//! Reading identifiers from requests and minting those a caller leaves out.
+//! Parses the ids and numbers in requests, and generates the ids that a caller leaves out.
 
 use crate::api::Api;
 use crate::error::Refusal;
@@ -10,7 +10,7 @@ use leasehold_core::partition::PartitionFamily;
 use std::fmt;
 use std::str::FromStr;
 
-/// Reads a lane; an absent one is `default`.
+/// Parses a lane or a namespace, which is `default` if absent.
 pub(crate) fn or_default<T>(field: &str, text: Option<&str>) -> Result<T, Refusal>
 where
     T: FromStr,
@@ -55,12 +55,12 @@ where
     parse(field, text)
 }
 
-/// Reads what a worker offers.
+/// Parses a worker's capabilities.
 pub(crate) fn offered(tokens: &[String]) -> Result<CapabilitySet, Refusal> {
     Ok(CapabilitySet::parse_offered(tokens.iter().map(String::as_str))?)
 }
 
-/// A number that must lie within bounds.
+/// Checks that a number is between `least` and `most`.
 pub(crate) fn within(field: &str, value: u64, least: u64, most: u64) -> Result<u64, Refusal> {
     if (least..=most).contains(&value) {
         return Ok(value);
@@ -84,8 +84,10 @@ impl Api {
         or_default("namespace", text.or(self.caller.namespace().map(Namespace::as_str)))
     }
 
-    /// The id a create names, or a new one: beside its mailbox or its idempotency key, so
-    /// that a repeat meets the first one, else spread by its own bytes.
+    /// Returns the id that a create names, or generates one.
+    ///
+    /// A generated id is in the requested partition, or else in that of the mailbox or the idempotency key, so that a
+    /// retry finds the first execution.
     pub async fn place(&self, placement: Placement<'_>) -> Result<ExecutionId, Refusal> {
         if let Some(text) = placement.execution_id {
             let id: ExecutionId = parse("execution_id", text)?;
@@ -97,6 +99,7 @@ impl Api {
             }
             return Ok(id);
         }
+
         let now = self.engine.server_time_ms().await?;
         let uuid = self.entropy.ordered_uuid(now.0);
         if let Some(partition) = placement.partition_id {

@@ -13,7 +13,7 @@ use leasehold_wire::{Base64, Fence};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// A handle with what it says.
+/// A handle together with its decoded content.
 #[derive(Clone, Debug)]
 pub(crate) struct Held {
     pub handle: Handle,
@@ -23,9 +23,9 @@ pub(crate) struct Held {
 /// A request's proof of its lease.
 #[derive(Clone, Debug)]
 pub(crate) enum Proof {
-    /// By the handle it was given.
+    /// The handle that came with the task.
     Handle(Box<Held>),
-    /// By naming the fence, all of it, a part or nothing.
+    /// The fence, which may be incomplete or empty. The engine checks that.
     Fence(FenceTriple),
 }
 
@@ -49,7 +49,7 @@ impl Api {
     }
 
     fn held(&self, handle: Base64) -> Result<Held, Refusal> {
-        // The outer kind carries no authority and does not travel.
+        // HTTP does not carry the handle's kind, which grants no rights.
         let handle =
             Handle { backend: self.tag(), kind: HandleKind::Fresh, opaque: handle.decoded("handle")?.to_vec() };
         Ok(Held { payload: handle.decode(self.tag())?, handle })
@@ -100,9 +100,8 @@ impl Api {
         Ok(())
     }
 
-    /// A handle for operations that take nothing else. The engine judges a
-    /// lease by its fence alone, so the other fields of a handle that is made
-    /// of a fence are placeholders.
+    /// Returns a handle for an operation that accepts no bare fence. The engine checks a lease only by its fence, so
+    /// the other fields of a handle that is built here are placeholders.
     pub fn handle_of(&self, target: ExecutionId, proof: Proof) -> Result<Handle, Refusal> {
         let fence = match proof {
             Proof::Handle(held) => return Ok(held.handle),
@@ -122,7 +121,7 @@ impl Api {
     }
 }
 
-/// The whole fence, or the engine's refusal of anything less.
+/// Returns the complete fence, or the engine's error for an incomplete one.
 fn required(fence: &FenceTriple) -> Result<LeaseFence, Refusal> {
     let missing = || EngineError::validation(ValidationKind::FenceRequired, "a handle or a fence proves the lease");
     Ok(fence.shape()?.ok_or_else(missing)?)

@@ -5,12 +5,19 @@
 //! [`router`] puts an [`Engine`](leasehold_contract::Engine) behind `/v1`;
 //! [`serve()`] answers a listener with it until it is told to stop.
 //!
-//! The routes derive from the table of operations: a row names the module `concern::operation`,
-//! which has its handler. A handler that only calls the engine is a row of `handlers!` in its concern;
-//! any other has a file with its tests. Requests and answers are the types of [`leasehold_wire`].
+//! The routes are generated from the table of operations, whose entries are called *rows*. A hand-written operation has
+//! its handler in the module `concern::operation`. A handler that only calls the engine is an entry of `handlers!`, and
+//! any other has its own file. *Derived* operations need no handler (`derived.rs`). The requests and responses are the
+//! types of [`leasehold_wire`], and an error response is a `Refusal` (`error.rs`).
 //!
-//! The gate resolves the caller, and the route's rows admit it before the body is read.
-//! A handler then gets an engine that checks each call against that caller.
+//! # The path of a request
+//!
+//! 1. `serve.rs` accepts the connection.
+//! 2. The *gate*, a middleware, resolves the caller (`gate.rs`, `auth.rs`). On a server without a token, `guard.rs`
+//!    first rejects requests from foreign web pages.
+//! 3. The route checks the caller's scopes, before the body is read (`routes.rs`).
+//! 4. `body.rs` reads the body, within the memory limit that all requests share (`bound.rs`).
+//! 5. The handler gets an `Api`, whose engine checks each call against the caller.
 //!
 //! # Conventions
 //!

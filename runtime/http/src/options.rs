@@ -17,29 +17,30 @@ use std::fs::File;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Says whether the node is well, and why not.
+/// Checks the node's health, and returns the reason if it is unhealthy.
 pub type HealthCheck = Arc<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
 /// The size limits of request bodies, in bytes. Base64 makes four bytes of three, so a payload of the engine's own
 /// limit fits a body half as large again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BodyLimits {
-    /// Of a create.
+    /// The limit for a create.
     pub create: usize,
-    /// Of a bulk create, and of a failure, whose text the engine cuts.
+    /// The limit for a bulk create, and for a failure, whose text the engine truncates.
     pub bulk: usize,
-    /// Of a completion.
+    /// The limit for a completion.
     pub complete: usize,
-    /// Of a signal.
+    /// The limit for a signal.
     pub signal: usize,
-    /// Of a whole flow.
+    /// The limit for a whole flow.
     pub flow: usize,
-    /// Of anything else.
+    /// The limit for any other request.
     pub other: usize,
 }
 
 impl BodyLimits {
-    /// Returns the limit of a derived route that asks for so many bytes. Beyond 1 MiB it gets no more than a bulk.
+    /// Returns the body limit of a derived route whose row asks for `bytes`. It is at least `other`, and at most the
+    /// larger of `bulk` and 1 MiB.
     pub(crate) fn of_row(&self, bytes: usize) -> usize {
         bytes.min(self.bulk.max(1 << 20)).max(self.other)
     }
@@ -72,8 +73,7 @@ pub struct HttpOptions {
 }
 
 impl HttpOptions {
-    /// Without a token, without other origins, with the usual limits, always
-    /// well.
+    /// Returns options without a token or CORS, with the default limits, and with a health check that always passes.
     pub fn new(partitions: PartitionConfig, entropy: Arc<dyn Entropy>) -> Self {
         Self {
             token: None,

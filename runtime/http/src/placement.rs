@@ -39,7 +39,7 @@ pub(crate) struct PlacementAnswer {
 const REPEAT_WINDOW_MS: u64 = 600_000;
 
 pub(crate) async fn handle(State(api): State<Api>) -> Result<Json<PlacementAnswer>, Refusal> {
-    // The repeat of a create waits for this read, so it is no surplus.
+    // The retry of a create waits for this read, so a busy store must not shed it.
     let keeps_ended = match urgency::needed(api.retention_rules()).await {
         Ok(rules) => rules.covers_resends(REPEAT_WINDOW_MS),
         Err(EngineError::Unavailable { .. }) => false,

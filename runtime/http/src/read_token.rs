@@ -1,4 +1,8 @@
 //! `POST /v1/executions/{execution_id}/read-token`: a token with which a browser follows one execution.
+//!
+//! A token opens its execution's `follow`, `state` and `result` routes and its stream, from any origin, regardless of
+//! `http.cors_origins`. The responses are not cacheable. When the token expires, an open event stream ends with `event:
+//! refusal` and the code `token_expired`. API keys are not accepted in the query string.
 
 use crate::answer::Unstored;
 use crate::api::Api;

@@ -53,7 +53,9 @@ pub(crate) fn build(engine: Arc<dyn Engine>, options: HttpOptions, extras: Extra
     let routes = router
         .method_not_allowed_fallback(fallback::no_method)
         .layer(middleware::from_fn_with_state(server.clone(), gate::apply));
+
     let policy = Policy { cors: options.cors, token: server.access.has_token() };
+    // The health checks are outside the gate, so they need no token.
     let mut open = Router::new().route("/healthz", get(health::handle));
     if server.extras.readiness.is_some() {
         open = open.route("/livez", get(probes::live)).route("/readyz", get(probes::ready));
@@ -64,7 +66,7 @@ pub(crate) fn build(engine: Arc<dyn Engine>, options: HttpOptions, extras: Extra
         // Outside of the gate: a preflight carries no token.
         router = router.layer(middleware::from_fn_with_state(policy, cors::apply));
     }
-    // No other origin may read a page.
+    // The dashboard is merged after the CORS layer, because no other origin may read its pages.
     pages.map(|pages| pages.layer(middleware::from_fn(seat_pages))).into_iter().fold(router, Router::merge)
 }
 

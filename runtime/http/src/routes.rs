@@ -41,10 +41,11 @@ impl Routes {
         if self.endpoints.iter().any(|known| (known.method, known.path) == (row.method, row.path)) {
             return;
         }
-        // A refusal names the scope of the first.
+        // `row` comes first, so that a denial names its scope.
         let is_sibling = |other: &&Operation| (other.method, other.path) == (row.method, row.path) && *other != row;
         let rows: Arc<[_]> = std::iter::once(row).chain(leasehold_operations::all().filter(is_sibling)).collect();
         let admitted = move |State(server), mut request: Request| match gate::admit(server, &rows, &mut request) {
+            // A busy store must not shed the reads of this request.
             Ok(api) if row.is_needed() => urgency::needed(handler(request, api)).boxed(),
             Ok(api) => handler(request, api),
             Err(refusal) => Box::pin(std::future::ready(refusal.into_response())),

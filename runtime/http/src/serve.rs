@@ -1,7 +1,28 @@
 //! Accepts connections, up to a limit, until the server is stopped.
 //!
-//! Beyond the limit a few spare connections answer one short request each. So
-//! `/healthz`, submits and results pass while waiting workers hold all others.
+//! # Connections
+//!
+//! Beyond the limit, a few *spare* connections each serve one request that does not wait. So `/healthz`, submits and
+//! results still get through while polling workers hold all the regular connections.
+//!
+//! In a cluster, a node closes each connection after 8 to 12 minutes with `Connection: close`, so that a load balancer
+//! spreads clients to new nodes.
+//!
+//! # Shutdown
+//!
+//! 1. A *lingering* server first keeps accepting for a while. It ends the requests that are waiting, and closes each
+//!    connection after its next response, so that clients move to other nodes. This phase is called *leaving*.
+//! 2. The server is then *closing*: it stops accepting, and ends all waits and feeds.
+//! 3. Requests that are still running get [`DRAIN`] to finish.
+//!
+//! # Proxies
+//!
+//! A proxy must allow for requests that wait before anything is sent: up to 60 s for a `wait`, poll or claim, 30 s for
+//! a stream's `tail`, 300 s for a flow's `cancel` with `wait`, and 120 s for rotating the signing key. The Rust client
+//! waits at most 25 s per request by default.
+//!
+//! If a proxy blocks `/v1/exchange` or `/v1/placement`, the SDKs fall back to slower routes. They need
+//! `/v1/executions/bulk` for concurrent submits.
 
 mod connection;
 pub(crate) mod feed;
@@ -48,7 +69,10 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConnectionLimits {
-    /// Connections open at once. The soft limit of file handles, less a reserve, is the default and the maximum.
+    /// The maximum number of open connections. By default it is the open file limit minus 160, and at most 65,536. A
+    /// value that the open file limit does not allow is lowered.
+    ///
+    /// At the limit, claims and `wait` get 503, and other connections are closed after one response.
     pub max_connections: Option<usize>,
     /// Time a client has to send the headers of its next request, or to read more of an answer.
     /// The default outlasts the 60 s for which load balancers commonly keep an idle connection.
@@ -64,6 +88,8 @@ impl Default for ConnectionLimits {
 }
 
 impl ConnectionLimits {
+    /// Returns the connection limit for a process that may open this many files. A very low file limit still leaves a
+    /// quarter for connections.
     fn connections(&self, handles: u64) -> usize {
         let room = handles.saturating_sub(HANDLES_RESERVED).max(handles / 4);
         let wanted = self.max_connections.map_or(AUTOMATIC_MAX, |max| max as u64);
@@ -71,15 +97,19 @@ impl ConnectionLimits {
     }
 }
 
-/// Notifies waiting requests that the server is about to stop. On a regular connection it also has the seats of feeds.
+/// A request extension that tells waiting handlers when the server stops.
 #[derive(Clone, Debug)]
-pub(crate) struct Closing(watch::Receiver<bool>, Option<Arc<Semaphore>>);
+pub(crate) struct Closing {
+    signal: watch::Receiver<bool>,
+    /// The [seats](feed::Seat) for event feeds. A spare connection has none.
+    feed_seats: Option<Arc<Semaphore>>,
+}
 
 impl Closing {
     /// Ends when the server is stopped; never ends without a server.
     pub async fn closed(closing: Option<Extension<Self>>) {
-        if let Some(Extension(Self(mut closing, _))) = closing
-            && closing.wait_for(|closing| *closing).await.is_ok()
+        if let Some(Extension(Self { mut signal, .. })) = closing
+            && signal.wait_for(|is_closing| *is_closing).await.is_ok()
         {
             return;
         }
@@ -101,6 +131,7 @@ struct Shared {
     closing: Closing,
     /// Turns true with `closing`, or earlier on a lingering server.
     leaving: watch::Receiver<bool>,
+    /// [`LAST_CALL`] on a lingering server, and otherwise `None`.
     last_call: Option<Duration>,
     idle_timeout: Duration,
     max_age: Option<Duration>,
@@ -170,7 +201,8 @@ pub async fn serve_on(
     shutdown: impl Future<Output = ()>,
     linger: Option<impl Future<Output = ()>>,
 ) -> io::Result<()> {
-    let ((close, closing), (leave, leaving)) = (watch::channel(false), watch::channel(false));
+    let (close, closing) = watch::channel(false);
+    let (leave, leaving) = watch::channel(false);
     let max_connections = limits.connections(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX));
     // Feeds leave a quarter of the connections to workers and other callers.
     let feeds = Arc::new(Semaphore::new(max_connections - max_connections / 4));
@@ -179,7 +211,7 @@ pub async fn serve_on(
         router: router.with_state(()),
         listening: Listening::On(listener.local_addr()?.ip()),
         tls,
-        closing: Closing(closing, Some(feeds)),
+        closing: Closing { signal: closing, feed_seats: Some(feeds) },
         leaving,
         last_call: linger.is_some().then_some(LAST_CALL),
         idle_timeout: limits.idle_timeout,
@@ -188,10 +220,12 @@ pub async fn serve_on(
         max_connections,
         spares: Arc::new(Semaphore::new(SPARES)),
     });
+
     let stopped = async {
         shutdown.await;
         if let Some(linger) = linger {
-            // Started first, so that a client that sees the first `Connection: close` also sees its effects.
+            // Poll `linger` once before leaving, so that a client that sees `Connection: close` also sees the effects
+            // of its start.
             let mut linger = std::pin::pin!(linger);
             let is_over = futures::FutureExt::now_or_never(&mut linger).is_some();
             leave.send_replace(true);
@@ -200,11 +234,13 @@ pub async fn serve_on(
             }
         }
     };
+
     tokio::select! {
         () = accept(&listener, &shared) => {}
         () = stopped => {}
         Some(()) = OptionFuture::from(shared.tls.as_ref().map(Tls::follow)) => {}
     }
+
     close_listener(listener, shared);
     leave.send_replace(true);
     close.send_replace(true);
@@ -224,7 +260,10 @@ fn close_listener(listener: TcpListener, shared: Arc<Shared>) {
     for stream in listener.incoming().map_while(Result::ok).take(shared.max_connections) {
         if let Ok(stream) = stream.set_nonblocking(true).and_then(|()| TcpStream::from_std(stream)) {
             let shared = shared.clone();
-            tokio::spawn(async move { connection::answer(stream, &shared, false).await });
+            tokio::spawn(async move {
+                let is_spare = false;
+                connection::answer(stream, &shared, is_spare).await;
+            });
         }
     }
 }
@@ -245,6 +284,7 @@ async fn accept(listener: &TcpListener, shared: &Arc<Shared>) {
                 continue;
             }
         };
+
         let (permit, is_spare) = tokio::select! {
             biased;
             permit = regular.clone().acquire_owned() => (permit, false),

@@ -1,4 +1,4 @@
-//! Describes an endpoint by the signature of its handler, so that the document cannot depart from the code.
+//! Derives a route's OpenAPI description from its handler's signature, so that the document always matches the code.
 
 use crate::answer::{Created, Maybe, Octets, Unstored};
 use crate::api::{Api, Server};

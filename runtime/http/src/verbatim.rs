@@ -39,6 +39,7 @@ pub(crate) fn joined(
     api: &Api,
 ) -> Result<Vec<u8>, Refusal> {
     let refused = |name: &str, error| Refusal::invalid_input(format!("{name}: {error}"));
+    // Only the fields that identify the execution and its lease are parsed. All others keep their text.
     let mut names = Map::new();
     for name in path.keys().map(String::as_str).chain(["execution_id", "handle", "fence"]) {
         if let Some((name, text)) = body.remove_entry(name) {

@@ -27,7 +27,8 @@ pub(crate) async fn handle(State(Api { caller, engine, .. }): State<Api>) -> Res
     answer.expires_at = caller.expires_at().map(Rfc3339);
     answer.read_only = caller.is_read_only();
     answer.groups = caller.is_personal().then(|| caller.groups().to_vec());
-    (answer.max_priority, answer.max_retention_ms) = (caller.max_priority(), caller.max_retention_ms());
+    answer.max_priority = caller.max_priority();
+    answer.max_retention_ms = caller.max_retention_ms();
     answer.store_id = engine.store_id().await?;
     Ok(Json(answer))
 }

@@ -1,4 +1,4 @@
-//! Bounds what one channel has under way.
+//! Limits the calls, bytes and standing questions that one channel has in flight.
 
 use crate::{CALL_BYTES_MAX, CALLS_MAX, Endpoint, Failure, QUESTIONS_MAX};
 use bytes::Bytes;
@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError};
 
-/// The free room of a channel. Waiting calls get it in the order of their arrival.
+/// The free capacity of a channel. Waiting calls get it in the order of their arrival.
 pub(crate) struct Capacity {
     calls: Arc<Semaphore>,
     bytes: Arc<Semaphore>,
     questions: Arc<Semaphore>,
 }
 
-/// The room of one request. It is free again when the last clone is dropped.
+/// The capacity that one request uses. It is released when the last clone is dropped.
 #[derive(Clone)]
 pub(crate) struct Permit {
     _permits: Arc<(OwnedSemaphorePermit, Option<OwnedSemaphorePermit>)>,
@@ -25,7 +25,7 @@ impl Capacity {
         Self { calls, bytes, questions }
     }
 
-    /// Takes the room of a call, waiting for at most `wait`.
+    /// Takes the capacity for a call, waiting for at most `wait`.
     pub async fn for_call(&self, bytes: usize, endpoint: &Endpoint, wait: Duration) -> Result<Permit, Failure> {
         let bytes = bytes.min(CALL_BYTES_MAX) as u32;
         if let Ok(call) = self.calls.clone().try_acquire_owned()
@@ -40,7 +40,7 @@ impl Capacity {
         endpoint.within(wait, take).await.ok_or(Failure::Crowded)?.ok_or_else(Failure::reset)
     }
 
-    /// Takes the room of a standing question. It does not wait, because such questions last long.
+    /// Takes the capacity for a standing question. It does not wait, because other questions can stay open for long.
     pub fn for_question(&self) -> Result<Permit, Failure> {
         match self.questions.clone().try_acquire_owned() {
             Ok(question) => Ok(Permit::new(question, None)),
@@ -49,7 +49,7 @@ impl Capacity {
         }
     }
 
-    /// Ends every wait for room.
+    /// Fails all calls that are waiting for capacity.
     pub fn close(&self) {
         for semaphore in [&self.calls, &self.bytes, &self.questions] {
             semaphore.close();

@@ -1,4 +1,7 @@
 //! Opens the connection of one channel, and replaces it when it ends.
+//!
+//! Concurrent callers share one *attempt* to connect. A successful attempt stays in use until it is retired. A failed
+//! one gives its error to all callers for [`RETRY_PAUSE`], and is then replaced.
 
 use crate::proof::{self, Refusal};
 use crate::settings::{self, CONNECT_LIMIT, RETRY_PAUSE};
@@ -69,7 +72,7 @@ impl Connection {
         }
     }
 
-    /// Drops the sockets without a farewell, and refuses further use.
+    /// Drops the sockets without a graceful shutdown, and rejects further use.
     pub fn close(&self) {
         let mut state = lock(&self.0);
         state.closed = true;
@@ -86,6 +89,7 @@ impl Connection {
         {
             return Ok((state.number, attempt.clone()));
         }
+
         while state.tasks.try_join_next().is_some() {}
         let (report, attempt) = oneshot::channel();
         let attempt = attempt.shared();
@@ -100,7 +104,7 @@ impl Connection {
 /// Returns whether an attempt has failed and its pause is over.
 fn is_spent(attempt: &Attempt, ends: &Ends) -> bool {
     if attempt.peek().is_none() {
-        // The outcome becomes visible by a poll, and all its callers may have left.
+        // `peek` sees the outcome only after a poll, and all callers may have stopped polling.
         drop(attempt.clone().now_or_never());
     }
     match attempt.peek() {
@@ -110,6 +114,7 @@ fn is_spent(attempt: &Attempt, ends: &Ends) -> bool {
     }
 }
 
+/// Connects, reports the outcome, and then drives the connection until it ends.
 async fn run(ends: Arc<Ends>, report: oneshot::Sender<Result<SendRequest<Bytes>, Failed>>) {
     let Ends { endpoint, peer, address, is_replaced, .. } = &*ends;
     match endpoint.within(CONNECT_LIMIT, connect(&ends)).await.unwrap_or(Err(Refusal::Silence)) {

@@ -1,4 +1,4 @@
-//! The identity and the surroundings of one end of a link.
+//! Holds a node's identity, secret, network and clock, which both ends of a link need.
 
 use crate::Network;
 use leasehold_core::ids::NodeId;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// One life of a node as an end of links.
+/// One incarnation of a node, as the local end of its links.
 #[derive(Clone)]
 pub struct Endpoint {
     /// Opens and accepts connections.
@@ -19,7 +19,7 @@ pub struct Endpoint {
     pub entropy: Arc<dyn Entropy>,
     /// The id of the cluster's store.
     pub store: Uuid,
-    /// The id of this life of the node.
+    /// The id of this incarnation of the node.
     pub node: NodeId,
     /// The secret that all nodes of the cluster share.
     pub secret: Arc<[u8]>,

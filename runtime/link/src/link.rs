@@ -25,7 +25,7 @@ pub enum Channel {
     Data,
 }
 
-/// The connections to one life of another node. Dropping the link closes them.
+/// The connections to one incarnation of another node. Dropping the link closes them.
 ///
 /// The first request of a channel opens its connection, and concurrent callers share that attempt.
 /// For 100 ms after a failed attempt, callers get its error at once.
@@ -40,6 +40,7 @@ pub struct Link {
 struct ChannelState {
     capacity: Capacity,
     connection: Connection,
+    /// The number of unanswered calls.
     waiting: AtomicUsize,
 }
 
@@ -123,7 +124,8 @@ impl Link {
         body: Bytes,
         permit: &Permit,
     ) -> Result<ResponseFuture, Failure> {
-        // A connection that has ended, or has used up its stream ids, takes no request. A new one then does.
+        // Try twice. A connection that has ended, or has used up its stream ids, rejects the request before it is sent,
+        // and is then replaced.
         for _ in 0..2 {
             let request = request(route, accept)?;
             let (number, mut sender) = state.connection.sender(&self.ends).await?;

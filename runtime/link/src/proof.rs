@@ -27,7 +27,7 @@ const MAGIC: &[u8; 8] = b"LHLINK1\n";
 const CALLER: &[u8] = b"caller";
 const SERVER: &[u8] = b"server";
 const TAG_BYTES: usize = 32;
-/// The bytes that a server reads after a refusal. With the proof's own they stay below 4 KiB.
+/// The bytes that a server reads and discards after a refusal. With the proof's own, they stay below 4 KiB.
 const DRAIN_BYTES: u64 = 3968;
 
 const ACCEPTED: u8 = 0;
@@ -91,7 +91,8 @@ pub(crate) async fn offer(endpoint: &Endpoint, peer: NodeId, io: &mut dyn Duplex
 
     read_magic(io).await?;
     let [verdict] = read(io).await?;
-    let (node, nonce) = (Uuid::from_bytes(read(io).await?), read(io).await?);
+    let node = Uuid::from_bytes(read(io).await?);
+    let nonce = read(io).await?;
     match verdict {
         ACCEPTED => {}
         OTHER_STORE => return Err(Refusal::Store),
@@ -137,6 +138,7 @@ pub(crate) async fn drain(io: &mut dyn Duplex) {
     drop(tokio::io::copy(&mut io.take(DRAIN_BYTES), &mut tokio::io::sink()).await);
 }
 
+/// Sends the verdict, and returns the refusal. Zeros pad a verdict to its fixed size.
 async fn refuse(io: &mut dyn Duplex, verdict: &[&[u8]], refusal: Refusal) -> Result<NodeId, Refusal> {
     // The refusal is the cause to report, whether or not the caller still reads.
     drop(write(io, verdict).await);
@@ -152,6 +154,7 @@ fn tag(endpoint: &Endpoint, label: &[u8], hello: &[u8], nonce: &[u8; 16]) -> Hma
 async fn read_magic(io: &mut dyn Duplex) -> Result<(), Refusal> {
     // A TLS alert has only seven bytes, so the first two decide.
     let start: [u8; 2] = read(io).await?;
+    // These bytes begin a TLS alert or handshake.
     if matches!(start, [0x15 | 0x16, 0x03]) {
         return Err(Refusal::Tls);
     }

@@ -45,6 +45,7 @@ pub(crate) async fn respond(
     let Some(body) = message::read_body(body).await? else {
         return send_whole(reply, content(Err(message::too_large("request"))));
     };
+
     let standing = head.headers.get(ACCEPT).is_some_and(|accept| accept == ITEMS);
     let answer = handler(caller, route, body);
     if !standing && matches!(answer, Answer::Many(_)) {
@@ -53,10 +54,12 @@ pub(crate) async fn respond(
             (Kind::Fault, format!("the route {route} streams its responses; use `open` instead of `call`").into()),
         );
     }
+
     // The head would pin the connection's read buffer for as long as the answer takes.
     drop(head);
     match answer {
         Answer::Many(answers) => send_items(reply, answers.map(|answer| content(Ok(answer)))).await,
+        // Poll once, so that an immediate refusal fails the caller's `open` instead of arriving as an item.
         Answer::One(mut answer) if standing => match futures::poll!(&mut answer).map(content) {
             Poll::Ready(item @ (Kind::Answer, _)) => send_items(reply, stream::iter([item])).await,
             Poll::Ready(failure) => send_whole(reply, failure),
@@ -100,7 +103,8 @@ async fn send_items(
         let Some((kind, bytes)) = poll_fn(|cx| poll_item(&mut body, &mut items, cx)).await? else {
             return body.send_data(Bytes::new(), true);
         };
-        let (kind, length) = (&[kind as u8][..], &(bytes.len() as u32).to_be_bytes()[..]);
+        let kind = &[kind as u8][..];
+        let length = &(bytes.len() as u32).to_be_bytes()[..];
         if bytes.len() <= COPY_BYTES_MAX {
             body.send_data([kind, length, &bytes].concat().into(), false)?;
         } else {

@@ -1,4 +1,5 @@
-//! The server's side: accepts connections, has them proven and reads their requests.
+//! The server's side: accepts connections, has each caller [prove](crate::proof) the cluster's secret, and reads its
+//! requests.
 
 use crate::proof::{self, Refusal};
 use crate::respond::respond;
@@ -13,7 +14,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// The connections that may wait for their proof. One more closes the oldest, so silent ones lock nobody out.
+/// The number of connections that may be waiting to authenticate. One more closes the oldest, so silent connections
+/// cannot lock the real nodes out.
 const UNPROVEN_MAX: usize = 256;
 /// The least time between two log lines for one kind of refusal.
 const LOG_PAUSE: Duration = Duration::from_secs(10);
@@ -32,12 +34,12 @@ pub async fn serve(endpoint: Endpoint, handler: Handler) -> Infallible {
         while connections.try_join_next().is_some() {}
         match accepted {
             Ok(incoming) => {
-                unproven.retain(|place| !place.is_canceled());
+                unproven.retain(|keep_open| !keep_open.is_canceled());
                 if unproven.len() == UNPROVEN_MAX {
                     unproven.pop_front();
                 }
-                let (place, evicted) = oneshot::channel();
-                unproven.push_back(place);
+                let (keep_open, evicted) = oneshot::channel();
+                unproven.push_back(keep_open);
                 connections.spawn(server.clone().run(incoming, evicted));
             }
             Err(error) => {
@@ -88,7 +90,8 @@ impl Server {
         }
     }
 
-    /// Returns the proven caller. A refusal goes to `cause`, where it outlasts a time limit during the drain.
+    /// Returns the authenticated caller. A refusal is written to `cause`, so that it survives if the time limit cancels
+    /// this future during the drain.
     async fn prove(&self, incoming: Incoming, cause: &mut Refusal) -> Option<(NodeId, Box<dyn Duplex>)> {
         let mut io = incoming.await.map_err(|error| *cause = error.into()).ok()?;
         match proof::demand(&self.endpoint, &mut *io).await {

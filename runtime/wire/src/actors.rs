@@ -25,7 +25,8 @@ pub struct AddressQuery {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct SendToActorAnswer {
-    /// One for each message, in order.
+    /// One for each message, in order. A rejected message has an `error`. An ask that finishes within `wait_ms` has its
+    /// `result`, or the `reason` and `category` of its failure.
     pub items: Vec<SentItem>,
 }
 
@@ -76,7 +77,8 @@ pub struct ActorTokenRequest {
     pub key: Option<String>,
     /// The namespace, unless the query has it.
     pub namespace: Option<String>,
-    /// The top-level members of the state that the token shows, or `*` for all.
+    /// The top-level fields of the state that the token shows. Use `["*"]` for all fields. The holder can still see
+    /// when the state's version changes, and can read the actor's key from the token.
     pub fields: Vec<String>,
     /// The lifetime of the token, from 1,000 to 86,400,000 ms. The default is 900,000.
     pub ttl_ms: Option<u64>,

@@ -74,7 +74,8 @@ impl TryFrom<AssignmentView> for Assignment {
 #[schema(as = PollTasksAnswer)]
 #[non_exhaustive]
 pub struct AssignmentsAnswer {
-    /// The claimed work; empty if none came in time.
+    /// The claimed tasks; empty if none came in time. A response is limited to 16 MiB of payloads, tags, suspensions
+    /// and steps, so it can have fewer tasks than `credits`.
     pub tasks: Vec<AssignmentView>,
 }
 

@@ -1,4 +1,4 @@
-//! The envelope of every refusal, and the way back from it to the engine's error.
+//! Defines the body of an error response, and converts it back into the engine's error for the Rust client.
 
 use crate::base64::Base64;
 use crate::flow_reads::EdgeView;
@@ -52,7 +52,8 @@ pub struct Envelope {
     pub facts: Option<Facts>,
 }
 
-/// The exact cause of a refused argument.
+/// The exact cause of an `invalid_input` or `invalid_policy_json` error, also for one item of a bulk request. Match on
+/// it instead of the message.
 // `Envelope` is released and gains no field, so the server writes this beside its members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
@@ -106,6 +107,7 @@ impl Facts {
     pub fn of(error: &EngineError) -> Option<Self> {
         let named = |subject: &str, number| Self { subject: Some(subject.to_owned()), number, ..Self::default() };
         let numbered = |number| Self { number: Some(number), ..Self::default() };
+
         Some(match error {
             EngineError::Conflict { kind: ConflictKind::RotationConflict(kid) } => named(kid, None),
             EngineError::Conflict { kind: ConflictKind::AlreadyMemberOfDifferentFlow(id) } => {
@@ -190,10 +192,13 @@ impl Envelope {
         without(without(self.text(), code), meaning)
     }
 
+    /// Rebuilds the engine's error from the code and the facts. Returns `None` for any other error.
     fn of_engine(&self, status: u16, op: &'static str, facts: &Facts) -> Option<EngineError> {
         // An older server sends no facts. Its errors keep their code and class.
         let subject = |otherwise| facts.subject.as_deref().map_or(otherwise, intern);
-        let (number, retry_after_ms) = (facts.number.unwrap_or(0), self.retry_after_ms);
+        let number = facts.number.unwrap_or(0);
+        let retry_after_ms = self.retry_after_ms;
+
         Some(match (self.code.as_deref()?, &self.details) {
             ("transport", _) => EngineError::Transport {
                 backend: subject("store"),
@@ -214,6 +219,7 @@ impl Envelope {
                 EngineError::StreamDisconnected { cursor: facts.cursor.clone()?.decoded("cursor").ok()?.into() }
             }
             ("stream_backpressure", _) => EngineError::StreamBackpressure,
+
             ("rotation_conflict", _) => ConflictKind::RotationConflict(facts.subject.clone()?).into(),
             ("already_member_of_different_flow", _) => {
                 ConflictKind::AlreadyMemberOfDifferentFlow(facts.subject.as_deref()?.parse().ok()?).into()
@@ -233,7 +239,8 @@ impl Envelope {
                 };
                 ConflictKind::DependencyAlreadyExists(Box::new(edge)).into()
             }
-            // A refusal of access has its code as the context. After 401 no call can succeed, so that keeps its kind.
+
+            // A denial of access has its code as the context. A 401 is excluded, so that it becomes `unauthorized`.
             (code, _) if status != 401 && facts.contexts.first().is_some_and(|context| context == code) => {
                 EngineError::invalid_input(self.text())
             }
@@ -258,6 +265,7 @@ impl Envelope {
         }
     }
 
+    /// Returns the closest engine error for a response of the HTTP layer or of a proxy.
     fn of_status(&self, status: u16, op: &'static str) -> EngineError {
         let transport =
             |kind| EngineError::Transport { backend: "http", kind, message: format!("{status} {}", self.text()) };

@@ -21,6 +21,11 @@
 //!
 //! A poll can wait for work only if it is the only call in the request. If a request's only call fails, the whole
 //! request fails with that call's HTTP error status.
+//!
+//! The exchange has the same limits, scopes and lease checks as a batch. If a server or a proxy lacks the route, the
+//! SDKs fall back to the JSON routes for a minute.
+//!
+//! In this module, the JSON header is called the *head*, and the raw bytes are the *tail*.
 
 mod tasks;
 
@@ -67,7 +72,8 @@ pub fn take(tail: &mut &[u8], size: usize) -> Option<Bytes> {
 pub struct Completion(Base64, Option<usize>, Option<String>);
 
 impl Completion {
-    /// Returns `None` unless the holder completes, with its whole fence and its attempt.
+    /// Returns the compact form, or `None` unless the lease holder completes with a complete fence and an attempt
+    /// index.
     pub fn of(args: &CompleteExecution, tag: BackendTag) -> Option<Self> {
         let fence = args.fence.shape().ok()?.filter(|_| args.source == CommandSource::LeaseHolder)?;
         let handle = Handle::short(tag, args.execution_id, args.attempt_index?, fence, 0);

@@ -172,7 +172,7 @@ pub struct CreatedFlow {
     /// The execution of each member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<BTreeMap<String, ExecutionId>>,
-    /// The same in the spelling without braces.
+    /// The same execution ids, written without braces.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ids: Option<BTreeMap<String, String>>,
 }

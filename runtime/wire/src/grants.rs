@@ -26,7 +26,7 @@ pub struct ScanEligibleExecutionsQuery {
 pub struct ScanEligibleExecutionsAnswer {
     /// The executions, in order.
     pub executions: Vec<ExecutionId>,
-    /// The same in the spelling without braces.
+    /// The same execution ids, written without braces.
     pub ids: Vec<String>,
 }
 

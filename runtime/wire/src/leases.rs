@@ -112,7 +112,7 @@ pub struct FailRequest {
     pub fence: Option<Fence>,
     /// The index of the attempt, from 0.
     pub attempt_index: Option<AttemptIndex>,
-    /// A text for people. The server cuts it to 4 KiB.
+    /// Any text. The server sanitises it and truncates it to 4 KiB.
     #[serde(default, deserialize_with = "any_text")]
     #[schema(nullable)]
     pub failure_reason: String,
@@ -182,7 +182,8 @@ pub struct DelayRequest {
     pub handle: Option<Base64>,
     /// Proves the lease, instead of `handle`.
     pub fence: Option<Fence>,
-    /// The time before which the execution does not run.
+    /// The time before which the execution does not run. A time in the past works like `give_back` with `started`,
+    /// except that the next task's `kind` is `resumed`.
     pub delay_until: Instant,
 }
 

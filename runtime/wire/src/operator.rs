@@ -9,7 +9,7 @@ use leasehold_input::Instant;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The request of `reschedule_execution`.
+/// The request of `reschedule_execution`. It also works on an execution that is waiting for a retry.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct RescheduleExecutionRequest {
     /// Must name the execution of the path, if given.

@@ -87,7 +87,7 @@ pub struct ReadTotalAttemptCountAnswer {
 pub struct ListExecutionsAnswer {
     /// The executions, in order.
     pub executions: Vec<ExecutionId>,
-    /// The same in the spelling without braces.
+    /// The same execution ids, written without braces.
     pub ids: Vec<String>,
     /// The cursor of the next page; absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -26,6 +26,11 @@ pub struct PollTasksRequest {
     /// The lanes to take work from, 1 to 64.
     pub lanes: Vec<String>,
     /// The capabilities that the worker offers.
+    ///
+    /// With `leasehold.timeouts`, an attempt times out only when you renew its lease after the time limit. With
+    /// `leasehold.steps`, each task has its journal in `steps`. Add `leasehold.steps.2` to use `gave_up`, `close`,
+    /// adoptions and `linger_ms`. Once a journal contains such an entry, only workers with that capability can claim
+    /// the execution. To run a durable actor, poll the lane `leasehold.actors` with `leasehold.actor.NAME`.
     #[serde(default)]
     pub capabilities: Vec<String>,
     /// The number of tasks that the worker can start now.
@@ -34,7 +39,8 @@ pub struct PollTasksRequest {
     pub lease_ttl_ms: u64,
     /// At most 60,000; the default is 30,000.
     pub max_wait_ms: Option<u64>,
-    /// A UUID. A retry with the same UUID returns the same tasks.
+    /// A UUID. A retry with the same UUID returns the same tasks. It cannot return those in a partition that is now
+    /// unavailable, which run again only after their leases expire.
     #[serde(alias = "idempotency_key")]
     pub request_id: Option<String>,
     /// False leaves the JSON form of payloads out of the answer.
@@ -87,12 +93,19 @@ pub struct TaskView {
     pub retry_count: u32,
     /// The reclaims so far, this one included.
     pub lease_reclaim_count: u32,
-    /// The suspension that applies to this run, or null if none does. If it is absent, `read_suspension` returns it.
+    /// The suspension that applies to this run. Read the outcome of a wait here, not from the task's `kind`. There is
+    /// no outcome if this field is null or has no `closed`.
+    ///
+    /// The field can be absent, after a server restart or if the outcome exceeds 64 KiB. Then call `read_suspension`,
+    /// which returns 404 if there is none.
+    ///
+    /// An outcome lasts for the rest of the attempt, and across a worker crash. After a retry or a replay the execution
+    /// must wait again, unless the attempt failed as `extractor_payload_decode` or the wait had `is_step`.
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "suspension_or_null")]
     pub suspension: Option<Box<SuspensionAnswer>>,
 }
 
-/// Returns true for the value that [`TaskView::deny_suspension`] sets. No execution has so many attempts.
+/// Returns true for the placeholder that [`TaskView::deny_suspension`] sets. No real attempt has that index.
 const fn is_null(suspension: &SuspensionAnswer) -> bool {
     suspension.attempt_index.0 == u32::MAX
 }
@@ -229,8 +242,9 @@ pub const ERASED_HEADER: &str = "leasehold-erased";
 #[non_exhaustive]
 pub struct ResultQuery {
     /// The time to wait for the execution to finish, at most 60,000 ms. The header `Leasehold-State` then has the final
-    /// state, and is absent if the execution has not finished. The status is 204 if there is no result. If the result
-    /// was erased, the 204 also has the header `Leasehold-Erased: true`.
+    /// state, and is absent if the execution has not finished. The status is 204 if there is no result. For a completed
+    /// execution, the 204 also has the header `Leasehold-Erased`, which is `true` if the result was erased and
+    /// otherwise `false`.
     pub wait_ms: Option<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Sends messages to actors, ends them, and asks for tokens.
+//! Sends messages to durable actors, finishes their messages, and requests read tokens for them.
 
 use super::batch::Item;
 use super::{HttpEngine, is_key};
@@ -16,7 +16,7 @@ use leasehold_wire::{
 use std::sync::Arc;
 use std::time::Duration;
 
-/// About the bytes of the JSON of an outcome, a tell or a reminder, without its texts.
+/// The approximate size of the JSON of an outcome, a tell or a reminder, without its variable-length fields.
 const JSON_OVERHEAD_BYTES: usize = 128;
 
 impl HttpEngine {
@@ -30,19 +30,24 @@ impl HttpEngine {
         ttl: Option<Duration>,
     ) -> EngineResult<ActorTokenAnswer> {
         let mut request = ActorTokenRequest::default();
-        (request.key, request.namespace) = (Some(actor.key.clone()), super::text(actor.namespace.as_ref()));
-        (request.fields, request.ttl_ms) = (fields, ttl.map(millis));
+        request.key = Some(actor.key.clone());
+        request.namespace = super::text(actor.namespace.as_ref());
+        request.fields = fields;
+        request.ttl_ms = ttl.map(millis);
         let call = Call::route("issue_actor_token", Method::POST, ACTOR_TOKEN_PATH, &[&actor.name]).reading();
         self.call(call.json(&request)).await
     }
 
+    /// Sends messages. They can share a request with other calls only if they all have idempotency keys.
     pub(super) async fn post_to_actor(&self, args: SendToActor) -> EngineResult<SentToActor> {
         if has_keys(&args) { self.send_merged(&args).await } else { self.post_unmerged(&args).await }
     }
 
+    /// Sends messages in a request of their own, and resends those that a busy node has rejected.
     pub(super) async fn post_unmerged(&self, args: &SendToActor) -> EngineResult<SentToActor> {
         let (engine, failures) = &self.recording_failures();
         let mut sent = engine.post_once(args).await?;
+
         let resend = |items| {
             let mut rest = args.clone();
             rest.items = items;
@@ -50,6 +55,7 @@ impl HttpEngine {
         };
         let limit = self.times.overload_limit();
         resend_refused(&TokioTimer::default(), limit, &args.items, &mut sent.items, is_busy, resend).await;
+
         for item in &mut sent.items {
             failures.correct(item);
         }
@@ -74,12 +80,12 @@ impl HttpEngine {
     }
 }
 
-/// Returns true if a repeat stores no message twice.
+/// Returns true if all messages have idempotency keys, so that a retry stores none of them twice.
 fn has_keys(args: &SendToActor) -> bool {
     args.items.iter().all(|item| is_key(item.idempotency_key.as_deref()))
 }
 
-/// Returns about the bytes of an outcome in a request.
+/// Estimates the size of a message's outcome in a request.
 fn size(message: &FinishedMessage) -> usize {
     let result = message.result.as_ref().map_or(0, |result| result.bytes().len());
     let reason = message.rejected.as_ref().map_or(0, |rejection| rejection.reason.len() + rejection.category.len());

@@ -6,15 +6,16 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The time for which a client does without what was refused.
+/// The time for which a client avoids a route or field that the server has rejected.
 pub(super) const REFUSED_PAUSE: Duration = Duration::from_mins(1);
 
-/// Stands for a request that has not reached the route.
+/// The internal error for a request whose route the server or a proxy does not have.
 pub(super) const NO_ROUTE: EngineError = EngineError::Unavailable { op: "exchange" };
 
-/// The knowledge of one client about one route or field.
+/// Tracks one route or field. It is *open* unless it was rejected within the last [`REFUSED_PAUSE`].
 #[derive(Debug, Default)]
 pub(super) struct Availability {
+    /// True once the route has succeeded.
     has_answered: AtomicBool,
     paused_until: Mutex<Option<Instant>>,
 }
@@ -32,7 +33,10 @@ impl Availability {
         *self.paused_until() = Some(Instant::now() + REFUSED_PAUSE);
     }
 
-    /// Notes the outcome of an exchange. A proxy may also answer an unknown route with 5xx, or hang up.
+    /// Records the outcome of an exchange request, and pauses the route if it seems to be missing.
+    ///
+    /// A proxy may respond to an unknown route with a 5xx, or hang up. So an unknown outcome counts as a missing route
+    /// too, unless the route has worked before.
     pub fn note(&self, error: Option<&EngineError>) {
         let is_new = !self.has_answered.fetch_or(error.is_none(), Ordering::Relaxed);
         if error == Some(&NO_ROUTE) || is_new && matches!(error, Some(EngineError::OutcomeUnknown { .. })) {

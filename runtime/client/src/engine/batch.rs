@@ -1,8 +1,14 @@
-//! Merges a worker's calls that are pending together into one request.
+//! Combines a worker's concurrent calls into one request.
 //!
-//! No timer fills a batch. It holds the calls of the tasks that could run, and those that waited for a free request.
-//! A call uses its own route if it is alone or large, or if the batch was refused, as by an older server.
-//! Completions and polls first try the [exchange](super::exchange), alone too.
+//! 1. A caller *offers* its call to the [`Batcher`]'s queue. The first call in an empty queue spawns
+//!    [`Batcher::flush`].
+//! 2. That task [waits briefly](super::gather) for more calls, and divides the queue into batches.
+//! 3. Each batch goes to the [exchange](super::exchange) if it has a completion or a poll, and otherwise to
+//!    `/v1/batch`.
+//! 4. Each caller receives a [`Sent`]: its response, or the instruction to send the call on its own route.
+//!
+//! A call uses its own route if it is alone or large, or if the server has rejected the batch, as an older server does.
+//! A lone completion or poll still tries the exchange first.
 
 use super::HttpEngine;
 use super::availability::{Availability, REFUSED_PAUSE};
@@ -22,13 +28,15 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::Instant;
 
-/// The most bytes of results, reasons and steps in a batch. Its body stays below the 1 MiB that many proxies allow.
+/// The maximum size of the results, reasons and steps in a batch. It keeps the body below the 1 MiB that many proxies
+/// allow.
 pub(super) const BYTES_MAX: usize = 256 << 10;
 
-/// The number of unanswered requests from which further calls gather.
+/// While this many requests are in flight, new calls collect in the queue.
 const REQUESTS_MAX: usize = 4;
 
-/// The time that a server gives the claims of a poll. Giving up earlier would lose its tasks.
+/// Extra time for a request with a poll, which the server may spend on claiming. Giving up earlier would lose the
+/// claimed tasks.
 const POLL_TIME: Duration = Duration::from_secs(1);
 
 /// The request or the answer of a batch.
@@ -72,18 +80,20 @@ fn as_request<S: Serializer>(args: &CompleteExecution, to: S) -> Result<S::Ok, S
     CompleteRequest { execution_id: Some(args.execution_id.to_string()), ..args.clone().into() }.serialize(to)
 }
 
-/// The answer of one call in JSON. Its caller knows the type.
+/// The JSON response to one call. Only the caller knows the type of `answer`.
 #[derive(Clone, Deserialize)]
 pub(super) struct Outcome {
     pub outcome: String,
     pub answer: Box<RawValue>,
 }
 
-/// The answer of one call.
+/// The response to one call in a batch or an exchange.
 #[derive(Clone)]
 pub(super) enum Answered {
     Json(Outcome),
+    /// A successful completion, in the exchange's compact form.
     Completed,
+    /// A poll's tasks, in the exchange's compact form.
     Polled(Vec<Assignment>),
 }
 
@@ -100,9 +110,10 @@ impl Answered {
     }
 }
 
-/// The calls that are not sent yet.
+/// Queues the calls that have not been sent yet.
 pub(super) struct Batcher {
     queue: Mutex<Queue>,
+    /// Has a permit for each of the [`REQUESTS_MAX`] requests.
     requests: Arc<Semaphore>,
     pub exchange: Availability,
     pub prefetch: Availability,
@@ -111,6 +122,7 @@ pub(super) struct Batcher {
 #[derive(Default)]
 struct Queue {
     calls: Vec<Pending>,
+    /// Batching is off until this time, because the server has rejected a batch.
     paused_until: Option<Instant>,
 }
 
@@ -120,11 +132,11 @@ struct Pending {
     reply: oneshot::Sender<Sent>,
 }
 
-/// The way that a call took.
+/// The result of offering a call.
 pub(super) enum Sent {
     /// A batch carried it.
     Together(EngineResult<Answered>),
-    /// The caller must send it, and hold the permit until it has the answer.
+    /// The caller must send the call itself. It holds the permit until then, so that its request counts as in flight.
     Alone(Option<OwnedSemaphorePermit>),
 }
 
@@ -133,7 +145,7 @@ impl Batcher {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for the calls that are about to come, and sends all.
+    /// Waits for the calls that are about to arrive, and then sends the whole queue.
     async fn flush(self: Arc<Self>, engine: HttpEngine) {
         let mut permit = gather(&self.requests, BATCH_MAX, &|| self.queue().calls.len()).await;
         let mut calls = std::mem::take(&mut self.queue().calls);
@@ -144,12 +156,14 @@ impl Batcher {
         }
     }
 
+    /// Sends one batch, and passes each response to its caller. Errors of `reply.send` are ignored, because they only
+    /// mean that a caller has left.
     async fn send(self: Arc<Self>, engine: HttpEngine, batch: Vec<Pending>, permit: Option<OwnedSemaphorePermit>) {
         let (items, mut replies): (Vec<_>, Vec<_>) = batch.into_iter().map(|one| (one.call, one.reply)).unzip();
-        // A caller may have gone; its answer is then dropped.
         if replies.len() == 1 {
             return drop(replies.remove(0).send(Sent::Alone(permit)));
         }
+
         let answers = match engine.send_together(items).await {
             Ok(answers) if answers.len() == replies.len() => answers.into_iter().map(Ok).collect(),
             Ok(_) => vec![Err(unreadable("expected one result for each call in the batch")); replies.len()],
@@ -163,6 +177,7 @@ impl Batcher {
                 return;
             }
         };
+
         for (reply, answer) in replies.into_iter().zip(answers) {
             drop(reply.send(Sent::Together(answer)));
         }
@@ -178,7 +193,8 @@ impl std::fmt::Debug for Batcher {
 
 /// Counts the leading calls that fit into one batch.
 fn count_fitting(calls: &[Pending]) -> usize {
-    let (mut bytes, mut polls) = (0, 0);
+    let mut bytes = 0;
+    let mut polls = 0;
     let fits = |pending: &&Pending| {
         bytes += pending.bytes;
         polls += usize::from(pending.call.poll().is_some());
@@ -202,16 +218,18 @@ impl HttpEngine {
         Self { batcher: Some(Arc::new(batcher)), ..self }
     }
 
-    /// Returns the request for these calls, without its body.
+    /// Builds the request for these calls, without its body. Its deadline and retries must suit all of them.
     pub(super) fn batch_call(&self, op: &'static str, path: &str, items: &[Item]) -> Call {
         let renews = items.iter().any(|item| matches!(item, Item::Call(BatchCall::Renew(_))));
         let call = Call::route(op, Method::POST, path, &[]).within(self.renewal_deadline.filter(|_| renews));
-        // All other calls of a batch carry a fence.
+
+        // Calls other than polls carry a fence, which makes them safe to retry.
         let Some(poll) = items.iter().find_map(Item::poll) else { return call.repeatable(true) };
         let wait = Duration::from_millis(poll.max_wait_ms.unwrap_or(0));
         call.repeatable(is_repeatable(poll)).waiting(wait.max(POLL_TIME))
     }
 
+    /// Sends calls in one request: to the exchange if possible, and otherwise to `/v1/batch`.
     pub(super) async fn send_together(&self, items: Vec<Item>) -> EngineResult<Vec<Answered>> {
         if let Some(answers) = self.exchange("batch", &items).await? {
             return Ok(answers);
@@ -220,7 +238,8 @@ impl HttpEngine {
         Ok(self.call::<Batch<Outcome>>(call).await?.items.into_iter().map(Answered::Json).collect())
     }
 
-    /// Offers a completion or a poll to the next batch, or else to the exchange.
+    /// Like [`Self::offer`], for a completion or a poll. If the call is left alone, it tries the exchange before its
+    /// own route.
     pub(super) async fn offer_compact(&self, op: &'static str, bytes: Option<usize>, call: impl Fn() -> Item) -> Sent {
         match self.offer(op, bytes, &call).await {
             Sent::Alone(permit) if self.batcher.is_some() => {
@@ -231,10 +250,12 @@ impl HttpEngine {
         }
     }
 
-    /// Offers a call to the next batch. `bytes` is the size of its result, reason or steps; `None` keeps it out.
+    /// Queues a call for the next batch, and waits for the outcome. `bytes` is the size of its result, reason or steps,
+    /// or `None` if the call must not join a batch.
     async fn offer(&self, op: &'static str, bytes: Option<usize>, call: impl FnOnce() -> Item) -> Sent {
         let (Some(batcher), Some(bytes @ ..=BYTES_MAX)) = (&self.batcher, bytes) else { return Sent::Alone(None) };
-        let ((reply, sent), call) = (oneshot::channel(), call());
+        let (reply, sent) = oneshot::channel();
+        let call = call();
         {
             let mut queue = batcher.queue();
             if queue.paused_until.is_some_and(|until| Instant::now() < until) {

@@ -1,10 +1,14 @@
-//! Implements the derived operations, whose arguments and outcomes are their own JSON.
+//! Implements the *derived* operations, whose trait methods are generated from the table of operations.
+//!
+//! Their argument and outcome types are also their JSON, so most need no code of their own.
 
 use super::HttpEngine;
 use crate::call::Call;
 use leasehold_contract::{self as contract, EngineResult};
 use leasehold_operations::named;
 
+/// Sends one operation. The first four need batching or retry rules of their own, and a `feed` reads server-sent
+/// events.
 macro_rules! send {
     ($kind:ident write_steps $engine:ident, $row:expr, $args:ident) => {
         $engine.post_steps($args)

@@ -24,10 +24,12 @@ impl Executions for HttpEngine {
     }
 
     async fn create_executions(&self, args: Vec<CreateExecution>) -> EngineResult<Vec<EngineResult<CreateOutcome>>> {
+        // An item that cannot be converted keeps its error, and is left out of the request.
         let mut executions = Vec::with_capacity(args.len());
         let sent: Vec<_> = args.into_iter().map(|item| item.try_into().map(|item| executions.push(item))).collect();
         let call = call!(create_executions).json(&CreateExecutionsRequest { executions });
         let CreateExecutionsAnswer(items) = self.call(call).await?;
+
         let mut outcomes = items.into_iter().map(|item| match item {
             CreatedItem::Accepted(answer) => Ok(answer.into()),
             CreatedItem::Refused { error } => Err(error.into_error("create_executions")),
@@ -78,6 +80,9 @@ impl Executions for HttpEngine {
             };
             self.call::<ProgressAnswer>(call!(progress, id).json(&request))
         };
+
+        // The prefix marks a worker's report that its codec is failing, which HTTP carries as a `cause`. An older
+        // server rejects that field, and gets an ordinary message instead.
         if let Some(report) = message.as_deref().and_then(|message| message.strip_prefix(WAITS)) {
             match send(Some(ProgressRequest::CODEC_FAILING), Some(report.to_owned())).await {
                 Err(error) if error.is_unknown_field("cause") => {}

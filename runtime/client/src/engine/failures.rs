@@ -14,7 +14,9 @@ pub(super) struct Failures {
 }
 
 impl Failures {
-    /// After a lost response, a temporary refusal no longer proves that an item is not stored.
+    /// Replaces a retryable error with the unknown outcome of an earlier try, if there was one.
+    ///
+    /// The retryable error says that the item was not stored, but the earlier try may have stored it.
     pub fn correct<T>(&self, result: &mut EngineResult<T>) {
         if let (Err(error), Some(unknown)) = (result, self.unknown.get())
             && error.is_retryable()

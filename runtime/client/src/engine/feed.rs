@@ -1,4 +1,6 @@
-//! Reads a feed from server-sent events, and resumes it after a cut.
+//! Reads a feed from server-sent events, and reconnects if the connection breaks.
+//!
+//! Each item advances the cursor in the feed's arguments, so a new request continues after the last item.
 
 use super::HttpEngine;
 use crate::call::Call;
@@ -17,10 +19,10 @@ use sse_stream::{Sse, SseByteStream};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// The silence after which a connection counts as cut. A server sends a comment every 10 s.
+/// A connection that is silent for this long counts as broken. The server sends a keep-alive every 10 s.
 const SILENCE_MAX: Duration = Duration::from_secs(35);
 
-/// The time for which a cut feed tries to resume.
+/// The time for which a feed tries to reconnect.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 const PAUSE_MIN: Duration = Duration::from_millis(50);
@@ -62,7 +64,7 @@ impl HttpEngine {
     }
 }
 
-/// Reads the next bytes, and counts those of the current line.
+/// Reads the next bytes. The state counts the length of the current line, to bound the parser's memory.
 async fn chunk((mut download, line): (Download, usize)) -> Result<Option<(bytes::Bytes, (Download, usize))>, Error> {
     let Some(bytes) = download.chunk(SILENCE_MAX).await? else { return Ok(None) };
     let line = if bytes.contains(&b'\n') { 0 } else { line + bytes.len() };
@@ -75,23 +77,28 @@ fn parse<T: DeserializeOwned>(row: &Operation, data: &[u8]) -> EngineResult<T> {
 }
 
 impl Reader {
-    /// Returns the data of the next item. `resume` makes the call that continues behind the last one.
+    /// Returns the data of the next item, and reconnects if necessary. `resume` builds the request that continues after
+    /// the last item.
     async fn next(&mut self, resume: &(dyn Fn() -> Call + Sync)) -> EngineResult<Option<String>> {
-        let mut cut_at = None;
+        let mut broken_since = None;
         loop {
             let began = Instant::now();
             let mut error = match self.read().await {
                 Err(error) => error,
                 data => return data,
             };
-            // A quiet feed on a connection that lasted was in order.
-            let since = cut_at.filter(|_| began.elapsed() < PAUSE_MAX).unwrap_or_else(Instant::now);
-            cut_at = Some(since);
+
+            // If the connection broke again right away, this is still the same outage. If it lasted, the feed was only
+            // quiet, and a new outage begins.
+            let since = broken_since.filter(|_| began.elapsed() < PAUSE_MAX).unwrap_or_else(Instant::now);
+            broken_since = Some(since);
+
+            // Close the old connection, and then retry with pauses that grow with the length of the outage.
             self.events = stream::empty().boxed();
             self.events = loop {
-                let passes = error.is_retryable() || matches!(error, EngineError::StreamDisconnected { .. });
+                let is_temporary = error.is_retryable() || matches!(error, EngineError::StreamDisconnected { .. });
                 let advice = Duration::from_millis(error.retry_after_ms().unwrap_or(0));
-                if !(passes && self.row.repeatable) || since.elapsed() + advice > PATIENCE {
+                if !(is_temporary && self.row.repeatable) || since.elapsed() + advice > PATIENCE {
                     return Err(error);
                 }
                 tracing::debug!(op = self.row.name, %error, "reconnecting to an event stream");
@@ -104,6 +111,7 @@ impl Reader {
         }
     }
 
+    /// Returns the data of the next item on the current connection, or `None` at the end of the feed.
     async fn read(&mut self) -> EngineResult<Option<String>> {
         let op = self.row.name;
         let message = loop {
@@ -120,6 +128,7 @@ impl Reader {
                 None => break "the server closed the event stream".to_owned(),
             }
         };
+
         if self.row.reads {
             return Err(EngineError::Transport { backend: "http", kind: BackendErrorKind::Transport, message });
         }

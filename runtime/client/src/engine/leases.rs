@@ -123,7 +123,8 @@ impl Leases for HttpEngine {
 
     async fn complete_execution(&self, args: CompleteExecution) -> EngineResult<Completed> {
         let bytes = is_fenced(&args.fence).then_some(args.result_payload.as_ref().map_or(0, Bytes::len));
-        let (op, execution_id) = ("complete_execution", args.execution_id);
+        let op = "complete_execution";
+        let execution_id = args.execution_id;
         match self.offer_compact(op, bytes, || Item::Complete { complete: args.clone() }).await {
             Sent::Together(Ok(Answered::Completed)) => {
                 Ok(Completed { execution_id, public_state: PublicState::Completed })
@@ -209,7 +210,8 @@ impl Leases for HttpEngine {
     }
 }
 
-/// A repeat without a fence could end a later attempt.
+/// Returns true if the fence is complete. Only then is a call safe to retry or to batch: without a fence, a retry could
+/// end a later attempt.
 fn is_fenced(fence: &FenceTriple) -> bool {
     matches!(fence.shape(), Ok(Some(_)))
 }

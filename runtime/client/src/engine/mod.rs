@@ -1,4 +1,15 @@
-//! Implements the traits of the contract over HTTP, one file for each trait.
+//! Implements the engine's traits over HTTP.
+//!
+//! Most methods build a [`Call`] and pass it to [`HttpEngine::call`]. [`Servers`] then sends it, and tries other
+//! addresses if it fails. Each hand-written trait has its own file, and `derived.rs` generates the others.
+//!
+//! Two optional layers combine concurrent calls into fewer requests:
+//!
+//! * `batch.rs` and `exchange.rs` combine a worker's polls, renewals and reports.
+//! * `merge/` combines a client's submits and actor messages.
+//!
+//! If an older server or a proxy rejects a combined request, the calls use their own routes for a minute
+//! (`availability.rs`).
 
 /// Starts the call of an operation, with the parameters of its path.
 macro_rules! call {
@@ -48,7 +59,7 @@ use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// Outlasts the takeover after a crash in a cluster.
+/// The default time for retries. It is long enough for a cluster to take over a crashed node's partitions.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The engine of a server. Clones share their connections.
@@ -86,9 +97,9 @@ pub struct HttpEngine {
     error_map: ErrorMap,
     batcher: Option<Arc<batch::Batcher>>,
     merger: Option<Arc<merge::Merger>>,
-    /// A server before 0.4.0 cannot wait in a read of a result.
+    /// Paused if the server cannot wait in a request for a result, as before 0.4.0.
     waiting_result: Arc<availability::Availability>,
-    /// Serves the two methods of the contract that cannot wait for an answer.
+    /// The server's last known capabilities, for `capabilities` and `backend_label`, which are not async.
     known: Arc<Mutex<Capabilities>>,
     filter: Option<Arc<dyn Filter>>,
 }
@@ -215,7 +226,7 @@ fn text(value: Option<impl ToString>) -> Option<String> {
     value.map(|value| value.to_string())
 }
 
-/// The engine ignores an empty idempotency key.
+/// Returns true if an idempotency key is set. The engine ignores an empty one.
 fn is_key(key: Option<&str>) -> bool {
     key.is_some_and(|key| !key.is_empty())
 }

@@ -125,10 +125,14 @@ impl<'a> Routes<'a> {
     }
 }
 
-/// Returns true if a repeat finds the first execution. Under singleton, replace and debounce, that needs an id or a token.
+/// Returns true if a retry of this create would find the first execution instead of creating another.
+///
+/// That needs an execution id or an idempotency key. A key alone is not enough under singleton, replace or debounce,
+/// unless the policy also has a token that identifies this submit.
 pub(super) fn is_safe_to_resend(request: &wire::CreateExecutionRequest) -> bool {
     let policy = request.policy.as_deref().map_or("", |policy| policy.get());
-    // A singleton frees its key at its end, which may come before the repeat.
+    // The SDKs express a singleton as a window of 1 ms. It frees its key when it finishes, which may be before the
+    // retry.
     let is_singleton = || serde_json::from_str::<Value>(policy).is_ok_and(|policy| policy["dedup_window_ms"] == 1);
     let is_safe = |mode: Duplicates| mode.has_token() || !(mode.changes_holder() || is_singleton());
     let keeps = || Duplicates::from_policy(policy.as_bytes()).is_ok_and(is_safe);

@@ -1,11 +1,14 @@
-//! Sends the calls whose arguments hold a user's JSON. They are written as they are, so that its text stays.
+//! Sends writes of steps and messages to workflows.
+//!
+//! Their arguments contain users' JSON. They are serialised directly, without a `Value` in between, so that this text
+//! stays unchanged.
 
 use super::HttpEngine;
 use super::batch::Item;
 use leasehold_contract::{ChildRequest, EngineResult, MessageSent, NewEntry, SendMessage, StepsWritten, WriteSteps};
 use std::sync::Arc;
 
-/// About the bytes of the JSON of an entry or a wait, without its texts.
+/// The approximate size of the JSON of a journal entry or a wait, without its variable-length fields.
 const JSON_OVERHEAD_BYTES: usize = 128;
 
 impl HttpEngine {
@@ -23,7 +26,7 @@ impl HttpEngine {
     }
 }
 
-/// Returns about the bytes of an entry in a request.
+/// Estimates the size of a journal entry in a request.
 fn size(entry: &NewEntry) -> usize {
     let texts = [&entry.name, &entry.reason, &entry.category].into_iter().flatten().chain(entry.names.iter().flatten());
     let children = [&entry.child, &entry.undo].into_iter().flatten().map(Box::as_ref).map(ChildRequest::size);

@@ -1,4 +1,4 @@
-//! Splits a long wait into requests that end before a proxy gives them up.
+//! Splits a long wait into several requests, each short enough for a proxy's timeout.
 
 use super::HttpEngine;
 use leasehold_contract::POLL_WAIT_MAX;
@@ -26,16 +26,17 @@ impl Default for Waits {
 }
 
 impl Waits {
-    /// Returns the waits of a poll's requests, at least one. A wait over the limit stays whole, and the server refuses it.
+    /// Splits the wait of a poll into at least one request. A wait above the server's limit is not split, so that the
+    /// server rejects it.
     pub fn of_poll(&self, total_ms: u64) -> impl Iterator<Item = u64> + Send {
         let most = if total_ms > millis(POLL_WAIT_MAX) { total_ms } else { self.request_ms };
         let rests = std::iter::successors(Some(total_ms), move |left| left.checked_sub(most).filter(|left| *left > 0));
         rests.map(move |left| left.min(most))
     }
 
-    /// Returns the waits of the requests that fill a time, at least one.
+    /// Returns the waits of at least one request, until `total` has passed.
     ///
-    /// Each follows from the clock, because a node that stops ends its requests early.
+    /// Each wait is computed from the clock, because a node that shuts down ends its requests early.
     pub fn filling(&self, total: Duration) -> impl Iterator<Item = u64> + Send {
         let end = (self.clock)().saturating_add(total);
         let rests = std::iter::repeat_with(move || millis(end.saturating_sub((self.clock)())));

@@ -1,4 +1,8 @@
-//! Limits a client's open requests with creates or messages, so that a burst goes at the server's pace and over few connections.
+//! Limits the number of requests with creates or messages that a client has in flight.
+//!
+//! A burst of submits thus goes at the server's pace and over few connections. During an outage, the waiting requests
+//! would time out one after another. So when a request finds the server down or overloaded, all waiting requests fail
+//! with it.
 
 use crate::overload::is_busy;
 use leasehold_contract::{EngineError, EngineResult};
@@ -8,20 +12,22 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::Instant;
 
-/// A request with more items counts twice.
+/// A request with more items than this takes two slots.
 const SMALL_MAX: usize = 128;
 
-/// A faster failure may be that of one connection. If it is not, the waiting requests fail quickly by themselves.
+/// A transport error counts as an outage only after this long. A faster one may affect only one connection, and
+/// otherwise the waiting requests fail quickly by themselves.
 const SILENCE_MIN: Duration = Duration::from_secs(4);
 
 pub(super) struct Window {
     slots: Semaphore,
+    /// Counts the requests that the server has processed.
     responses: AtomicU64,
     /// Each value that is sent fails the requests which wait at that moment.
     outage: watch::Sender<EngineError>,
 }
 
-/// An open request.
+/// The permission for one request in flight.
 pub(super) struct Slot<'w> {
     window: &'w Window,
     responses_before: u64,
@@ -57,7 +63,8 @@ impl Window {
 }
 
 impl Slot<'_> {
-    /// Ends the request. If nothing has got through meanwhile, the waiting ones fail without a timeout of their own.
+    /// Records the request's outcome. If it indicates an outage, and no other request has got through meanwhile, the
+    /// waiting requests fail.
     pub fn close(self, error: Option<&EngineError>) {
         let outage = match error {
             Some(error) if is_busy(error) => Some(error.clone()),

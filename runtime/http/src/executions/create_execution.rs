@@ -1,13 +1,12 @@
-//! `POST /v1/executions`: a new execution (201), or the one that its
-//! idempotency key or id already stands for (200).
+//! `POST /v1/executions`: creates an execution (201), or returns the one that already has this id or idempotency key
+//! (200).
 //!
-//! Without an id one is minted; then only an idempotency key makes a repeat
-//! safe, because a repeat mints another id. With a key it is best to send no
-//! id: the key alone says where the execution lives, so that a repeat finds
-//! it whoever sends it. A given id narrows the search to its own partition.
+//! Without an id, the server generates one, so only an idempotency key makes a retry safe. With a key it is best to
+//! send no id: the key then chooses the partition, and every retry finds the execution there. If an id is given, the
+//! key is looked up only in that id's partition.
 //!
-//! A duplicate lists in `differs` where the request departs from the existing
-//! execution. With `refuse_different` such a request is refused instead.
+//! A duplicate lists in `differs` how the request differs from the existing execution. With `refuse_different`, such a
+//! request is rejected instead.
 
 use super::policies::Policies;
 use crate::api::Api;
@@ -61,7 +60,7 @@ impl Repeatable {
     }
 }
 
-/// The command, with an id of its own if the caller gave none.
+/// Converts a request into the engine's command, with a generated id if the caller gave none.
 pub(crate) async fn command(
     request: CreateExecutionRequest,
     api: &Api,
@@ -72,6 +71,7 @@ pub(crate) async fn command(
     let payload =
         request.payload.or_base64(request.input_payload, request.payload_encoding, ["payload", "input_payload"])?;
     let policy_json = request.policy.map(|given| policies.check(given)).transpose()?;
+
     let execution_id = api
         .place(Placement {
             execution_id: request.execution_id.as_deref(),
@@ -81,6 +81,7 @@ pub(crate) async fn command(
             policy_json: policy_json.as_deref(),
         })
         .await?;
+
     let command = CreateExecution {
         execution_id,
         namespace,
@@ -101,6 +102,7 @@ pub(crate) async fn command(
                       which expect requests to differ; leave it out";
         return Err(Refusal::invalid_input(detail.to_owned()));
     }
+
     let kept = (command.idempotency_key.is_some() || request.execution_id.is_some()).then(|| command.clone());
     Ok((command, Repeatable { command: kept, refuse_different: request.refuse_different }))
 }

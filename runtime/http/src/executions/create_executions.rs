@@ -1,9 +1,7 @@
-//! `POST /v1/executions/bulk`: many executions at once.
+//! `POST /v1/executions/bulk`: creates many executions.
 //!
-//! The answer is a list with an outcome per item, in order. An item that is
-//! refused stands there as `{"Error": {status, error, …}}`, and the others go
-//! on. Of the items that fall on one partition, all that are accepted become
-//! durable together.
+//! The response lists an outcome for each item, in order. A rejected item appears as `{"Error": {status, error, …}}`,
+//! and does not affect the others. The accepted items of one partition are committed together.
 
 use super::create_execution;
 use super::policies::Policies;
@@ -19,7 +17,7 @@ use leasehold_contract::BULK_MAX;
 use leasehold_core::error::EngineError;
 use leasehold_wire::{CreateExecutionsAnswer, CreateExecutionsRequest, CreatedItem};
 
-/// Duplicates that are compared with the store at once.
+/// The number of duplicates that are compared with their stored executions concurrently.
 const COMPARISONS_MAX: usize = 16;
 
 impl Requested for CreateExecutionsRequest {
@@ -41,6 +39,8 @@ pub(crate) async fn handle(
             "executions: got {count}, but the limit is {BULK_MAX}; split them over several requests"
         )));
     }
+
+    // An invalid item keeps its error in `items`, and adds no command.
     let are_new = request.executions.iter().all(|item| item.execution_id.is_none());
     let mut commands = Vec::with_capacity(request.executions.len());
     let mut items = Vec::with_capacity(request.executions.len());
@@ -52,9 +52,12 @@ pub(crate) async fn handle(
             repeatable
         }));
     }
+
     let created =
         if are_new { api.engine.create_under_new_ids(commands) } else { api.engine.create_executions(commands) };
     let mut outcomes = created.await?.into_iter();
+
+    // Pair each valid item with the engine's next outcome. A duplicate then needs a read for its comparison.
     let api = &api;
     let answers = futures::stream::iter(items).map(|item| {
         let unknown = EngineError::OutcomeUnknown { op: "create_executions" };

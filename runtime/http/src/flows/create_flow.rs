@@ -1,6 +1,7 @@
-//! `POST /v1/flows`: a new flow (201), or the one that exists (200). Its id is
-//! minted where it is left out; then a repeat makes another flow. With
-//! `members` or `edges` it is a whole one, see [`submit_flow`].
+//! `POST /v1/flows`: creates a flow (201), or returns the existing one (200).
+//!
+//! Without an id, the server generates one, so a retry creates a second flow. A request with `members` or `edges`
+//! submits a whole flow; see [`submit_flow`].
 
 mod submit_flow;
 
@@ -35,11 +36,13 @@ pub(crate) async fn handle(
         None => api.new_flows.place(api.entropy.ordered_uuid(api.engine.server_time_ms().await?.0)).into(),
     };
     let namespace = api.namespace(request.namespace.as_deref())?;
+
     if request.members.is_some() || request.edges.is_some() {
-        let (members, edges) = (request.members.unwrap_or_default(), request.edges.unwrap_or_default());
+        let members = request.members.unwrap_or_default();
+        let edges = request.edges.unwrap_or_default();
         let done = submit_flow::submit(&api, &trace, flow_id, request.flow_kind, namespace, members, edges).await?;
         let ids = done.members.iter().map(|(name, id)| (name.clone(), id.plain())).collect();
-        let told = |node_count, edge_count| CreatedFlow {
+        let created = |node_count, edge_count| CreatedFlow {
             flow_id,
             node_count: Some(node_count),
             edge_count: Some(edge_count),
@@ -48,13 +51,14 @@ pub(crate) async fn handle(
         };
         return Ok(match done.outcome {
             SubmitFlowOutcome::Submitted { node_count, edge_count } => {
-                (StatusCode::CREATED, Json(CreateFlowAnswer::Submitted(told(node_count, edge_count))))
+                (StatusCode::CREATED, Json(CreateFlowAnswer::Submitted(created(node_count, edge_count))))
             }
             SubmitFlowOutcome::AlreadySatisfied { node_count, edge_count } => {
-                (StatusCode::OK, Json(CreateFlowAnswer::AlreadySatisfied(told(node_count, edge_count))))
+                (StatusCode::OK, Json(CreateFlowAnswer::AlreadySatisfied(created(node_count, edge_count))))
             }
         });
     }
+
     let flow = CreatedFlow { flow_id, node_count: None, edge_count: None, members: None, ids: None };
     Ok(match api.engine.create_flow(flow_id, request.flow_kind, namespace).await? {
         CreateFlowOutcome::Created { .. } => (StatusCode::CREATED, Json(CreateFlowAnswer::Created(flow))),

@@ -29,7 +29,8 @@ pub(crate) async fn handle(
         data_passing_ref: request.data_passing_ref,
         expected_graph_revision: request.expected_graph_revision,
     };
-    let (upstream, downstream) = (stage.upstream_execution_id, stage.downstream_execution_id);
+    let upstream = stage.upstream_execution_id;
+    let downstream = stage.downstream_execution_id;
     let staged = api.engine.stage_dependency_edge(stage).await.map_err(|error| match Refusal::from(error) {
         circle if circle.code() == "cycle_detected" => {
             circle.with_hint(&format!("{upstream} already waits for {downstream}"))

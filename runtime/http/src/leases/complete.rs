@@ -49,7 +49,7 @@ pub(crate) async fn handle(
     let completed = match (proof, result.encoding) {
         (Proof::Handle(held), None) => api.engine.complete(&held.handle, result_payload).await?,
         (proof, result_encoding) => {
-            // A handle has no room for an encoding; its fence says as much.
+            // `complete` takes no encoding, so a handle is converted to its fence here.
             let (fence, attempt_index, source) = match proof {
                 Proof::Handle(held) => {
                     (held.payload.fence().into(), Some(held.payload.attempt_index), CommandSource::LeaseHolder)

@@ -1,9 +1,7 @@
-//! `POST /v1/executions/{execution_id}/fail`: end the attempt in failure;
-//! another follows if the retry policy says so.
+//! `POST /v1/executions/{execution_id}/fail`: fails the attempt. The retry policy decides whether another follows.
 //!
-//! With a handle, `failure_class` must be given and stands for an absent
-//! `failure_category`. With a fence both are as they are, and `source` may say
-//! that an operator fails it, who needs no fence.
+//! With a handle, `failure_class` is required, and is also the default of `failure_category`. With a fence, both are
+//! optional. An operator sets `source` instead, and needs no fence.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
@@ -47,7 +45,8 @@ async fn by_handle(
         let reason = FailureReason { message: request.failure_reason, detail };
         return Ok(api.engine.fail(&held.handle, reason, class).await?);
     }
-    // A handle has no room for a policy; its fence says as much.
+
+    // `fail` takes no retry policy, so the handle is converted to its fence.
     let fail = FailExecution {
         execution_id: held.payload.execution_id,
         fence: held.payload.fence().into(),

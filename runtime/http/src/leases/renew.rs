@@ -23,7 +23,8 @@ pub(crate) async fn handle(
     let renewed = match (api.proof(execution_id, request.handle, request.fence.as_ref())?, request.lease_ttl_ms) {
         (Proof::Handle(held), None) => api.engine.renew(&held.handle).await?,
         (Proof::Handle(held), Some(lease_ttl_ms)) => {
-            let (fence, attempt_index) = (held.payload.fence().into(), held.payload.attempt_index);
+            let fence = held.payload.fence().into();
+            let attempt_index = held.payload.attempt_index;
             api.engine.renew_lease(RenewLease { execution_id, attempt_index, fence, lease_ttl_ms }).await?
         }
         (Proof::Fence(fence), lease_ttl_ms) => {

@@ -53,7 +53,9 @@ pub(crate) async fn handle(State(api): State<Api>, _: NoBody) -> Result<Response
     let busy = |_| EngineError::ResourceExhausted { pool: "backups", max: 1, retry_after_ms: Some(1000) };
     let alone = api.backups.clone().try_lock_owned().map_err(busy)?;
     // A task of its own finishes and cleans up even if the caller hangs up.
-    let (copying, access, caller) = (source(), api.access.clone(), api.caller.clone());
+    let copying = source();
+    let access = api.access.clone();
+    let caller = api.caller.clone();
     let copying = async move { access.audited(&caller, ROW.name, String::new(), copying).await };
     let (file, alone) = tokio::spawn(async { (copying.await, alone) }).await.map_err(failed)?;
     let mut file = file?;

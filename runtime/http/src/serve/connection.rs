@@ -1,4 +1,4 @@
-//! Answers the requests of one connection.
+//! Serves the requests of one connection. [`super`] explains spare connections and the phases of a shutdown.
 
 use super::socket::Socket;
 use super::unread::RequestProgress;
@@ -26,7 +26,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep_until};
 use tower::ServiceExt;
 
-/// Time a spare connection may wait for its client while no other spare is free.
+/// The time for which a spare connection waits for a slow client while no other spare is free.
 const SPARE_PATIENCE: Duration = Duration::from_millis(250);
 
 /// A socket with or without TLS. Without its type, hyper's connection is compiled once.
@@ -34,6 +34,7 @@ trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
+/// Serves a connection until it closes, or until a slow client must give up its spare connection.
 pub(super) async fn answer(stream: TcpStream, shared: &Shared, is_spare: bool) {
     let progress = Arc::new(RequestProgress::default());
     tokio::select! {
@@ -53,6 +54,7 @@ async fn displaced(shared: &Shared, progress: &RequestProgress) {
     }
 }
 
+/// Runs the TLS handshake and the HTTP protocol on a connection, and then closes it.
 async fn serve_requests(stream: TcpStream, shared: &Shared, progress: &Arc<RequestProgress>, is_spare: bool) {
     // An item of a feed must not wait for the acknowledgement of the one before.
     if let Err(error) = stream.set_nodelay(true) {
@@ -61,6 +63,7 @@ async fn serve_requests(stream: TcpStream, shared: &Shared, progress: &Arc<Reque
     // A connection without a peer has already been reset.
     let Ok(peer) = stream.peer_addr() else { return };
     let mut socket = Socket::new(stream, shared.idle_timeout);
+
     let spread = |age| varied(age, shared.opened.fetch_add(1, Ordering::Relaxed));
     let retires_at = shared.max_age.and_then(|age| Instant::now().checked_add(spread(age)));
     let mut closed = pin!(async {
@@ -69,6 +72,8 @@ async fn serve_requests(stream: TcpStream, shared: &Shared, progress: &Arc<Reque
             sleep_until(Instant::now() + last_call).await;
         }
     });
+
+    // `is_unread` is true if the client sent something that was rejected without being read to its end.
     let is_unread = 'talk: {
         let mut secured;
         let stream: &mut dyn Duplex = match &shared.tls {
@@ -85,6 +90,7 @@ async fn serve_requests(stream: TcpStream, shared: &Shared, progress: &Arc<Reque
                 &mut *secured
             }
         };
+
         let service = service_fn(|request| respond(request, peer, shared, progress, is_spare, retires_at));
         let mut builder = http1::Builder::new();
         builder.timer(TokioTimer::new()).header_read_timeout(shared.idle_timeout);
@@ -102,12 +108,16 @@ async fn serve_requests(stream: TcpStream, shared: &Shared, progress: &Arc<Reque
         }
         ended.is_err_and(|error| error.is_parse())
     };
+
     if is_unread || progress.is_cut_short() {
         socket.linger().await;
     }
 }
 
-/// Returns 80 % to 120 % of an age. Connections that opened together get ages far apart.
+/// Returns 80 % to 120 % of an age, so that connections that opened together do not close together.
+///
+/// The factor takes 401 values. Each connection advances it by 248, which is 401 divided by the golden ratio, so
+/// consecutive connections get distant values.
 fn varied(age: Duration, number: u32) -> Duration {
     (age / 1000).saturating_mul(800 + number % 401 * 248 % 401)
 }
@@ -117,6 +127,7 @@ fn may_wait(path: &str) -> bool {
     path.contains("/v1/workers/") || path.ends_with("/wait")
 }
 
+/// Passes one request to the router, and decides whether the connection closes afterwards.
 async fn respond(
     request: Request<Incoming>,
     peer: SocketAddr,
@@ -127,23 +138,29 @@ async fn respond(
 ) -> Result<Response, Infallible> {
     let awaits_consent = request.headers().contains_key(EXPECT);
     let mut request = request.map(|body| progress.begin(body));
-    // A request that comes while the server lingers may wait until it stops. An answer at once would make workers spin.
-    let interruption = if *shared.leaving.borrow() { &shared.closing.0 } else { &shared.leaving };
-    request.extensions_mut().insert(Closing(interruption.clone(), shared.closing.1.clone().filter(|_| !is_spare)));
+
+    // A request that arrives while the server is leaving may wait until it closes. Ending its wait immediately would
+    // make workers poll in a tight loop.
+    let interruption = if *shared.leaving.borrow() { &shared.closing.signal } else { &shared.leaving };
+    let feed_seats = shared.closing.feed_seats.clone().filter(|_| !is_spare);
+    request.extensions_mut().insert(Closing { signal: interruption.clone(), feed_seats });
     request.extensions_mut().insert(shared.listening);
     request.extensions_mut().insert(ConnectInfo(peer));
     if shared.tls.is_some() {
-        // A request in HTTP/1 has no scheme. The pages know TLS by the header of a proxy that ends it.
+        // An HTTP/1 request has no scheme. The dashboard detects TLS by the header that a terminating proxy would set.
         request.headers_mut().insert("x-forwarded-proto", HeaderValue::from_static("https"));
     }
+
     let mut response = if is_spare && (may_wait(request.uri().path()) || super::blocks(request.uri())) {
         drop(request);
         Refusal::overloaded(&shared.limit_reached()).into_response()
     } else {
         shared.router.clone().oneshot(request).await?
     };
-    // Reading would invite a client that sent `Expect: 100-continue` to send the refused body.
-    let is_reusable = progress.end(!awaits_consent && !is_spare).await;
+
+    // Reading the rest would invite a client that sent `Expect: 100-continue` to upload its rejected body.
+    let may_skip_body = !awaits_consent && !is_spare;
+    let is_reusable = progress.end(may_skip_body).await;
     if is_spare || !is_reusable || *shared.leaving.borrow() || retires_at.is_some_and(|at| at <= Instant::now()) {
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }

@@ -1,8 +1,17 @@
 //! Serves a feed as server-sent events.
 //!
-//! Each item is an unnamed event. The last event is named `end` or `refusal`. A server that stops sends neither,
-//! which tells the client to resume. The connection also closes without either event if the client does not read for 75
-//! s. A comment is sent as a keep-alive after 10 s of silence.
+//! Each item is an unnamed event. The last event is named `end` or `refusal`. A server that stops sends neither, which
+//! tells the client to resume. The connection also closes without either event if the client does not read for 75 s.
+//!
+//! A comment is sent as a keep-alive after 10 s of silence. The header `X-Accel-Buffering: no` turns off buffering in
+//! nginx.
+//!
+//! The last item in the feed of a finished execution has the id `end`. Sent as `Last-Event-ID`, that id gets status
+//! 204, which closes a browser's `EventSource`.
+//!
+//! Each feed occupies a connection, and so needs a [`Seat`]. Feeds may use three quarters of the connections. The
+//! engine also limits the readers of executions' output on each node, to 64 concurrent reads (pool `stream_ops`) and
+//! 10,000 tails (pool `stream_tails`), and then responds with `resource_exhausted`.
 
 use super::Closing;
 use crate::error::Refusal;
@@ -31,7 +40,7 @@ const LAST_ID: &str = "end";
 const NO_SEAT: &str =
     "no connection is free for an event stream; raise the limit of open files (ulimit -n) or http.max_connections";
 
-/// The permission to hold a connection for a feed.
+/// The permission for one feed to occupy a connection, with the request's `Last-Event-ID`.
 pub(crate) struct Seat {
     closing: Option<Closing>,
     permit: Option<OwnedSemaphorePermit>,
@@ -88,11 +97,11 @@ impl Seat {
 }
 
 fn permit(closing: Option<&Closing>) -> Result<Option<OwnedSemaphorePermit>, Refusal> {
-    let free = |closing: &Closing| closing.1.clone()?.try_acquire_owned().ok();
+    let free = |closing: &Closing| closing.feed_seats.clone()?.try_acquire_owned().ok();
     closing.map(|closing| free(closing).ok_or_else(|| Refusal::overloaded(NO_SEAT))).transpose()
 }
 
-/// Gives the feed of a page a seat, and ends it when the server stops.
+/// A middleware for the dashboard. It takes a seat for each event stream, and ends the stream when the server stops.
 pub(crate) async fn seat_pages(request: Request, next: Next) -> Result<Response, Refusal> {
     let closing = request.extensions().get::<Closing>().cloned();
     let response = next.run(request).await;
@@ -107,6 +116,7 @@ pub(crate) async fn seat_pages(request: Request, next: Next) -> Result<Response,
     Ok(response.map(|body| Body::from_stream(body.into_data_stream().take_until(closed))))
 }
 
+/// Converts an error, with status 410 if the cursor can no longer be resumed.
 fn refusal(error: EngineError) -> Refusal {
     let is_gone = CursorTooOld::of(&error).is_some() || CursorRolledBack::of(&error).is_some();
     let refusal = Refusal::from(error);

@@ -41,7 +41,7 @@ pub fn mounted_router(
     // Limiting connections is up to the application.
     let seats = Arc::new(Semaphore::new(Semaphore::MAX_PERMITS));
     build(engine, options, extras, UnknownPaths::UnderV1)
-        .layer(middleware::from_fn_with_state(Closing(is_closing, Some(seats)), respond))
+        .layer(middleware::from_fn_with_state(Closing { signal: is_closing, feed_seats: Some(seats) }, respond))
         // Layers also wrap the default fallback. After a merge, the application's own 404 would ask for our token.
         .reset_fallback()
 }
@@ -68,8 +68,8 @@ fn fail_when_closing(check: HealthCheck, is_closing: watch::Receiver<bool>) -> H
 }
 
 async fn respond(State(mut closing): State<Closing>, mut request: Request, next: Next) -> Response {
-    if *closing.0.borrow() {
-        closing.0 = flag_after(Box::pin(sleep_until(Instant::now() + LATE_WAIT)));
+    if *closing.signal.borrow() {
+        closing.signal = flag_after(Box::pin(sleep_until(Instant::now() + LATE_WAIT)));
     }
     request.extensions_mut().insert(closing.clone());
     request.extensions_mut().insert(Listening::Mounted);

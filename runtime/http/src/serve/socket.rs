@@ -34,7 +34,8 @@ impl Socket {
     /// A close with unread bytes resets the connection. A client that sends its
     /// whole body before it reads would then never see the refusal.
     pub async fn linger(self) {
-        let (mut rest, mut sink) = (self.stream.take(LINGER_BYTES_MAX), tokio::io::sink());
+        let mut rest = self.stream.take(LINGER_BYTES_MAX);
+        let mut sink = tokio::io::sink();
         let dropped = tokio::time::timeout(self.patience, tokio::io::copy(&mut rest, &mut sink)).await;
         tracing::debug!(?dropped, "closed a connection with an unread request");
     }

@@ -15,7 +15,7 @@ use tokio::io::AsyncWriteExt;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// The pause between two looks at the files.
+/// The time between two checks of the files.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
 /// The time that a client has for its handshake.
@@ -34,7 +34,10 @@ pub struct TlsError(String);
 
 /// The certificate of a server. While it serves, changed files are loaded within ten seconds.
 #[derive(Clone)]
-pub struct Tls(Arc<Reloading<TlsAcceptor, 2>>, Arc<dyn Clock>);
+pub struct Tls {
+    files: Arc<Reloading<TlsAcceptor, 2>>,
+    clock: Arc<dyn Clock>,
+}
 
 impl Tls {
     /// Reads a certificate with its intermediates, and its private key. Each file is PEM or DER.
@@ -44,24 +47,24 @@ impl Tls {
     /// A file cannot be read, or the two do not belong together.
     pub fn from_files(certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Result<Self, TlsError> {
         let files = Reloading::new([certificate.into(), key.into()], acceptor).map_err(TlsError)?;
-        Ok(Self(files, Arc::new(SystemClock::default())))
+        Ok(Self { files, clock: Arc::new(SystemClock::default()) })
     }
 
-    /// Sets the clock that paces the looks at the files; the default is the machine's.
+    /// Sets the clock that times the checks of the files. The default is the system clock.
     #[must_use]
     pub fn clock(self, clock: Arc<dyn Clock>) -> Self {
-        Self(self.0, clock)
+        Self { clock, ..self }
     }
 
     /// Loads the files whenever they have changed. It never ends.
     pub(super) async fn follow(&self) {
         loop {
-            self.1.sleep(LOOK_EVERY).await;
-            self.0.refresh().await;
+            self.clock.sleep(LOOK_EVERY).await;
+            self.files.refresh().await;
         }
     }
 
-    /// Shakes hands. A client that speaks plain HTTP is told its mistake.
+    /// Runs the TLS handshake. A client that speaks plain HTTP gets an error response that says so.
     pub(super) async fn accept<'a>(&self, socket: &'a mut Socket) -> io::Result<TlsStream<&'a mut Socket>> {
         let handshake = async {
             if socket.peek().await?.is_some_and(|first| first != HANDSHAKE_RECORD) {
@@ -69,7 +72,7 @@ impl Tls {
                 socket.shutdown().await?;
                 return Err(io::Error::new(ErrorKind::InvalidInput, "the client does not speak TLS"));
             }
-            self.0.current().accept(socket).await
+            self.files.current().accept(socket).await
         };
         tokio::time::timeout(HANDSHAKE_MAX, handshake).await?
     }
@@ -77,7 +80,7 @@ impl Tls {
 
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Tls").field(&self.0).finish()
+        f.debug_tuple("Tls").field(&self.files).finish()
     }
 }
 

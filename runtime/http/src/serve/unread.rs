@@ -1,4 +1,7 @@
-//! Takes back a body that its handler did not read, so that the connection stays usable.
+//! Discards a request body that its handler did not read, so that the connection can be reused.
+//!
+//! The handler gets a [`BorrowedBody`], which returns its unread rest to the connection's [`RequestProgress`] when it
+//! is dropped. If that rest is too large or too slow to discard, the connection closes after the response.
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
@@ -30,7 +33,7 @@ impl RequestProgress {
         BorrowedBody { rest: Some(body).filter(|body| !body.is_end_stream()), progress: self.clone() }
     }
 
-    /// Ends a request. Returns false if a rest of its body keeps the next one from being read.
+    /// Ends a request, and discards the rest of its body if `may_skip`. Returns true if the connection can be reused.
     pub async fn end(&self, may_skip: bool) -> bool {
         self.being_answered.store(false, Relaxed);
         let unread = self.unread.lock().unwrap_or_else(PoisonError::into_inner).take();

@@ -1,6 +1,7 @@
-//! `POST /v1/executions/{execution_id}/approval-signal`: a signal on behalf of
-//! somebody whom the caller has authenticated; no token is asked for. Without
-//! a lane the execution's own stands for it.
+//! `POST /v1/executions/{execution_id}/approval-signal`: sends a signal on behalf of somebody whom the caller has
+//! authenticated.
+//!
+//! It needs no waitpoint token. The lane defaults to the execution's own.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
@@ -40,7 +41,8 @@ pub(crate) async fn handle(
             info.ok_or_else(EngineError::execution_not_found)?.lane_id
         }
     };
-    let (signal_id, key) = (api.signal_id(request.signal_id.as_deref())?, request.idempotency_suffix);
+    let signal_id = api.signal_id(request.signal_id.as_deref())?;
+    let key = request.idempotency_suffix;
     let mut args = DeliverApproval::new(execution_id, lane_id, waitpoint, signal_id, request.signal_name, key);
     args.source_identity = request.source_identity;
     args.signal_dedup_ttl_ms = request.signal_dedup_ttl_ms.unwrap_or(args.signal_dedup_ttl_ms);

@@ -96,9 +96,8 @@ handlers! {
 }
 
 impl Api {
-    /// A handle for operations that look at the attempt as well. A fence does
-    /// not tell its number, so the current one is asked for; the fence itself
-    /// names the attempt by its id.
+    /// Like `handle_of`, for operations that also use the attempt's index. A fence has only the attempt's id, so the
+    /// current index is read from the engine.
     async fn handle_of_attempt(&self, target: ExecutionId, proof: Proof) -> Result<Handle, Refusal> {
         let by_fence = matches!(proof, Proof::Fence(_));
         let handle = self.handle_of(target, proof)?;

@@ -1,10 +1,11 @@
-//! `POST /v1/admin/rotate-waitpoint-secret`: make another key mint waitpoint
-//! tokens, in every partition. The one before verifies for a while longer, as
-//! long as the server is configured to let it unless the request says.
+//! `POST /v1/admin/rotate-waitpoint-secret`: replaces the key that signs waitpoint tokens, in every partition.
 //!
-//! One rotation at a time (429 for the others), within 120 s (504 beyond,
-//! and repeating is safe). Partitions that failed are named; the answer is a
-//! refusal only when all did, and never with `per_partition`.
+//! The previous key still verifies tokens for a grace period, which the request or else the server's configuration
+//! sets.
+//!
+//! Only one rotation runs at a time, and others get 429. After 120 s the response is 504, and a retry is safe. The
+//! response lists the partitions that failed. It is an error only if all of them failed, and never with
+//! `per_partition`.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
@@ -42,20 +43,22 @@ pub(crate) async fn handle(
     let late = |_| Refusal::late("the rotation took longer than 120 s; it is safe to retry");
     let rotated = tokio::time::timeout(LONGEST, api.engine.rotate_waitpoint_hmac_secret_all(rotate));
     let outcomes = rotated.await.map_err(late)??;
+
     let partitions = if request.per_partition { outcomes.iter().cloned().map(view).collect() } else { Vec::new() };
     let mut answer = RotateWaitpointHmacSecretAllAnswer { rotated: 0, failed: Vec::new(), new_kid, partitions };
-    let mut first = None;
+    let mut first_error = None;
     for outcome in outcomes {
         match outcome.result {
             Ok(_) => answer.rotated += 1,
             Err(error) => {
                 answer.failed.push(outcome.partition);
-                first = first.or(Some(error));
+                first_error = first_error.or(Some(error));
             }
         }
     }
-    // A key that no partition takes is the caller's mistake, and the answer says so.
-    if let Some(error) = first.as_ref().filter(|error| answer.rotated > 0 || error.is_retryable()) {
+
+    // If every partition rejects the key itself, that is the caller's mistake and needs no log line.
+    if let Some(error) = first_error.as_ref().filter(|error| answer.rotated > 0 || error.is_retryable()) {
         tracing::warn!(
             partitions = ?answer.failed,
             %error,
@@ -63,7 +66,8 @@ pub(crate) async fn handle(
              request again"
         );
     }
-    match first.filter(|_| !request.per_partition) {
+
+    match first_error.filter(|_| !request.per_partition) {
         Some(error) if answer.rotated == 0 && error.is_retryable() => Err(error.into()),
         Some(error) if answer.rotated == 0 => Err(Refusal::from(error).with_status(StatusCode::BAD_REQUEST)),
         _ => Ok(Json(answer)),
@@ -105,8 +109,8 @@ mod tests {
     async fn only_one_rotation_runs_at_a_time() {
         let api = Harness::new().await;
         let body = json!({"new_kid": "k2", "new_secret_hex": "cd".repeat(32)});
-        let (first, second) = tokio::join!(rotate(&api, body.clone()), rotate(&api, body.clone()));
-        assert_eq!(first.status, StatusCode::OK, "{}", first.body);
+        let (first_error, second) = tokio::join!(rotate(&api, body.clone()), rotate(&api, body.clone()));
+        assert_eq!(first_error.status, StatusCode::OK, "{}", first_error.body);
         assert_eq!((second.status, second.body["retryable"].as_bool()), (StatusCode::TOO_MANY_REQUESTS, Some(true)));
         assert_eq!(rotate(&api, body).await.status, StatusCode::OK, "afterwards there is room");
     }
@@ -114,7 +118,7 @@ mod tests {
     #[tokio::test]
     async fn a_partition_that_does_not_take_the_key_is_named() {
         let api = Harness::new().await;
-        // Its first token is minted with a key that the partition makes itself.
+        // Its first_error token is minted with a key that the partition makes itself.
         let waiting = api.suspended("mail").await;
         let home: u16 = waiting.id.trim_start_matches("{fp:").split('}').next().unwrap().parse().unwrap();
         let answer = rotate(&api, json!({"new_kid": "k1", "new_secret_hex": "cd".repeat(32)})).await;

@@ -1,7 +1,7 @@
-//! `POST /v1/executions/{execution_id}/suspend`: give the lease back until a
-//! condition is met. Identifiers and the keys of fresh waitpoints are minted
-//! where they are left out; an idempotency key makes a repeat answer what the
-//! first call answered.
+//! `POST /v1/executions/{execution_id}/suspend`: ends the lease until a condition is met.
+//!
+//! Missing ids, and the keys of new waitpoints, are generated. With an idempotency key, a retry gets the first call's
+//! response.
 
 use crate::answer::Unstored;
 use crate::api::Api;
@@ -39,7 +39,7 @@ fn binding(api: &Api, binding: Binding) -> Result<WaitpointBinding, Refusal> {
     }
 }
 
-/// Reads a word out of a list of them.
+/// Parses one of the words in `all`, or returns `default` if none is given.
 fn word<T: Copy + Display>(
     field: &str,
     given: Option<&str>,

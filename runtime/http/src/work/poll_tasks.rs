@@ -47,7 +47,7 @@ pub(crate) async fn answer(
     Ok(tasks.map(|(task, is_unread)| view(api, task, is_unread, with_json)).collect::<Vec<_>>().into())
 }
 
-/// Returns each task with true if the worker must read its suspension.
+/// Polls the engine. Returns each task with `is_unread`, which is true if the worker must read its suspension itself.
 pub(crate) async fn claim(
     api: &Api,
     worker_id: &str,
@@ -67,17 +67,21 @@ pub(crate) async fn claim(
         max_wait: Duration::from_millis(wait_ms),
         request_id: ids::parse_optional("request_id", request.request_id.as_deref())?,
     };
+
     let tasks = tokio::select! {
         biased;
         tasks = api.engine.poll_with_prefetch(poll, prefetch.unwrap_or(0)) => tasks?,
         () = Closing::closed(closing) => Vec::new(),
     };
+
+    // A claim does not always include the task's suspension. Find out whether there is one, so that workers need not
+    // ask for each task.
     let mut tasks: Vec<_> = tasks.into_iter().map(|task| (task, false)).collect();
     let mut reads = Vec::new();
     for (task, is_unread) in &mut tasks {
         if task.suspension.is_none() && task.claimed.may_have_suspension() {
             let read = api.engine.read_suspension(task.claimed.execution_id);
-            // After a failed read the worker reads for itself.
+            // If this read fails, the worker reads the suspension itself.
             reads.push(async move { *is_unread = !matches!(read.await, Ok(None)) });
         }
     }
@@ -87,7 +91,9 @@ pub(crate) async fn claim(
 
 /// Shows a task. Its `suspension` is null if none applies, and absent if the worker must read it.
 fn view(api: &Api, mut assignment: Assignment, is_unread: bool, with_json: bool) -> AssignmentView {
-    let (terms, actor, fair) = (assignment.terms.take(), assignment.actor.take(), assignment.fair);
+    let terms = assignment.terms.take();
+    let actor = assignment.actor.take();
+    let fair = assignment.fair;
     let (task, steps) = assignment.into_parts();
     let has_none = task.suspension.is_none() && !is_unread;
     let mut view = TaskView::new(task, api.tag(), with_json);
@@ -95,7 +101,9 @@ fn view(api: &Api, mut assignment: Assignment, is_unread: bool, with_json: bool)
         view.deny_suspension();
     }
     let mut view = AssignmentView::new(view, steps);
-    (view.terms, view.actor, view.fair) = (terms, actor, fair);
+    view.terms = terms;
+    view.actor = actor;
+    view.fair = fair;
     view
 }
 

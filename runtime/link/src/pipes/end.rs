@@ -48,6 +48,9 @@ impl AsyncRead for End {
                 *delayed = None;
                 return Poll::Ready(Ok(()));
             }
+
+            // Nothing has arrived. Wait for a write or a changed fault, and for the first chunk's arrival if it is
+            // delayed.
             wire.reader = Some(cx.waker().clone());
             drop(world);
             delayed.take_if(|(until, _)| Some(*until) != arrival);

@@ -1,4 +1,6 @@
 //! The state of a network in memory: listeners, faults and the bytes on their way.
+//!
+//! Each listener has a *life*, a number that tells it apart from earlier and later listeners at the same address.
 
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

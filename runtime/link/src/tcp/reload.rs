@@ -11,7 +11,7 @@ type Load<T, const N: usize> = fn(&[PathBuf; N]) -> Result<T, String>;
 pub struct Reloading<T, const N: usize> {
     paths: [PathBuf; N],
     load: Load<T, N>,
-    /// The content of the files at the last look, usable or not. Times and sizes would miss a swapped link.
+    /// The files' contents at the last check, usable or not. Comparing times and sizes would miss a swapped symlink.
     seen: Mutex<[Option<Vec<u8>>; N]>,
     current: Mutex<T>,
 }
@@ -19,7 +19,8 @@ pub struct Reloading<T, const N: usize> {
 impl<T: Clone + Send + 'static, const N: usize> Reloading<T, N> {
     /// Loads the files for the first time.
     pub fn new(paths: [PathBuf; N], load: Load<T, N>) -> Result<Arc<Self>, String> {
-        let (seen, current) = (Mutex::new(contents(&paths)), Mutex::new(load(&paths)?));
+        let seen = Mutex::new(contents(&paths));
+        let current = Mutex::new(load(&paths)?);
         Ok(Arc::new(Self { paths, load, seen, current }))
     }
 

@@ -42,8 +42,11 @@ impl Tls {
     }
 
     fn load([cert, key, ca]: &[PathBuf; 3]) -> Result<Sides, String> {
-        let (chain, private, roots) = (files::chain(cert)?, files::key(key)?, Arc::new(files::authorities(ca)?));
-        let (unusable, provider) = (|error| unusable(cert, key, error), provider());
+        let chain = files::chain(cert)?;
+        let private = files::key(key)?;
+        let roots = Arc::new(files::authorities(ca)?);
+        let unusable = |error| unusable(cert, key, error);
+        let provider = provider();
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
             .build()
             .map_err(|error| format!("the CA file {} cannot be used: {error}", ca.display()))?;
@@ -85,21 +88,23 @@ impl Tls {
 /// The files and the errors are those of [`Tls::from_files`].
 #[doc(hidden)]
 pub fn public_server(cert: &Path, key: &Path) -> Result<ServerConfig, String> {
-    let (chain, private) = (files::chain(cert)?, files::key(key)?);
+    let chain = files::chain(cert)?;
+    let private = files::key(key)?;
     ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .and_then(|it| it.with_no_client_auth().with_single_cert(chain, private))
         .map_err(|error| unusable(cert, key, error))
 }
 
-/// Names the provider, because the process-wide default belongs to the application.
+/// Returns the crypto provider. The process-wide default is not used, because it belongs to the application.
 fn provider() -> Arc<CryptoProvider> {
     #[allow(deprecated, reason = "newer rustls deprecates ring, which lacks post-quantum exchange but builds fast")]
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
 fn unusable(cert: &Path, key: &Path, error: Error) -> String {
-    let (cert, key) = (cert.display(), key.display());
+    let cert = cert.display();
+    let key = key.display();
     match error {
         Error::InconsistentKeys(_) => format!("the key file {key} does not belong to the certificate file {cert}"),
         error => format!(

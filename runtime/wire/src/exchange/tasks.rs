@@ -1,4 +1,6 @@
-//! Writes tasks as rows. Each names only the members in which it differs from the task before it.
+//! Encodes the tasks of an exchange response as rows.
+//!
+//! The tasks of one poll are mostly alike, so each row has only the JSON members that differ from the task before it.
 
 use super::take;
 use crate::base64::Base64;
@@ -23,7 +25,8 @@ use std::sync::Arc;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Row(String, Base64, usize, TimestampMs, TimestampMs, Members);
 
-/// A line is `name: Type = its value before the first task;`.
+/// Defines `Members`. Each line is `name: Type = value before the first task;`, where `None` forces the first task to
+/// send it.
 macro_rules! members {
     ($($name:ident: $type:ty = $first:expr;)*) => {
         /// The members of a task. `None` stands for an unchanged one.
@@ -76,6 +79,7 @@ members! {
     actor: Option<Box<ActorTask>> = Some(None);
 }
 
+/// Reads a member that is present as `Some`, even if it is `null`.
 fn present<'de, T: Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<Option<T>, D::Error> {
     T::deserialize(from).map(Some)
 }
@@ -99,7 +103,7 @@ impl TryFrom<SuspensionAnswer> for Suspension {
     }
 }
 
-/// Returns the rows and the payloads. Each task comes with true if the worker must read its suspension.
+/// Returns the rows and the payloads. The flag beside each task is its `suspension_unread`.
 pub fn pack(tasks: Vec<(Assignment, bool)>, tag: BackendTag, has_short_handles: bool) -> (Vec<Row>, Vec<Bytes>) {
     let mut last = Members::initial();
     let row = |(assignment, suspension_unread): (Assignment, bool)| {
@@ -110,10 +114,13 @@ pub fn pack(tasks: Vec<(Assignment, bool)>, tag: BackendTag, has_short_handles: 
         } else {
             lease.handle(tag).opaque
         };
-        // Workers change a journal and a state in place, so no two tasks may share them.
+
+        // Workers change a journal and a state in place, so two tasks must not share one. Send these even if unchanged.
         if actor.is_some() || steps.as_ref().is_some_and(|steps| steps.length > 0) {
-            (last.steps, last.actor) = (None, None);
+            last.steps = None;
+            last.actor = None;
         }
+
         let members = Members {
             namespace: Some(task.namespace),
             lane_id: Some(lease.lane_id),
@@ -137,7 +144,9 @@ pub fn pack(tasks: Vec<(Assignment, bool)>, tag: BackendTag, has_short_handles: 
             steps: Some(steps),
             actor: Some(actor),
         };
-        let (id, changes) = (lease.execution_id.plain(), members.without(&last));
+
+        let id = lease.execution_id.plain();
+        let changes = members.without(&last);
         last.apply(changes.clone());
         (Row(id, handle.into(), task.payload.len(), task.created_at, lease.lease_expires_at, changes), task.payload)
     };
@@ -146,11 +155,15 @@ pub fn pack(tasks: Vec<(Assignment, bool)>, tag: BackendTag, has_short_handles: 
 
 /// Returns the tasks, and the store that their handles name.
 pub fn unpack(rows: Vec<Row>, mut tail: &[u8]) -> EngineResult<(Vec<Assignment>, Option<BackendTag>)> {
-    let (mut last, mut tasks, mut tag) = (Members::initial(), Vec::with_capacity(rows.len()), None);
+    let mut last = Members::initial();
+    let mut tasks = Vec::with_capacity(rows.len());
+    let mut tag = None;
     for Row(_, handle, size, created_at, lease_expires_at, changes) in rows {
         last.apply(changes);
         let handle = issued(handle, HandleKind::Fresh)?;
         let held = handle.decode(*tag.insert(handle.backend))?;
+
+        // After the changes are applied, a member that is still `None` was never sent.
         let mut read = |own: Members| {
             let claimed = ClaimedExecution {
                 execution_id: held.execution_id,
@@ -179,9 +192,11 @@ pub fn unpack(rows: Vec<Row>, mut tail: &[u8]) -> EngineResult<(Vec<Assignment>,
                 suspension: own.suspension?.map(|Suspension(view)| view),
             };
             let mut task = Assignment::new(task, own.steps?).with_terms(own.terms?).with_fair(own.fair?);
-            (task.trace, task.actor) = (own.trace_context?, own.actor?);
+            task.trace = own.trace_context?;
+            task.actor = own.actor?;
             Some(task)
         };
+
         tasks.push(read(last.clone()).ok_or_else(|| unreadable("a task is missing a field or its payload"))?);
     }
     Ok((tasks, tag))

@@ -18,6 +18,7 @@ pub(super) fn name_all(schemas: &mut Map<String, Value>) -> Result<(), String> {
             *schema = only.take();
         }
     }
+
     let mut namer = Namer { found: Vec::new() };
     for (name, schema) in schemas.iter_mut() {
         namer.visit(name, schema);
@@ -27,6 +28,7 @@ pub(super) fn name_all(schemas: &mut Map<String, Value>) -> Result<(), String> {
             return Err(format!("two types have the name {name}"));
         }
     }
+
     let named = schemas.clone();
     for parts in schemas.values_mut().filter_map(|schema| schema.get_mut("allOf")?.as_array_mut()) {
         *parts = parts.iter().flat_map(|part| with_unions_inline(&named, part)).collect();
@@ -53,6 +55,7 @@ struct Namer {
 }
 
 impl Namer {
+    /// Names the anonymous schemas inside the schema `name`.
     fn visit(&mut self, name: &str, schema: &mut Value) {
         list(schema, "allOf").for_each(|part| self.visit(name, part));
         for variant in list(schema, "oneOf") {
@@ -73,6 +76,7 @@ impl Namer {
         }
     }
 
+    /// Lifts a schema if it is an object, and otherwise looks inside it.
     fn lift_object(&mut self, name: String, schema: &mut Value) {
         if schema.get("properties").or(schema.get("allOf")).is_some() {
             self.lift(name, schema);
@@ -81,6 +85,7 @@ impl Namer {
         }
     }
 
+    /// *Lifts* a schema: moves it to the top level under `name`, and leaves a reference in its place.
     fn lift(&mut self, name: String, schema: &mut Value) {
         if let Some([only]) = schema.get_mut("allOf").and_then(Value::as_array_mut).map(Vec::as_mut_slice) {
             *schema = only.take();

@@ -31,7 +31,7 @@ const PROMOTE: &str = "PromoteDelayedRequest";
 /// The request that names a waitpoint by its id or its key.
 const APPROVAL: &str = "DeliverApprovalSignalRequest";
 
-/// Completes the schema `name`, which is the body of an endpoint.
+/// Adjusts the schema `name`, the body of an endpoint, to what the server accepts.
 pub(super) fn complete_body(schemas: &mut Map<String, Value>, name: &str, endpoint: &Endpoint) {
     let schema = &mut schemas[name];
     schema["additionalProperties"] = false.into();
@@ -41,12 +41,15 @@ pub(super) fn complete_body(schemas: &mut Map<String, Value>, name: &str, endpoi
     } else if let Some(members) = schema.get_mut("properties").and_then(Value::as_object_mut) {
         members.remove("now");
     }
+
+    // The path or the query can supply these.
     for parameter in endpoint.path_parameters() {
         make_optional(schema, parameter);
     }
     if endpoint.row().is_some_and(|row| row.at_address) {
         make_optional(schema, "key");
     }
+
     if let Some(lease) = endpoint.row().and_then(|row| row.lease_fields) {
         let member = if lease == LeaseFields::Fence { "fence" } else { "lease_epoch" };
         schema["properties"]["handle"] = reference("Base64");

@@ -68,7 +68,7 @@ pub(super) fn add_types(schemas: &mut Map<String, Value>) -> Result<(), String> 
 
 /// Adds a pattern to every id at or below a schema, member or parameter of this name.
 ///
-/// Also moves each default into the description. TypeScript's generator takes a member with one for required.
+/// Also moves each default into the description, because TypeScript's generator makes a member with a default required.
 pub(super) fn refine(name: &str, schema: &mut Value) {
     let is_text = schema["type"] == "string" || schema["type"][0] == "string";
     let Some(keywords) = schema.as_object_mut() else { return };

@@ -1,4 +1,12 @@
-//! Sends a client's creates in shared requests, and resends together those that a busy node has refused.
+//! Sends a client's creates in bulk requests, and retries the ones that fail.
+//!
+//! [`HttpEngine::create_bulk`] retries on three levels:
+//!
+//! 1. `post_bulk` sends the whole request again after a 429.
+//! 2. `resend_refused` sends the items that a busy node has rejected again, together.
+//! 3. `retry_alone` sends items with other temporary errors one by one.
+//!
+//! Every retry leaves out the creates whose callers have dropped their futures.
 
 use super::{JSON_OVERHEAD_BYTES, Mergeable, Merged, is_request_rejected};
 use crate::engine::HttpEngine;
@@ -97,7 +105,8 @@ impl Mergeable for Creates {
     }
 }
 
-/// The route of a single create tries other addresses. After a 429, single requests would only add load.
+/// Returns true if a failed item should be retried on the single-create route, which also tries other addresses. After
+/// a 429, single requests would only add load.
 fn may_succeed_alone(create: &CreateExecutionRequest, error: &EngineError) -> bool {
     let lacks_capacity = is_busy(error) || error.code() == "resource_exhausted";
     is_work_moving(error) || (error.is_retryable() && !lacks_capacity && is_safe_to_resend(create))
@@ -126,6 +135,7 @@ impl HttpEngine {
         }
     }
 
+    /// Sends the creates of one call in a request of their own.
     async fn create_unmerged(&self, call: &Creates) -> EngineResult<Results> {
         if let [single] = &call.executions[..] {
             return Ok(vec![Ok(self.routes().create_execution(single).await?)]);
@@ -150,7 +160,8 @@ impl HttpEngine {
         Ok(results)
     }
 
-    /// Sends one create at a time, which keeps their order and needs no further connection.
+    /// Retries failed creates one at a time, which keeps their order and needs no further connection. Stops at the
+    /// first retry that fails with a temporary error.
     async fn retry_alone(&self, items: &[Item], results: &mut Results) {
         let mut given_up = HashSet::new();
         for (item, result) in items.iter().zip(results) {
@@ -171,6 +182,7 @@ impl HttpEngine {
                 second = self.routes().create_execution(item.request()) => second,
             };
             let is_outage = second.as_ref().is_err_and(EngineError::is_retryable);
+            // If the first try may have taken effect, keep its error unless the second try has a final outcome.
             if had_no_effect || !is_outage {
                 *result = second;
             }
@@ -180,7 +192,8 @@ impl HttpEngine {
         }
     }
 
-    /// Retries a 429 of the whole request itself, so that each try can leave out the creates that were cancelled.
+    /// Sends a bulk request. It handles the retries after a 429 itself, so that each try can leave out cancelled
+    /// creates.
     async fn post_bulk(&self, items: Vec<Item>) -> EngineResult<Results> {
         let is_repeatable = items.iter().all(|item| item.call.is_repeatable);
         let timer = TokioTimer::default();
@@ -201,6 +214,7 @@ impl HttpEngine {
         }
     }
 
+    /// Sends the items whose callers are still waiting. The others get [`CANCELLED`].
     async fn create_once(&self, items: &[Item]) -> EngineResult<Results> {
         let wanted: Vec<_> = (0..items.len()).filter(|at| !items[*at].call.caller.is_closed()).collect();
         let mut results = vec![Err(CANCELLED); items.len()];

@@ -1,6 +1,11 @@
-//! Merges a client's concurrent creates into one request, and its sends to different keys of an actor.
+//! Merges a client's concurrent creates, and its concurrent messages to actors of one name, into shared requests.
 //!
-//! A call goes by its own route if it is alone or large, or if the common request has certainly done nothing for it.
+//! 1. [`Queue::call`] queues a call. The first call in an empty queue spawns [`Queue::flush`].
+//! 2. That task [waits briefly](super::gather) for more calls, and for room in the [`Window`] of requests in flight.
+//! 3. [`split`] divides the calls into requests, and [`Mergeable::send`] sends each.
+//! 4. Each caller receives a [`Sent`]: its response, or the instruction to send the call itself.
+//!
+//! A caller sends its call itself only if no shared request can have had an effect on it.
 
 mod creates;
 
@@ -16,13 +21,15 @@ use leasehold_contract::{ActorMessage, EngineError, EngineResult, SEND_ITEMS_MAX
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-/// About the bytes of the JSON of a create or a message, without its payload and policy.
+/// The approximate size of the JSON of a create or a message, without its payload and policy.
 pub(super) const JSON_OVERHEAD_BYTES: usize = 256;
 
+/// The size of the window for creates.
 const CREATE_REQUESTS_MAX: usize = 8;
+/// The size of the window for actor messages.
 const SEND_REQUESTS_MAX: usize = 32;
 
-/// A send that waits longer for its results takes no part in the window, where it would block other sends.
+/// An ask that waits longer than this for its results bypasses the window, where it would block other messages.
 const SHORT_WAIT_MS_MAX: u64 = 100;
 
 /// The calls of one client that are not sent yet.
@@ -31,9 +38,9 @@ pub(super) struct Merger {
     creates: Arc<Queue<Creates>>,
     sends: Arc<Queue<SendToActor>>,
     long_sends: Arc<Queue<SendToActor>>,
-    /// A proxy may pass on only the route of a single create.
+    /// Paused if the bulk route is missing. A proxy may forward only the route for single creates.
     pub bulks: Availability,
-    /// A server before 0.4.0 refuses a message with a key of its own.
+    /// Paused if the server rejects messages that name their own actor key, as it does before 0.4.0.
     item_keys: Availability,
 }
 
@@ -46,9 +53,10 @@ pub(super) trait Mergeable: Clone + Send + Sync + 'static {
 
     const OP: &'static str;
 
-    /// Returns the number of its items, and about their bytes.
+    /// Returns the number of its items, and their approximate size in bytes.
     fn size(&self) -> (usize, usize);
 
+    /// Returns true if the two calls may share a request.
     fn goes_with(&self, other: &Self) -> bool;
 
     /// Returns the error of each item of an answer, or `None` for an item that was accepted.
@@ -58,7 +66,7 @@ pub(super) trait Mergeable: Clone + Send + Sync + 'static {
     fn send(engine: &HttpEngine, calls: Vec<Self>) -> BoxFuture<'_, Vec<Merged<Self>>>;
 }
 
-/// The way that a call took.
+/// The result of queueing a call.
 enum Sent<T: Mergeable> {
     Together(EngineResult<T::Answer>),
     /// The caller must send it, and hold the permit until it has the answer.
@@ -69,6 +77,7 @@ type Pending<T> = (T, oneshot::Sender<Sent<T>>);
 
 pub(super) struct Queue<T: Mergeable> {
     calls: Mutex<Vec<Pending<T>>>,
+    /// While all permits are taken, new calls collect for a little longer. Unlike the window, this is not a hard limit.
     requests: Arc<Semaphore>,
     window: Option<Window>,
 }
@@ -80,19 +89,19 @@ impl<T: Mergeable> std::fmt::Debug for Queue<T> {
     }
 }
 
-/// Owns the calls in a queue. If its runtime ends first, their callers send them alone.
+/// Protects the queued calls until [`Queue::flush`] takes them. If that task is dropped first, for example with its
+/// runtime, their callers are told to send them alone.
 struct FlushGuard<T: Mergeable>(Option<Arc<Queue<T>>>);
 
 impl<T: Mergeable> Drop for FlushGuard<T> {
     fn drop(&mut self) {
         let calls = self.0.take().map(|queue| std::mem::take(&mut *queue.calls()));
-        // A caller may have gone; its answer is then dropped.
+        // An error only means that the caller has left.
         calls.into_iter().flatten().for_each(|(_, reply)| drop(reply.send(Sent::Alone(None))));
     }
 }
 
 impl<T: Mergeable> Queue<T> {
-    /// Further calls gather while so many requests are unanswered.
     fn new(requests: usize, window: Option<Window>) -> Arc<Self> {
         Arc::new(Self { calls: Mutex::default(), requests: Arc::new(Semaphore::new(requests)), window })
     }
@@ -133,12 +142,14 @@ impl<T: Mergeable> Queue<T> {
 
     async fn flush(self: Arc<Self>, mut owner: FlushGuard<T>, engine: HttpEngine) {
         let permit = gather(&self.requests, SEND_ITEMS_MAX, &|| self.calls().len()).await.map(Arc::new);
-        // Calls go on gathering while the window is full.
+
+        // Wait until the window has room, without keeping it. More calls collect meanwhile.
         let opened = match &self.window {
             Some(window) => window.open(0).await.map(drop),
             None => Ok(()),
         };
 
+        // Disarm the guard, because this task now takes the calls.
         owner.0 = None;
         let mut calls = std::mem::take(&mut *self.calls());
         calls.retain(|(_, reply)| !reply.is_closed());
@@ -154,7 +165,8 @@ impl<T: Mergeable> Queue<T> {
     async fn send(&self, engine: &HttpEngine, request: Vec<Pending<T>>, permit: Option<Arc<OwnedSemaphorePermit>>) {
         let (calls, mut replies): (Vec<_>, Vec<_>) = request.into_iter().unzip();
         let answers = match &self.window {
-            // A single call is sent here too. A caller that stops polling its future would keep its slot for ever.
+            // Even a lone call is sent from this task. A caller that stopped polling its future would otherwise keep
+            // its slot in the window for ever.
             Some(window) => tokio::select! {
                 biased;
                 () = all_closed(&mut replies) => return,
@@ -198,16 +210,18 @@ fn failure<T: Mergeable>(answers: &[Merged<T>]) -> Option<&EngineError> {
     (is_busy(first) && errors.all(|error| error.is_some_and(is_busy))).then_some(first)
 }
 
-/// Sorts calls into requests.
+/// Groups calls into requests, within the limits on items and bytes. Calls that may share a request keep their order.
 fn split<T: Mergeable>(calls: Vec<Pending<T>>) -> Vec<Vec<Pending<T>>> {
     let mut requests: Vec<(Vec<Pending<T>>, usize, usize)> = Vec::new();
     for pending in calls {
         let (items, bytes) = pending.0.size();
         match requests.iter_mut().rfind(|(others, ..)| others[0].0.goes_with(&pending.0)) {
-            Some((others, count, sum)) if *count + items <= SEND_ITEMS_MAX && *sum + bytes <= BYTES_MAX => {
+            Some((others, total_items, total_bytes))
+                if *total_items + items <= SEND_ITEMS_MAX && *total_bytes + bytes <= BYTES_MAX =>
+            {
                 others.push(pending);
-                *count += items;
-                *sum += bytes;
+                *total_items += items;
+                *total_bytes += bytes;
             }
             _ => requests.push((vec![pending], items, bytes)),
         }
@@ -215,7 +229,8 @@ fn split<T: Mergeable>(calls: Vec<Pending<T>>) -> Vec<Vec<Pending<T>>> {
     requests.into_iter().map(|(calls, ..)| calls).collect()
 }
 
-/// Returns true if the server or a proxy has refused a whole request for its form, which one call may have caused.
+/// Returns true if the server or a proxy has rejected a whole request without acting on it. One call may be the cause,
+/// so the others may succeed alone.
 pub(super) fn is_request_rejected(error: &EngineError) -> bool {
     matches!(error.root().code(), "invalid_input" | "payload_too_large" | "unavailable")
 }
@@ -233,7 +248,7 @@ impl Mergeable for SendToActor {
         )
     }
 
-    /// A tell must not wait for the results of others.
+    /// The waits must be equal too, so that a tell does not wait for the results of asks.
     fn goes_with(&self, other: &Self) -> bool {
         (&self.name, &self.namespace, self.wait_ms) == (&other.name, &other.namespace, other.wait_ms)
     }
@@ -244,6 +259,8 @@ impl Mergeable for SendToActor {
 
     fn send(engine: &HttpEngine, calls: Vec<Self>) -> BoxFuture<'_, Vec<Merged<Self>>> {
         let counts: Vec<_> = calls.iter().map(|call| call.items.len()).collect();
+
+        // The request takes the first call's actor key, so the other calls' messages must name their own.
         let common = calls.into_iter().reduce(|mut common, call| {
             let addressed = |mut item: ActorMessage| {
                 item.key.get_or_insert_with(|| call.key.clone());
@@ -252,6 +269,7 @@ impl Mergeable for SendToActor {
             common.items.extend(call.items.into_iter().map(addressed));
             common
         });
+
         Box::pin(async move {
             let Some(common) = common else { return Vec::new() };
             match engine.post_unmerged(&common).await {
@@ -277,7 +295,8 @@ impl HttpEngine {
     /// Merges concurrent calls of `Routes::submit`, and concurrent sends whose messages have idempotency keys.
     #[doc(hidden)]
     pub fn merging(self) -> Self {
-        // A request of sends stays open until their results come, so one slow actor must not take all.
+        // A request with asks stays open until their results arrive. So messages get more requests than creates, and
+        // one slow actor cannot occupy them all.
         let merger = Merger {
             creates: Queue::new(1, Some(Window::new(CREATE_REQUESTS_MAX))),
             sends: Queue::new(16, Some(Window::new(SEND_REQUESTS_MAX))),

@@ -1,10 +1,9 @@
-//! The part of `POST /v1/flows` that takes a whole flow: `members` with names
-//! of the author's own, and `edges` between these names. A member may also say
-//! `after` which members it comes; what `edges` say of the same two holds then.
-//! No member runs before all of it exists.
+//! The part of `POST /v1/flows` that submits a whole flow. No member runs before the whole flow is stored.
 //!
-//! If the id of the flow is given, all other ids may be omitted: the
-//! same declaration is then the same flow, however often it is sent.
+//! The caller names the `members`, and `edges` connect those names. A member's `after` is a short form for edges. If
+//! both connect the same two members, the entry in `edges` applies.
+//!
+//! Missing ids are derived from the flow's id. So if that is given, a repeated request describes the same flow.
 
 use crate::api::Api;
 use crate::error::Refusal;
@@ -23,7 +22,7 @@ pub(super) struct Submitted {
     pub members: BTreeMap<String, ExecutionId>,
 }
 
-/// Builds the flow.
+/// Converts the request into a [`FlowSpec`], and submits it.
 pub(super) async fn submit(
     api: &Api,
     trace: &Traced,
@@ -37,8 +36,10 @@ pub(super) async fn submit(
     let mut nodes = Vec::with_capacity(members.len());
     let ends = |edge: &EdgeRequest| (edge.upstream.clone(), edge.downstream.clone());
     let mut declared: HashSet<(String, String)> = edges.iter().map(ends).collect();
-    let mut pairs = edges;
+    let mut all_edges = edges;
     let mut policies = Policies::default();
+
+    // Convert the members, and add the edges of their `after` unless they are declared already.
     for (index, member) in members.into_iter().enumerate() {
         let after = member.after.iter().map(|upstream| EdgeRequest {
             edge_id: None,
@@ -46,13 +47,14 @@ pub(super) async fn submit(
             downstream: member.name.clone(),
             data_passing_ref: None,
         });
-        pairs.extend(after.filter(|edge| declared.insert(ends(edge))));
+        all_edges.extend(after.filter(|edge| declared.insert(ends(edge))));
         nodes.push(
             node(member, flow_id, partition, &namespace, &mut policies)
                 .map_err(|refusal| refusal.at(&format!("members[{index}]")))?,
         );
     }
-    let edges = pairs.into_iter().enumerate().map(|(index, edge)| {
+
+    let edges = all_edges.into_iter().enumerate().map(|(index, edge)| {
         let given = ids::parse_optional("edge_id", edge.edge_id.as_deref())
             .map_err(|refusal| refusal.at(&format!("edges[{index}]")))?;
         Ok(FlowEdgeSpec {
@@ -63,24 +65,26 @@ pub(super) async fn submit(
         })
     });
     let edges = edges.collect::<Result<_, Refusal>>()?;
+
     let members = nodes.iter().map(|node| (node.name.clone(), node.execution.execution_id)).collect();
     for node in &mut nodes {
         trace.attach(&mut node.execution);
     }
     let spec = FlowSpec { flow_id, flow_kind, namespace, nodes, edges };
-    let outcome = api.engine.submit_flow(spec).await.map_err(|error| name_circle(error.into(), &declared))?;
+    let outcome = api.engine.submit_flow(spec).await.map_err(|error| name_cycle(error.into(), &declared))?;
     Ok(Submitted { outcome, members })
 }
 
-/// Adds the members to the refusal of a circle. The engine's error has no room for them.
-fn name_circle(refusal: Refusal, dependencies: &HashSet<(String, String)>) -> Refusal {
-    let is_own = match refusal.code() {
+/// Adds the members' names to the error for a cycle, which the engine reports without them.
+fn name_cycle(refusal: Refusal, dependencies: &HashSet<(String, String)>) -> Refusal {
+    let is_self_reference = match refusal.code() {
         "self_referencing_edge" => true,
         "cycle_detected" => false,
         _ => return refusal,
     };
     let ends = dependencies.iter().map(|(upstream, downstream)| (upstream.as_str(), downstream.as_str()));
-    let mut ends: Vec<_> = ends.filter(|(upstream, downstream)| (upstream == downstream) == is_own).collect();
+    let mut ends: Vec<_> =
+        ends.filter(|(upstream, downstream)| (upstream == downstream) == is_self_reference).collect();
     ends.sort_unstable();
     match leasehold_input::circle(&ends) {
         Some((_, message)) => refusal.with_message(message),
@@ -88,6 +92,7 @@ fn name_circle(refusal: Refusal, dependencies: &HashSet<(String, String)>) -> Re
     }
 }
 
+/// Converts and validates one member.
 fn node(
     member: MemberRequest,
     flow_id: FlowId,
@@ -99,6 +104,7 @@ fn node(
     let policy_json = member.policy.map(|given| policies.check(given)).transpose()?;
     let payload =
         member.payload.or_base64(member.input_payload, member.payload_encoding, ["payload", "input_payload"])?;
+
     let policy = match (member.run, member.join) {
         (None, join) => join,
         (Some(Run::Always), Some(join)) if join.kind != "all_of" => {
@@ -109,6 +115,7 @@ fn node(
         }
         (Some(Run::Always), _) => Some(EdgeGroupPolicy::Always.spec()),
     };
+
     let mut node = FlowNodeSpec {
         execution: CreateExecution {
             execution_id: given.unwrap_or_else(|| FlowSpec::node_id(flow_id, partition, &member.name)),
@@ -128,6 +135,7 @@ fn node(
         name: member.name,
         policy,
     };
+
     // The engine checks both again, but does not name the member.
     node.execution.check()?;
     node.policy.as_ref().map(PolicySpec::check).transpose()?;
