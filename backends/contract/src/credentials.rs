@@ -34,6 +34,9 @@ pub struct Credentials {
 
 impl Credentials {
     /// Takes the values of the URL parameters `password_file` and `password_command`.
+    ///
+    /// Both override the password in the URL. The file has one line, and is read for each new connection. The command
+    /// runs with `/bin/sh` and a timeout of 10 s. Its output is used for 10 s, or until the database rejects it.
     pub fn new(file: Option<String>, command: Option<String>) -> Result<Self, Obstacle> {
         if file.is_some() && command.is_some() {
             return Err(Obstacle::new("The store's URL has both password_file and password_command", "Remove one"));

@@ -25,6 +25,7 @@ impl Audits for MemoryBackend {
             let mut left =
                 data.partitions.iter().filter(|(at, _)| at.holds_executions() && at.number() >= from.partition);
             let Some((&partition, found)) = left.next() else { return Ok(AuditPage::default()) };
+
             let ids = found.records.keys().filter_map(execution_of).chain(found.blobs.keys().map(|key| key.execution));
             let ids: BTreeSet<Uuid> = ids.chain(found.entries.ids()).collect();
             let flaw = |&id: &Uuid| match found.execution(id).map(Arc::as_ref) {
@@ -32,6 +33,7 @@ impl Audits for MemoryBackend {
                 record => (!found.entries.agree(id, record))
                     .then(|| Flaw::of(FlawKind::Misindexed, "entries", (partition, id))),
             };
+
             let next = left.next().map(|(at, _)| AuditCursor { partition: at.number(), ..AuditCursor::default() });
             Ok(AuditPage { checked: ids.len(), flaws: ids.iter().filter_map(flaw).collect(), next })
         })
@@ -53,13 +55,16 @@ impl Audits for MemoryBackend {
             let Some((found, id)) = data.partitions.get_mut(&flaw.partition).zip(flaw.execution) else {
                 return Ok(false);
             };
-            let (record, rows) = (found.execution(id).cloned(), found.records.len() + found.blobs.len());
+            let record = found.execution(id).cloned();
+            let rows = found.records.len() + found.blobs.len();
             let agreed = found.entries.agree(id, record.as_deref());
+
             found.entries.rebuild(id, record.as_deref());
             if record.is_none() {
                 found.records.retain(|key, _| execution_of(key) != Some(id));
                 found.blobs.retain(|key, _| key.execution != id);
             }
+            // Report whether anything has changed.
             Ok(!agreed || rows != found.records.len() + found.blobs.len())
         })
         .await

@@ -1,4 +1,7 @@
 //! Implements one node's connection to the memory store.
+//!
+//! Each trait method passes a closure to `read`, `ownership` or another helper in `call`. The helper injects any
+//! planned fault, and runs the closure under the store's lock.
 
 use crate::connection::Wire;
 use crate::data::{Data, MemoryStore};
@@ -27,7 +30,7 @@ use uuid::Uuid;
 
 /// One node's connection to a [`MemoryStore`].
 ///
-/// All backends of a store are given the same clock: it is the store's.
+/// All backends of a store must have the same clock, which serves as the store's clock.
 pub struct MemoryBackend {
     pub(crate) store: MemoryStore,
     pub(crate) clock: Arc<dyn Clock>,
@@ -35,7 +38,7 @@ pub struct MemoryBackend {
     pub(crate) wire: OnceLock<Arc<Wire>>,
     pub(crate) crashed: AtomicBool,
     pub(crate) frozen: AtomicBool,
-    /// Wakes the held calls in their order, which a seed repeats.
+    /// Wakes the held calls in their original order, so that a seed reproduces the run.
     pub(crate) thawed: Notify,
     pub(crate) requests: AtomicU64,
     pub(crate) reads: AtomicU64,
@@ -46,12 +49,12 @@ pub struct MemoryBackend {
 }
 
 impl MemoryBackend {
-    /// A connection on which nothing goes wrong until [`Self::faults`] says so.
+    /// Returns a connection without faults. Use [`Self::faults`] to add some.
     pub fn new(store: MemoryStore, clock: Arc<dyn Clock>) -> Self {
         Self::with_faults(store, clock, FaultPlan::new())
     }
 
-    /// A connection under a plan that may be shared with other connections.
+    /// Returns a connection with a fault plan, which other connections may share.
     pub fn with_faults(store: MemoryStore, clock: Arc<dyn Clock>, faults: FaultPlan) -> Self {
         Self {
             store,
@@ -70,8 +73,7 @@ impl MemoryBackend {
         }
     }
 
-    /// Kills the node as the end of its process would: no call returns any
-    /// more.
+    /// Simulates the end of the node's process. From now on, no call returns.
     pub fn crash(&self) {
         self.crashed.store(true, Ordering::SeqCst);
     }
@@ -92,8 +94,8 @@ impl MemoryBackend {
         self.requests.load(Ordering::Relaxed)
     }
 
-    /// Stands for a store on one machine, where opening it proves that the
-    /// node before is gone. The driver sees to it that this is so.
+    /// Simulates a store such as SQLite, where opening it proves that the previous node is gone. The test must make
+    /// sure of that.
     #[must_use]
     pub fn exclusively(self) -> Self {
         Self { exclusive: true, ..self }
@@ -114,7 +116,7 @@ impl MemoryBackend {
         self.records_read.load(Ordering::Relaxed)
     }
 
-    /// The plan of what goes wrong.
+    /// Returns the plan of faults to inject.
     pub const fn faults(&self) -> &FaultPlan {
         &self.faults
     }
@@ -149,8 +151,7 @@ pub(crate) const fn page(limit: usize) -> usize {
     if limit < PAGE_MAX { limit } else { PAGE_MAX }
 }
 
-/// The executions behind index entries. An entry without a record is a
-/// corrupt index, and saying nothing of it would hide it.
+/// Returns the executions of index entries. An entry without a record is reported as corruption.
 pub(crate) fn resolve(
     partition: &PartitionData,
     ids: impl Iterator<Item = Uuid>,
@@ -159,11 +160,12 @@ pub(crate) fn resolve(
     ids.take(page(limit)).map(|id| partition.execution(id).cloned().ok_or_else(|| dangling(id))).collect()
 }
 
+/// Returns the error for an index entry without a record.
 pub(crate) fn dangling(id: Uuid) -> StoreError {
     EngineError::corruption("execution", "index", &format!("{id} has an entry and no record")).into()
 }
 
-/// Takes those of `partitions` that `may_take` allows, given the store as it is then.
+/// Gives `node` each of the partitions that `may_take` allows. That function also receives the current owner.
 pub(crate) fn take(
     data: &mut Data,
     node: NodeId,
@@ -175,9 +177,10 @@ pub(crate) fn take(
     let config = data.config()?;
     let mut taken = Vec::new();
     if !data.nodes.is_alive(node) {
-        // A buried node that took something would own it unseen.
+        // A dead node must not own partitions, because they would count as free.
         return Ok(taken);
     }
+
     for &index in partitions.iter().filter(|index| config.contains(**index)) {
         let previous_owner = data.partitions.get(&index).and_then(|partition| partition.owner);
         if may_take(data, index, previous_owner) {
@@ -203,7 +206,7 @@ impl Lifecycle for MemoryBackend {
         self.ownership(|data| data.prepare(*config)).await
     }
 
-    /// Takes no fault of the plan: those are for the calls that follow it.
+    /// Injects no fault, so that a scripted fault reaches the call that it is meant for.
     async fn format(&self) -> StoreResult<u32> {
         Ok(self.store.with(|data| data.format))
     }
@@ -288,7 +291,7 @@ impl Commits for MemoryBackend {
         self.apply(batch, prerequisites).await
     }
 
-    /// Takes no fault of the plan, so that a scripted fault reaches the call that it is meant for.
+    /// Injects no fault, so that a scripted fault reaches the call that it is meant for.
     async fn find_lost(&self, parts: &[Acknowledged]) -> StoreResult<Vec<bool>> {
         Ok(self.store.with(|data| parts.iter().map(|part| data.has_lost(part)).collect()))
     }
@@ -379,7 +382,8 @@ impl Scans for MemoryBackend {
         cursor: Option<&[u8]>,
         limit: usize,
     ) -> StoreResult<KeyPage> {
-        let (after, limit) = (split_key_cursor(cursor)?, page(limit.max(1)));
+        let after = split_key_cursor(cursor)?;
+        let limit = page(limit.max(1));
         self.read_partition(partition, |partition| {
             let keys = partition.records.values().filter_map(|record| match record {
                 Record::Idempotency(found) if (found.key.namespace.as_str(), &*found.key.key) > after => {

@@ -1,4 +1,7 @@
 //! Passes calls to the store and applies their injected faults.
+//!
+//! A call passes through up to three layers: `send` adds the simulated network, `call` injects a fault, and `visit`
+//! runs it on the data.
 
 use crate::backend::MemoryBackend;
 use crate::connection::Pool;
@@ -7,6 +10,7 @@ use crate::fault::{CallFault, CommitFault, Crash, CrashPoint, HeartbeatFault, Pa
 use crate::size::{Measured, Size};
 use leasehold_backend::{Batch, Part, PartOutcome, Prerequisite, StoreError, StoreResult};
 use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -25,7 +29,7 @@ impl MemoryBackend {
         }
     }
 
-    /// One visit to the store, before which late commits arrive.
+    /// Runs `f` under the store's lock, after applying the late commits that are due.
     async fn visit<T>(&self, f: impl FnOnce(&mut Data) -> T + Send) -> T {
         self.unless_crashed().await;
         self.faults.panic_if_due();
@@ -40,6 +44,7 @@ impl MemoryBackend {
         self.clock.sleep(Duration::from_millis(ms)).await;
     }
 
+    /// Visits the store, with the given fault.
     async fn call<T>(
         &self,
         fault: Option<CallFault>,
@@ -57,7 +62,7 @@ impl MemoryBackend {
         self.visit(f).await
     }
 
-    /// Makes a call over the wire, if the node has one.
+    /// Makes a call over the simulated network, if the node has one. `measure` returns the size of the response.
     async fn send<T>(
         &self,
         pool: Pool,
@@ -125,34 +130,22 @@ impl MemoryBackend {
         self.send(Pool::Commits, batch.size(), |_| Size::default(), self.apply_on_arrival(batch, prerequisites)).await
     }
 
+    /// Applies a batch that has reached the store, with the next planned fault.
     async fn apply_on_arrival(&self, batch: &Batch, prerequisites: &[Prerequisite]) -> StoreResult<Vec<PartOutcome>> {
         self.unless_crashed().await;
         let Some(fault) = self.faults.on_commit(batch) else {
             return self.visit(|data| data.commit_if(batch, prerequisites)).await;
         };
+
         match fault {
             CommitFault::Busy => Err(StoreError::busy("injected")),
             CommitFault::Permanent => Err(StoreError::permanent("injected")),
             CommitFault::Full => Err(StoreError::full("injected")),
             CommitFault::Part { partition, fault } => {
-                self.visit(|data| {
-                    let is_it = |part: &Part| part.expected.partition == partition;
-                    let mut sent = batch.clone();
-                    sent.parts.retain(|part| !is_it(part) || fault == PartFault::Lost);
-                    let mut answers = data.commit_if(&sent, prerequisites)?.into_iter().peekable();
-                    let mut answer = |part: &Part| {
-                        if is_it(part) {
-                            answers.next_if(|_| fault == PartFault::Lost);
-                            return Ok(PartOutcome::Failed(fault.error()));
-                        }
-                        answers.next().ok_or_else(|| StoreError::permanent("a response is missing"))
-                    };
-                    batch.parts.iter().map(&mut answer).collect()
-                })
-                .await
+                self.visit(|data| commit_with_failed_part(data, batch, prerequisites, partition, fault)).await
             }
             CommitFault::Lost => {
-                // Whatever the store said, nobody heard it.
+                // The response is lost, whatever it was.
                 drop(self.visit(|data| data.commit_if(batch, prerequisites)).await);
                 Err(StoreError::unknown("injected"))
             }
@@ -180,4 +173,29 @@ impl MemoryBackend {
             }
         }
     }
+}
+
+/// Applies a batch, but reports the part of `partition` as failed.
+fn commit_with_failed_part(
+    data: &mut Data,
+    batch: &Batch,
+    prerequisites: &[Prerequisite],
+    partition: Partition,
+    fault: PartFault,
+) -> StoreResult<Vec<PartOutcome>> {
+    let fails = |part: &Part| part.expected.partition == partition;
+    let is_written = fault == PartFault::Lost;
+    let mut sent = batch.clone();
+    sent.parts.retain(|part| !fails(part) || is_written);
+    let mut answers = data.commit_if(&sent, prerequisites)?.into_iter().peekable();
+
+    let mut answer = |part: &Part| {
+        if fails(part) {
+            // Discard the part's real outcome, if it has one.
+            answers.next_if(|_| is_written);
+            return Ok(PartOutcome::Failed(fault.error()));
+        }
+        answers.next().ok_or_else(|| StoreError::permanent("a response is missing"))
+    };
+    batch.parts.iter().map(&mut answer).collect()
 }

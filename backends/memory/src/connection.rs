@@ -1,4 +1,4 @@
-//! Gives a node's calls a cost in the clock's time, and so gives the store a capacity.
+//! Simulates the network and the server's speed: each call takes time on the clock, so the store has a finite capacity.
 //!
 //! The connections are those of the PostgreSQL store. Commits, ownership and heartbeats have one each. Four more serve
 //! the reads behind a [`ReadGate`], and further commits borrow those. A call that is cut off loses its connection.
@@ -91,13 +91,14 @@ pub struct Wire {
 
 struct State {
     costs: Costs,
+    /// The end of the current stall.
     silent_until: Duration,
     /// The open connections of each pool that carry no call.
     idle: [usize; 4],
     traffic: Traffic,
 }
 
-/// Announces that a request has reached the store, and takes the size of its answer.
+/// Signals that a request has reached the store. It carries the channel on which the response's size is sent back.
 type Arrival = oneshot::Sender<oneshot::Sender<Size>>;
 
 impl Wire {
@@ -132,6 +133,9 @@ impl Wire {
     }
 
     /// Carries a request to the store, runs `visit` there, and carries its answer back.
+    ///
+    /// The timing is a separate future from the visit, because the read gate needs a future that it can own and finish
+    /// after the caller has left.
     pub(crate) async fn carry<T>(
         self: &Arc<Self>,
         pool: Pool,
@@ -142,31 +146,37 @@ impl Wire {
         let (arrival, arrived) = oneshot::channel();
         let call = self.clone().call(pool, request, arrival);
         let call = async { if pool == Pool::Reads { self.gate.pass(call).await? } else { call.await } };
+
         let serve = async {
-            let port = arrived.await.ok()?;
+            let size_reply = arrived.await.ok()?;
             let answer = visit.await;
-            _ = port.send(answer.as_ref().map(measure).unwrap_or_default());
+            _ = size_reply.send(answer.as_ref().map(measure).unwrap_or_default());
             Some(answer)
         };
+
         let (carried, answer) = tokio::join!(call, serve);
         carried?;
         answer.expect("a call that succeeds has arrived")
     }
 
+    /// Simulates the timing of one call: waits for a connection, and then for the request and the response to travel.
     async fn call(self: Arc<Self>, wanted: Pool, request: Size, arrival: Arrival) -> StoreResult<()> {
         let (pool, _permit) = self.connect(wanted).await.map_err(StoreError::unsent)?;
         let costs = self.state().costs;
         let deadline = self.clock.monotonic() + costs.timeout;
         let way_there = costs.one_way(request, costs.row_written);
+
         if self.travel(request, way_there, deadline).await {
-            let (port, answer) = oneshot::channel();
-            drop(arrival.send(port));
+            let (size_reply, answer) = oneshot::channel();
+            drop(arrival.send(size_reply));
             let answer = answer.await.unwrap_or_default();
             if self.travel(answer, costs.one_way(answer, costs.row_read), deadline).await {
                 self.state().idle[pool as usize] += 1;
                 return Ok(());
             }
         }
+
+        // The call has timed out. Its connection is lost, unless the server itself has cancelled the statement.
         self.state().traffic.timeouts += 1;
         if costs.rolls_back && way_there > costs.timeout {
             self.state().idle[pool as usize] += 1;
@@ -181,9 +191,14 @@ impl Wire {
         let (pool, permit) = tokio::select! {
             biased;
             Ok(permit) = self.permits[wanted as usize].acquire() => (wanted, permit),
-            Ok(permit) = self.permits[Pool::Reads as usize].acquire(), if wanted == Pool::Commits => (Pool::Reads, permit),
-            () = async { self.clock.sleep(ACQUIRE).await } => return Err(StoreError::busy("every connection is in use")),
+            Ok(permit) = self.permits[Pool::Reads as usize].acquire(), if wanted == Pool::Commits => {
+                (Pool::Reads, permit)
+            }
+            () = async { self.clock.sleep(ACQUIRE).await } => {
+                return Err(StoreError::busy("every connection is in use"));
+            }
         };
+
         let costs = {
             let mut state = self.state();
             if state.idle[pool as usize] > 0 {

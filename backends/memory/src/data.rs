@@ -37,12 +37,14 @@ pub struct LateCommits {
     pub refused: u64,
 }
 
+/// The moment at which a late commit reaches the store.
 #[derive(Debug)]
 enum Arrival {
     AfterCalls(u32),
     At(Duration),
 }
 
+/// A commit that is still in flight, although its sender has got an unknown outcome.
 #[derive(Debug)]
 struct Late {
     batch: Batch,
@@ -64,7 +66,7 @@ pub(crate) struct Data {
     pub nodes: Nodes,
     pub settings: BTreeMap<Setting, Vec<u8>>,
     pub partitions: BTreeMap<Partition, PartitionData>,
-    /// None where there are no outside writers.
+    /// `None` if the store has no inbox.
     pub inbox: Option<InboxRows>,
     late: Vec<Late>,
     counts: LateCommits,
@@ -110,7 +112,7 @@ impl MemoryStore {
         self.with(|data| data.history.as_mut().map(std::mem::take).unwrap_or_default())
     }
 
-    /// The same store, open to outside writers.
+    /// Gives the store an inbox, into which applications can insert, as on the SQL stores.
     #[must_use]
     pub fn with_outside_writers(self) -> Self {
         self.with(|data| {
@@ -119,37 +121,40 @@ impl MemoryStore {
         self
     }
 
-    /// The same store, which reads many partitions in one call as PostgreSQL does.
+    /// Lets the store read many partitions in one call, as PostgreSQL does.
     #[must_use]
     pub fn with_joint_reads(self) -> Self {
         self.with(|data| data.reads_jointly = true);
         self
     }
 
-    /// The same store, on which each node has so many committers.
+    /// Sets the number of committers per node.
     #[must_use]
     pub fn with_committers(self, count: usize) -> Self {
         self.with(|data| data.committers = count);
         self
     }
 
-    /// The same store, as if a program of format 2 had set it up.
+    /// Makes the store look as if it was created in format 2 and then upgraded.
     #[must_use]
     pub fn upgraded(self) -> Self {
         self.with(|data| data.born_format = 2);
         self
     }
 
-    /// The same store, as if a program of format 3 had set it up.
+    /// Gives the store format 3, the oldest that a running node can upgrade.
     #[must_use]
     pub fn before_switch(self) -> Self {
         self.of_format(FORMAT_BEFORE_SWITCH)
     }
 
-    /// The same store, as if a program of this format had set it up.
+    /// Makes the store look as if it was created in this format, and never upgraded.
     #[must_use]
     pub fn of_format(self, format: u32) -> Self {
-        self.with(|data| (data.born_format, data.format) = (format, format));
+        self.with(|data| {
+            data.born_format = format;
+            data.format = format;
+        });
         self
     }
 
@@ -166,11 +171,12 @@ impl MemoryStore {
 
     /// Copies all partitions, and returns the function that puts the copy back, as the restore of a backup does.
     pub fn back_up(&self) -> impl Fn() + use<> {
-        let (store, copy) = (self.clone(), self.with(|data| data.partitions.clone()));
+        let store = self.clone();
+        let copy = self.with(|data| data.partitions.clone());
         move || store.with(|data| data.partitions.clone_from(&copy))
     }
 
-    /// The same store, in which each partition is a shard with a replica.
+    /// Makes each partition a shard with its own replica, as in a Valkey Cluster.
     #[must_use]
     pub fn sharded(self) -> Self {
         self.with(|data| data.is_sharded = true);
@@ -269,12 +275,13 @@ impl Data {
         owner.is_none_or(|owner| owner == node || !self.nodes.is_alive(owner))
     }
 
-    /// Applies a batch, having looked at all of it first.
+    /// Applies a batch. All parts are checked before any is written, so an error leaves the store unchanged.
     pub fn commit(&mut self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
         let ascending = batch.parts.windows(2).all(|pair| pair[0].expected.partition < pair[1].expected.partition);
         if !ascending {
             return Err(StoreError::permanent("the parts of a batch are not in ascending order of partition"));
         }
+
         let mut outcomes = Vec::with_capacity(batch.parts.len());
         for part in &batch.parts {
             let partition = self.partitions.get(&part.expected.partition);
@@ -287,6 +294,7 @@ impl Data {
             }
             outcomes.push(PartOutcome::Applied);
         }
+
         for (part, outcome) in batch.parts.iter().zip(&outcomes) {
             if *outcome == PartOutcome::Applied {
                 self.partitions.entry(part.expected.partition).or_default().apply(part);
@@ -301,7 +309,7 @@ impl Data {
         Ok(outcomes)
     }
 
-    /// Sends a batch on its way.
+    /// Holds a batch back, so that it arrives late.
     pub fn delay(&mut self, batch: Batch, after: LateAfter, clock: &dyn Clock) {
         let arrival = match after {
             LateAfter::Calls(calls) => Arrival::AfterCalls(calls),
@@ -310,9 +318,8 @@ impl Data {
         self.late.push(Late { batch, arrival });
     }
 
-    /// Lets late commits arrive, in the order they were sent. Done as the
-    /// first thing of every call, which is all a caller can tell of when they
-    /// arrived.
+    /// Applies the late commits that are due, in the order in which they were sent. Every call does this first, so no
+    /// timer is needed.
     pub fn arrive(&mut self, clock: &dyn Clock) {
         let now = clock.monotonic();
         let mut waiting = Vec::new();
@@ -329,7 +336,8 @@ impl Data {
                 waiting.push(late);
                 continue;
             }
-            // What is permanently wrong with a batch is nobody's to hear.
+
+            // The sender has stopped waiting, so an error is dropped.
             for outcome in self.commit(&late.batch).unwrap_or_default() {
                 match outcome {
                     PartOutcome::Applied => self.counts.landed += 1,

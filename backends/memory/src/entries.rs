@@ -1,7 +1,6 @@
-//! Index entries of one partition.
+//! Holds the index entries of one partition.
 //!
-//! Entries are kept twice, by place for scans and by execution for
-//! inspection; both change in the same two functions and nowhere else.
+//! Each entry is stored twice: in scan order, and under its execution for inspection.
 
 use leasehold_backend::{DueEntry, ReadyGroup, StoredIndex};
 use leasehold_core::ids::{LaneId, WorkerInstanceId};
@@ -12,11 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use uuid::Uuid;
 
-/// One place an execution is found at. The order of the variants and of their
-/// fields is the order of the scans.
+/// One index entry of an execution. The order of the variants and of their fields is the order of the scans.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Entry {
-    /// Ready, among those that the same workers can do.
+    /// Ready, in the queue of its lane and required capabilities.
     Ready { group: ReadyGroup, rank: i64 },
     /// In a queue of its lane.
     Queued { lane_id: LaneId, queue: Queue },
@@ -37,14 +35,18 @@ enum Entry {
 /// The indexes of one partition.
 #[derive(Clone, Debug, Default)]
 pub struct Entries {
+    /// All entries in scan order.
     places: BTreeSet<(Entry, Uuid)>,
+    /// The entries of each execution.
     of: BTreeMap<Uuid, BTreeSet<Entry>>,
 }
 
+/// Derives the entries that an execution must have.
 fn entries_of(execution: Option<&Execution>) -> BTreeSet<Entry> {
     let mut entries = BTreeSet::new();
     let Some(execution) = execution else { return entries };
     let derived = index_entries(execution);
+
     match derived.queue {
         Queue::Ready { rank } => {
             let group = ReadyGroup { lane_id: derived.lane_id.clone(), requirements: derived.requirements };
@@ -59,6 +61,7 @@ fn entries_of(execution: Option<&Execution>) -> BTreeSet<Entry> {
         }
         _ => {}
     }
+
     entries.insert(Entry::Queued { lane_id: derived.lane_id, queue: derived.queue });
     entries.extend((!execution.vector().is_terminal()).then_some(Entry::Unended(execution.spec.created_at)));
     entries.extend(derived.due_at.map(Entry::Due));
@@ -67,10 +70,10 @@ fn entries_of(execution: Option<&Execution>) -> BTreeSet<Entry> {
 }
 
 impl Entries {
-    /// Follows a change of an execution: what only the old version is found
-    /// by goes, what only the new one is found by comes.
+    /// Removes the entries that only the old version has, and adds those that only the new one has.
     pub fn follow(&mut self, id: Uuid, old: Option<&Execution>, new: Option<&Execution>) {
-        let (old, new) = (entries_of(old), entries_of(new));
+        let old = entries_of(old);
+        let new = entries_of(new);
         for entry in old.difference(&new) {
             self.remove(id, entry);
         }
@@ -98,13 +101,12 @@ impl Entries {
         self.places.range((start, Bound::Unbounded))
     }
 
-    /// The groups that have ready executions, after a place.
+    /// The groups that have ready executions, after a cursor.
     pub fn ready_groups(&self, after: Option<&ReadyGroup>, limit: usize) -> Vec<ReadyGroup> {
         let mut groups: Vec<ReadyGroup> = Vec::new();
         let mut last = after.cloned();
         while groups.len() < limit {
-            // The end of one group is where the next one is looked for, so
-            // that a long group costs one step.
+            // Jump past the previous group, so that a long queue costs only one lookup.
             let start = match last.take() {
                 Some(group) => Bound::Excluded((Entry::Ready { group, rank: i64::MAX }, Uuid::max())),
                 None => Bound::Unbounded,
@@ -116,7 +118,7 @@ impl Entries {
         groups
     }
 
-    /// Ready executions of one group by (rank, id), after a place.
+    /// Ready executions of one group by (rank, id), after a cursor.
     pub fn ready<'a>(&'a self, group: &'a ReadyGroup, after: Option<(i64, Uuid)>) -> impl Iterator<Item = Uuid> + 'a {
         let at = |rank| Entry::Ready { group: group.clone(), rank };
         let start = match after {
@@ -138,7 +140,7 @@ impl Entries {
             .map(|(_, id)| *id)
     }
 
-    /// Timers by (time, id), after a place.
+    /// Timers by (time, id), after a cursor.
     pub fn due(&self, after: Option<(TimestampMs, Uuid)>) -> impl Iterator<Item = DueEntry> + '_ {
         let start = match after {
             Some((at, id)) => Bound::Excluded((Entry::Due(at), id)),
@@ -150,7 +152,7 @@ impl Entries {
         })
     }
 
-    /// Active executions by id, after a place.
+    /// Active executions by id, after a cursor.
     pub fn active(&self, after: Option<Uuid>) -> impl Iterator<Item = Uuid> + '_ {
         let start = match after {
             Some(id) => Bound::Excluded((Entry::Active, id)),
@@ -225,7 +227,7 @@ impl Entries {
                         });
                     }
                 },
-                // The latest of several; the scan of timers shows the others.
+                // Report the latest of several timers. The checker's scan of timers finds the others.
                 Entry::Due(at) => due = Some(*at),
                 _ => {}
             }

@@ -9,26 +9,24 @@ use leasehold_core::partition::Partition;
 pub enum CommitFault {
     /// Nothing is written and the caller is told that the store is busy.
     Busy,
-    /// It is applied, and the caller is told that nobody knows.
+    /// It is applied, but the caller gets an unknown outcome.
     Lost,
-    /// The caller is told that nobody knows, and it arrives later. Whether it
-    /// is applied is then for the heads to say.
+    /// The caller gets an unknown outcome, and the commit arrives later. It is applied if its heads still match.
     Late(LateAfter),
     /// Nothing is written and the same batch would fail again.
     Permanent,
     /// Nothing is written: there is no room for it.
     Full,
-    /// The part of one partition goes wrong and the others are applied, as on
-    /// a store that applies parts each for itself.
+    /// One partition's part fails and the others are applied, as on Redis.
     Part {
         /// The partition whose part fails.
         partition: Partition,
         /// The fault to inject.
         fault: PartFault,
     },
-    /// It is applied after so many milliseconds.
+    /// It is applied after this many milliseconds.
     DelayBefore(u64),
-    /// It is applied at once and answered after so many milliseconds.
+    /// It is applied at once and answered after this many milliseconds.
     DelayAfter(u64),
     /// The node dies with the commit in flight; the call never returns.
     Crash(CrashPoint),
@@ -61,9 +59,9 @@ pub enum PartFault {
     Full,
     /// It is not written and would fail again.
     Permanent,
-    /// It is written, and the caller is told that nobody knows.
+    /// It is written, but the caller gets an unknown outcome.
     Lost,
-    /// It is not written, and the caller is told that nobody knows.
+    /// It is not written, and the caller gets an unknown outcome.
     Unsent,
 }
 
@@ -82,9 +80,9 @@ impl PartFault {
 /// When a late commit arrives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LateAfter {
-    /// After so many further calls have overtaken it.
+    /// After this many further calls have overtaken it.
     Calls(u32),
-    /// After so many milliseconds of the clock.
+    /// After this many milliseconds of the clock.
     Ms(u64),
 }
 
@@ -97,8 +95,7 @@ pub enum CrashPoint {
     AfterCommit,
 }
 
-/// A node that died of the plan. Its backend answers no call any more; what
-/// is left is for the driver to drop the node's tasks.
+/// A node that an injected fault has crashed. Its backend answers no more calls, and the test must drop its tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Crash {
     /// The node.
@@ -114,7 +111,7 @@ pub enum HeartbeatFault {
     Lost,
     /// The lease is not renewed and the caller is told that the store is busy.
     Busy,
-    /// It is carried out after so many milliseconds.
+    /// It is carried out after this many milliseconds.
     Delay(u64),
 }
 
@@ -143,9 +140,9 @@ pub enum Damage {
 pub enum CallFault {
     /// Nothing happens and the caller is told that the store is busy.
     Busy,
-    /// It is carried out, and the caller is told that nobody knows.
+    /// It is carried out, but the caller gets an unknown outcome.
     Lost,
-    /// It is carried out after so many milliseconds.
+    /// It is carried out after this many milliseconds.
     Delay(u64),
 }
 

@@ -1,4 +1,4 @@
-//! The inbox of a simulated store, and the outside writers' side of it.
+//! Simulates the *inbox*, the table into which applications insert executions inside their own transactions.
 
 use crate::data::MemoryStore;
 use leasehold_backend::{Hinter, Hints, INBOX_PAGE_BYTES, InboxEntry};
@@ -25,7 +25,7 @@ pub fn create(store: &MemoryStore, create: &CreateExecution) -> Result<Execution
     })
 }
 
-/// Leaves any bytes in the inbox, as somebody who writes by hand does.
+/// Inserts arbitrary bytes into the inbox, as a hand-written `INSERT` could.
 pub fn put(store: &MemoryStore, execution: ExecutionId, bytes: Vec<u8>) {
     store.with(|data| data.inbox.get_or_insert_default().add(execution, bytes));
 }
@@ -54,6 +54,7 @@ pub fn announce(store: &MemoryStore) {
 #[derive(Debug, Default)]
 pub(crate) struct InboxRows {
     entries: BTreeMap<i64, InboxEntry>,
+    /// The last number that was given to an entry.
     numbered: i64,
     hinter: Hinter,
 }
@@ -65,13 +66,14 @@ impl InboxRows {
         self.entries.insert(number, InboxEntry { number, execution, create });
     }
 
-    /// Takes out entries; one that is gone already is gone.
+    /// Deletes entries. A missing one is not an error.
     pub(crate) fn remove(&mut self, numbers: &[i64]) {
         for number in numbers {
             self.entries.remove(number);
         }
     }
 
+    /// Returns the entries after a number, as many as fit into a page, but at least one.
     pub(crate) fn page(&self, after: Option<i64>, limit: usize) -> Vec<InboxEntry> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut bytes = 0;

@@ -1,28 +1,24 @@
-//! The simulation store: everything in ordered maps, and faults on demand.
+//! The store for simulations and tests. It keeps everything in ordered maps, and injects faults on demand.
 //!
 //! This crate is machinery of `leasehold`. Only what the stable crates need of it is meant for applications.
 //!
-//! [`MemoryStore`] is the data. It outlives the nodes that use it, as a disk
-//! outlives a process: a node that was killed is started again over the same
-//! store through a new [`MemoryBackend`].
+//! [`MemoryStore`] is the data, and [`MemoryBackend`] is one node's connection to it. The data outlives the nodes, as a
+//! disk outlives a process. To restart a node, give it a new backend on the same store.
 //!
-//! # What makes it a stand-in for the others
+//! # How it resembles the real stores
 //!
-//! * A part of a commit is compared with the partition's head before anything
-//!   is written, and then written whole, under one lock.
-//! * Indexes are kept from the difference of the entries derived from a
-//!   change's old and new record, and scans read the indexes, not the records.
-//!   A change set whose old record is not the stored one therefore corrupts
-//!   the indexes here just as it does in a store of sorted sets, and the
-//!   checker finds it.
-//! * Nothing depends on threads, on real time or on the order of a hash map.
+//! * Each part of a commit is checked against its partition's *head* (epoch, nonce and commit count), and then written
+//!   atomically.
+//! * Index entries are updated from the difference between a change's old and new record, and scans read only the
+//!   indexes. So a change with a wrong old record corrupts the indexes as it would on Redis, and the checker finds it.
+//!
+//! Nothing depends on threads, real time or the order of a hash map, so a seed reproduces a run.
 //!
 //! # Faults
 //!
-//! A [`FaultPlan`] decides call by call what goes wrong: by script, by seeded
-//! chance, or not at all. A commit that is late stays in the store, as a
-//! packet stays in the network, when the node that sent it is gone; it is
-//! applied when it arrives, if its heads still match.
+//! A [`FaultPlan`] decides for each call what goes wrong, from a script or from seeded randomness. A *late* commit
+//! stays in flight even if its sender is gone, like a packet in a network. When it arrives, it is applied if its heads
+//! still match.
 //!
 //! # Capacity
 //!

@@ -159,6 +159,7 @@ impl Lists for MemoryBackend {
     }
 }
 
+/// Returns a page of one partition's expired leases. `index` is the partition's index.
 fn lapsed(
     index: u16,
     partition: &PartitionData,

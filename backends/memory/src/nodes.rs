@@ -1,4 +1,5 @@
-//! The table of nodes.
+//! Holds the table of nodes. To *bury* a node is to mark it as dead, and its *card* is the description that it
+//! publishes.
 
 use leasehold_backend::{Member, NodeRow};
 use leasehold_core::ids::NodeId;
@@ -15,8 +16,7 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    /// Adds a live node. An identity that was used before stays as it is, so
-    /// that nobody comes back from the dead.
+    /// Adds a live node. An id that exists already is left unchanged, so a dead node cannot be revived.
     pub fn register(&mut self, node: NodeId, expires_at: TimestampMs) {
         self.rows.entry(node).or_insert(NodeRow { node, expires_at, dead: false });
     }
@@ -43,8 +43,8 @@ impl Nodes {
         }
     }
 
-    /// Marks a node as dead if its lease lapsed, or anyway with a proof. A
-    /// node nobody knows is as dead as can be.
+    /// Marks a node as dead if its lease has expired or it is known to be gone. Returns true if it is dead afterwards.
+    /// An unknown node counts as dead.
     pub fn bury(&mut self, node: NodeId, now: TimestampMs, proven_gone: bool) -> bool {
         let Some(row) = self.rows.get_mut(&node) else { return true };
         if proven_gone || row.expires_at <= now {
@@ -72,7 +72,7 @@ impl Nodes {
         self.rows.values().filter(|row| !row.dead).map(member).collect()
     }
 
-    /// All of them.
+    /// Returns all nodes, including dead ones.
     pub fn rows(&self) -> Vec<NodeRow> {
         self.rows.values().cloned().collect()
     }

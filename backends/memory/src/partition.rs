@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 /// The epoch, nonce and sequence number that a commit must match.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Mark {
+pub struct Head {
     pub epoch: u64,
     pub nonce: u64,
     pub seq: u64,
@@ -24,13 +24,12 @@ pub struct Mark {
 /// One partition of the store.
 #[derive(Clone, Debug, Default)]
 pub struct PartitionData {
-    pub head: Mark,
+    pub head: Head,
     pub owner: Option<NodeId>,
     pub time: TimestampMs,
-    /// The last head under which anything was written before this one. It
-    /// tells an owner whether its last commit landed, also when it took the
-    /// partition several times before it came to ask.
-    previous: Option<Mark>,
+    /// The last earlier head under which anything was written. It shows whether a commit with an unknown outcome was
+    /// applied, even after several takeovers.
+    previous: Option<Head>,
     pub records: BTreeMap<RecordKey, Record>,
     /// The records of listed kinds, by name.
     pub listed: BTreeMap<Vec<u8>, Record>,
@@ -46,13 +45,13 @@ impl PartitionData {
             self.previous = Some(self.head);
         }
         let epoch = self.head.epoch.saturating_add(1).max(epoch_floor);
-        self.head = Mark { epoch, nonce, seq: 0 };
+        self.head = Head { epoch, nonce, seq: 0 };
         self.owner = Some(node);
     }
 
     /// Returns true if the head matches `expected`.
     pub fn expects(&self, expected: &Expected) -> bool {
-        self.head == Mark { epoch: expected.epoch, nonce: expected.nonce, seq: expected.seq }
+        self.head == Head { epoch: expected.epoch, nonce: expected.nonce, seq: expected.seq }
     }
 
     /// Returns true if the commit that carried `expected` was applied.
@@ -60,27 +59,28 @@ impl PartitionData {
         [Some(self.head), self.previous]
             .into_iter()
             .flatten()
-            .any(|mark| mark.epoch == expected.epoch && mark.nonce == expected.nonce && mark.seq > expected.seq)
+            .any(|head| head.epoch == expected.epoch && head.nonce == expected.nonce && head.seq > expected.seq)
     }
 
     /// Returns true if the heads prove that an acknowledged part is gone.
     pub fn has_lost(&self, part: &Acknowledged) -> bool {
-        let head = |Mark { epoch, nonce, seq }| Expected { epoch, nonce, seq, ..part.expected };
+        let head = |Head { epoch, nonce, seq }| Expected { epoch, nonce, seq, ..part.expected };
         part.is_missing_from(Some(head(self.head)), self.previous.map(head))
     }
 
-    /// The first thing about a part that makes it impossible to write, where
-    /// the head does not already refuse it.
+    /// Returns the reason why a part cannot be written although its head matches, if there is one.
     pub fn obstacle(&self, part: &Part) -> Option<String> {
         let mut keys: Vec<&RecordKey> = part.changes.changes.iter().map(|change| &change.key).collect();
         keys.sort();
         if let Some([key, _]) = keys.array_windows().find(|[one, two]| one == two) {
             return Some(format!("{key:?} is changed twice in one part"));
         }
+
         let misplaced = |change: &&Change| change.new.as_ref().is_some_and(|record| record.key() != change.key);
         if let Some(change) = part.changes.changes.iter().find(misplaced) {
             return Some(format!("{:?} is not the key of the record written under it", change.key));
         }
+
         let collides = |(id, _): &(EventId, &LogEntry)| self.events.contains_key(id);
         numbered(part).find(collides).map(|(id, _)| format!("event {id:?} exists"))
     }
@@ -102,17 +102,20 @@ impl PartitionData {
                 None => self.records.remove(&change.key),
             };
         }
+
         for write in &part.changes.blobs {
             match &write.bytes {
                 Some(bytes) => self.blobs.insert(write.key, bytes.clone()),
                 None => self.blobs.remove(&write.key),
             };
         }
+
         if let Some(last) = part.changes.trim_log {
             self.events = self.events.split_off(&last);
             self.events.remove(&last);
         }
         self.events.extend(numbered(part).map(|(id, event)| (id, event.clone())));
+
         self.head.seq += 1;
         self.time = self.time.max(part.time);
     }
@@ -127,6 +130,7 @@ fn execution(record: Option<&Record>) -> Option<&Execution> {
     record.and_then(Record::as_execution).map(Arc::as_ref)
 }
 
+/// Returns a part's events with their ids.
 fn numbered(part: &Part) -> impl Iterator<Item = (EventId, &LogEntry)> {
     let id = |number| EventId { epoch: part.expected.epoch, number };
     (part.first_event..).map(id).zip(&part.changes.events)

@@ -11,10 +11,10 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Notify;
 
-/// Decides which call fails how. Clones are the same plan.
+/// Decides which calls fail, and how. Clones share the same plan.
 ///
-/// Per call, what was scripted for its kind goes first; with nothing scripted
-/// chance decides, if there is any. A new plan lets everything succeed.
+/// Each kind of call has a queue of scripted faults. When that is empty, the [random](Self::random) rates apply, if any
+/// are set. A new plan lets everything succeed.
 #[derive(Clone, Default)]
 pub struct FaultPlan {
     shared: Arc<Shared>,
@@ -28,6 +28,7 @@ struct Shared {
 
 #[derive(Default)]
 struct State {
+    /// The scripted faults of the next commits. `None` lets one pass.
     commits: VecDeque<Option<CommitFault>>,
     heartbeats: VecDeque<HeartbeatFault>,
     reads: VecDeque<CallFault>,
@@ -41,6 +42,7 @@ struct State {
     calls_before_panic: Option<u64>,
     full: bool,
     no_room: bool,
+    /// The number of injected faults, by name.
     injected: BTreeMap<&'static str, u64>,
 }
 
@@ -61,7 +63,7 @@ impl FaultPlan {
         self.with(|state| state.commits.push_back(Some(fault)));
     }
 
-    /// Lets so many commits pass before the next scripted fault.
+    /// Lets this many commits pass before the next scripted fault.
     pub fn pass_commits(&self, count: usize) {
         self.with(|state| state.commits.extend((0..count).map(|_| None)));
     }
@@ -81,7 +83,7 @@ impl FaultPlan {
         self.with(|state| state.ownership.push_back(fault));
     }
 
-    /// Lets so many calls of any kind pass, and makes the next one panic before it reaches the store.
+    /// Lets this many calls of any kind pass, and makes the next one panic before it reaches the store.
     pub fn panic_after(&self, calls: u64) {
         self.with(|state| state.calls_before_panic = Some(calls));
     }
@@ -96,8 +98,7 @@ impl FaultPlan {
         assert!(!is_due, "an injected panic");
     }
 
-    /// Refuses every batch that changes this execution, as a store does with
-    /// a row it chokes on.
+    /// Fails every batch that changes this execution, as a store does with a row that it cannot write.
     pub fn poison(&self, execution: ExecutionId) {
         self.with(|state| state.poisoned.insert(execution));
     }
@@ -107,7 +108,7 @@ impl FaultPlan {
         self.with(|state| state.poisoned.remove(&execution));
     }
 
-    /// Makes some records unreadable, or none any more.
+    /// Makes the given records unreadable. `None` repairs them.
     pub fn corrupt(&self, damage: Option<Damage>) {
         self.with(|state| state.damage = damage);
     }
@@ -134,13 +135,13 @@ impl FaultPlan {
         Ok(())
     }
 
-    /// Lets the store claim to be full, or to have caught up.
+    /// Sets whether the store reports that it is full.
     pub fn full(&self, full: bool) {
         self.with(|state| state.full = full);
     }
 
-    /// Refuses every batch that adds an execution for want of room, or none
-    /// any more. Unlike [`Self::full`] the engine learns it from the refusal.
+    /// Sets whether batches that add work fail for lack of space. Unlike with [`Self::full`], the engine finds out only
+    /// from the failure.
     pub fn no_room(&self, no_room: bool) {
         self.with(|state| state.no_room = no_room);
     }
@@ -149,13 +150,12 @@ impl FaultPlan {
         self.with(|state| state.full)
     }
 
-    /// Lets chance decide where nothing is scripted.
+    /// Injects random faults into the calls that have no scripted one.
     pub fn random(&self, rates: Rates, entropy: Arc<dyn Entropy>) {
         self.with(|state| state.chance = Some((rates, entropy)));
     }
 
-    /// Forgets everything planned, so that a run can come to rest. What was
-    /// injected stays counted, and late commits still arrive.
+    /// Cancels all planned faults, so that a run can finish. The counts remain, and late commits still arrive.
     pub fn calm(&self) {
         self.with(|state| {
             *state = State {
@@ -182,7 +182,7 @@ impl FaultPlan {
             if let Some(crash) = self.take_crash() {
                 return crash;
             }
-            // A crash between the look and the wait leaves a permit.
+            // A crash between the check and this wait is not missed, because `notify_one` stores a permit.
             self.shared.crashed.notified().await;
         }
     }
@@ -311,10 +311,11 @@ impl State {
     }
 }
 
-/// One throw against several rates in turn.
+/// One random number, tested against several rates in turn. Each rate gets its own share of the range from 0 to 1.
 struct Dice<'a> {
     rates: Rates,
     entropy: &'a dyn Entropy,
+    /// The random number, minus the rates that were tested so far.
     left: f64,
 }
 

@@ -12,6 +12,8 @@ use url::{Url, form_urlencoded};
 const FORM: &str = "It must look like postgres://role:password@host:5432/database, with special characters of the \
     password percent-encoded";
 
+/// The spellings of the parameter for the file of trusted CAs. The next two lists are for the client's certificate and
+/// key.
 const AUTHORITY: [&str; 3] = ["sslrootcert", "ssl-root-cert", "ssl-ca"];
 const CERTIFICATE: [&str; 2] = ["sslcert", "ssl-cert"];
 const KEY: [&str; 2] = ["sslkey", "ssl-key"];
@@ -29,9 +31,9 @@ const PASSED_ON: [&str; 9] = [
     "options",
 ];
 
-/// The servers of a store and the way to log in to them.
+/// The servers of a store, and the credentials for them.
 pub(crate) struct Address {
-    /// One URL for each host, never none.
+    /// One URL for each host. There is at least one.
     hosts: Vec<Url>,
     /// The URL without secrets.
     pub(crate) shown: String,
@@ -47,20 +49,26 @@ impl Address {
         let Some((_, rest)) = url.trim().split_once("://").filter(|(scheme, _)| is_ours(scheme)) else {
             return Err(Obstacle::new("The store's URL is not a PostgreSQL URL", FORM).into());
         };
+
         let shown = without_password(url);
         let rest = rest.split('#').next().unwrap_or_default();
         let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
         let mut query = Query(form_urlencoded::parse(query.as_bytes()).into_owned().collect());
+
+        // Take out the parameters that sqlx does not understand. The remaining ones are added to each host's URL.
         let credentials = Credentials::new(query.take("password_file"), query.take("password_command"))?;
         let pooler = query.take("pgbouncer").is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let seconds = query.take("connect_timeout").map(|seconds| seconds.parse::<i32>()).transpose();
         let seconds = seconds.map_err(|_| unreadable(&shown, "connect_timeout is not a number of seconds"))?;
         let connect_timeout = seconds.filter(|seconds| *seconds > 0).map(|seconds| Duration::from_secs(seconds as u64));
+
         let mut hosts = hosts(place, &mut query).map_err(|why| unreadable(&shown, why))?;
         let passed_on = query.passed_on();
         for host in &mut hosts {
             host.query_pairs_mut().extend_pairs(&passed_on);
         }
+
+        // Check every host now, so that a mistake does not first show during a failover.
         let address = Self { hosts, shown, credentials, pooler, connect_timeout };
         (0..address.host_count()).try_for_each(|host| address.options(host).map(drop)).map_err(StoreError::from)?;
         Ok(address)
@@ -75,6 +83,7 @@ impl Address {
         let url = &self.hosts[host];
         let options = PgConnectOptions::from_url(url).map_err(|error| unreadable(&self.shown, error))?;
         let has_authority = url.query_pairs().any(|(name, _)| AUTHORITY.contains(&&*name));
+
         let mode = match options.get_ssl_mode() {
             // libpq verifies here; sqlx would ignore the authority.
             PgSslMode::Require if has_authority => PgSslMode::VerifyCa,
@@ -82,6 +91,7 @@ impl Address {
             PgSslMode::Allow => PgSslMode::Prefer,
             mode => mode,
         };
+
         let name = options.get_application_name().unwrap_or("leasehold").to_owned();
         Ok(options.ssl_mode(mode).application_name(&name).disable_statement_logging())
     }
@@ -92,6 +102,7 @@ impl Address {
         if let Some(password) = self.credentials.password().await? {
             options = options.password(&password);
         }
+
         if matches!(options.get_ssl_mode(), PgSslMode::Disable | PgSslMode::Prefer) {
             return Ok(options);
         }
@@ -132,8 +143,11 @@ fn hosts(place: &str, query: &mut Query) -> Result<Vec<Url>, String> {
         let default = if host.starts_with(':') || host.is_empty() && !login.is_empty() { "localhost" } else { "" };
         Url::parse(&format!("postgres://{login}{default}{host}{path}")).map_err(|error| error.to_string())
     };
+
     let list = list.trim_matches([',', ' ']).split(',').map(str::trim);
     let mut hosts = list.map(parse).collect::<Result<Vec<_>, _>>()?;
+
+    // A parameter has either one value for all hosts, or one for each. A single host is copied for each value.
     for name in ["host", "port"] {
         let Some(values) = query.take(name) else { continue };
         let values: Vec<&str> = values.split(',').map(str::trim).collect();
@@ -183,8 +197,7 @@ impl Query {
     }
 }
 
-/// The part of a URL that may be shown: neither what stands before the host
-/// nor the parameters, which may hold a password, too.
+/// Returns a URL that is safe to log. It has no password, and no parameters, because they can contain one too.
 pub(crate) fn without_password(url: &str) -> String {
     const HIDDEN: &str = "(not shown)";
     let Some((scheme, rest)) = url.split_once("://") else { return HIDDEN.to_owned() };

@@ -1,16 +1,22 @@
-//! The values bound to a statement.
+//! Collects the values that are bound to a statement.
+//!
+//! Methods with a singular name bind one value. Those with a plural name bind one column of a set of rows, as an array.
+//! Encoding errors are remembered, and reported by [`Binds::finish`].
 
 use leasehold_core::partition::Partition;
 use sqlx::postgres::{PgArguments, PgHasArrayType};
 use sqlx::{Arguments, Encode, Postgres, Type};
 use uuid::Uuid;
 
-/// Values in the order of their marks. A set of rows is one array per column.
+/// The values of a statement, in the order of its placeholders.
 #[derive(Default)]
 pub(crate) struct Binds {
     args: PgArguments,
+    /// The total size of the values, for the statistics.
     bytes: u64,
+    /// True during [`Self::one`], when a column is bound as a plain value.
     is_one: bool,
+    /// True if a value could not be encoded.
     failed: bool,
 }
 
@@ -59,14 +65,15 @@ impl Binds {
         self.add(value, 16);
     }
 
-    /// Binds a set of one row as a value per column instead of an array.
+    /// Runs `columns` so that each column is bound as a plain value instead of an array. Each must have exactly one
+    /// row.
     pub(crate) fn one(&mut self, columns: impl FnOnce(&mut Self)) {
         self.is_one = true;
         columns(self);
         self.is_one = false;
     }
 
-    /// A column of a set of rows.
+    /// Binds one column of a set of rows. `bytes` returns the size of a value.
     fn column<'t, T>(&mut self, values: impl Iterator<Item = T>, bytes: impl Fn(&T) -> usize)
     where
         T: Encode<'t, Postgres> + Type<Postgres> + PgHasArrayType,
@@ -95,7 +102,7 @@ impl Binds {
         self.column(values, |_| 8);
     }
 
-    /// Numbers of four bytes.
+    /// Binds a column of type `int4`.
     pub(crate) fn small_ints(&mut self, values: impl Iterator<Item = i32>) {
         self.column(values, |_| 4);
     }
@@ -134,11 +141,11 @@ impl Binds {
         self.bytes
     }
 
-    /// The arguments.
+    /// Returns the arguments for sqlx.
     ///
     /// # Errors
     ///
-    /// When a value could not be encoded, which would shift all others.
+    /// Fails if a value could not be encoded, because all later values would then have the wrong position.
     pub(crate) fn finish(self) -> Result<PgArguments, sqlx::Error> {
         if self.failed {
             return Err(sqlx::Error::Encode("a value could not be bound".into()));

@@ -1,15 +1,12 @@
 //! Runs statements on one connection.
 //!
-//! Whoever uses a connection takes it out of its pool and gives it back only
-//! after a complete answer. A caller that goes away in the middle drops it,
-//! which closes it: the server rolls back what was not committed, and what was
-//! sent as one statement may still take effect. So a read outlasts its caller.
+//! A call takes a connection out of its pool, and returns it only after a complete response. If the call is cancelled,
+//! the connection is dropped and closed. The server then rolls back an open transaction, but a single statement may
+//! still take effect. To avoid losing connections this way, a read finishes even if its caller has left.
 //!
-//! Directly at the server a statement is its own transaction: one trip once
-//! it is prepared on the connection. Behind a pooler in transaction mode
-//! consecutive messages may reach different servers unless a transaction holds
-//! them together, and preparing and running a statement are two messages; so
-//! there it is `BEGIN` with the settings, prepare, run, `COMMIT`.
+//! On a direct connection, a statement is its own transaction, and takes one round trip once it is prepared. A pooler
+//! in transaction mode may send consecutive messages to different sessions, and preparing and running are two messages.
+//! So behind a pooler, each call sends `BEGIN` with the settings, prepares, runs, and sends `COMMIT`.
 
 use crate::binds::Binds;
 use crate::errors::{Failed, Phase, STANDBY};
@@ -42,7 +39,7 @@ pub(crate) struct ConnectionSettings {
     pub(crate) counters: Arc<Counters>,
 }
 
-/// A connection.
+/// A connection, which tracks how far its current call has got, so that a failure can be classified.
 pub(crate) struct Connection {
     raw: PgConnection,
     settings: Arc<ConnectionSettings>,
@@ -52,7 +49,7 @@ pub(crate) struct Connection {
     pub(crate) generation: u64,
     /// The monotonic time at which it last returned to its pool.
     pub(crate) idle_since: Duration,
-    /// Texts prepared on it, by their address; the store keeps them for good.
+    /// The addresses of the texts that were prepared on it. They are used only to count round trips.
     prepared: HashSet<usize>,
     phase: Phase,
     /// Lengthens the wait for statements without values, until the transaction ends.
@@ -90,6 +87,7 @@ impl Connection {
         self.phase = Phase::Within;
         let settings = Arc::clone(&self.settings);
         let rows = self.send_plain(if self.pooler { &settings.pooled_begin } else { "BEGIN" }).await?;
+        // `pooled_begin` returns a row if the pooler has chosen a standby.
         if !rows.is_empty() && settings.purpose == Purpose::Serve {
             return Err(self.failed(std::io::Error::other(STANDBY).into()));
         }
@@ -122,9 +120,11 @@ impl Connection {
         let counters = &settings.counters;
         Counters::add(&counters.bytes_bound, binds.bytes_bound());
         let args = binds.finish().map_err(Failed::before)?;
+
         let is_new = self.pooler || self.prepared.insert(text.as_ptr() as usize);
         Counters::add(&counters.statements, 1);
         Counters::add(&counters.round_trips, if is_new { 2 } else { 1 });
+
         let phase = &mut self.phase;
         let query = sqlx::query_with(AssertSqlSafe(text), args).persistent(!self.pooler);
         let mut stream = self.raw.fetch_many(query);
@@ -141,11 +141,13 @@ impl Connection {
             }
             Ok(rows)
         };
+
         let answer = within(settings.trip, answer).await;
         drop(stream);
         answer.map_err(|source| self.failed(source))
     }
 
+    /// Sends one or more statements without bound values, in one message.
     async fn send_plain(&mut self, text: &str) -> Result<Vec<Row>, Failed> {
         Counters::add(&self.settings.counters.statements, statements_of(text));
         Counters::add(&self.settings.counters.round_trips, 1);
@@ -159,7 +161,7 @@ impl Connection {
         Failed { source, phase: self.phase }
     }
 
-    /// Says goodbye to the server.
+    /// Closes the connection cleanly.
     pub(crate) async fn close(self) {
         let closed = within(self.settings.trip, sqlx::Connection::close(self.raw)).await;
         if let Err(error) = closed {

@@ -39,6 +39,7 @@ struct Probed {
     pooler: bool,
     standby: bool,
     read_only: bool,
+    /// The server's start time in microseconds. It changes with a restart or a failover.
     started: i64,
 }
 
@@ -84,7 +85,7 @@ impl Dialer {
         self.pooler.load(SeqCst)
     }
 
-    /// Stops relying on sessions for the rest of the store's life.
+    /// Records that a pooler is in front of the server. From now on, nothing relies on session state.
     pub(crate) fn note_pooler(&self) {
         if !self.pooler.swap(true, SeqCst) {
             tracing::info!(
@@ -113,7 +114,8 @@ impl Dialer {
         Ok(session::at_connect(self.address.login(self.host.load(SeqCst)).await?, &self.timeouts, false))
     }
 
-    /// Connects an open store. Every failure is `Busy`, because work waits until a person has mended it.
+    /// Opens another connection for a running store. A refusal is logged and reported as `Busy`, so that work waits
+    /// until an operator has fixed the cause.
     pub(crate) async fn reconnect(&self) -> StoreResult<Connection> {
         match self.connect().await {
             Ok(connection) => {
@@ -136,15 +138,18 @@ impl Dialer {
         }
     }
 
-    /// Tries each host until one takes writes.
+    /// Connects to the first host that accepts writes. If none does, the last used host may serve as a read-only
+    /// primary.
     ///
     /// # Errors
     ///
     /// `Refused` if the failure of any host needs a person; `Busy` otherwise.
     pub(crate) async fn connect(&self) -> StoreResult<Connection> {
-        let (last, count) = (self.host.load(SeqCst), self.address.host_count());
+        let last = self.host.load(SeqCst);
+        let count = self.address.host_count();
         let mut readable = None;
         let mut failures = Vec::new();
+
         for host in (last..count).chain(0..last) {
             let login = self.address.login(host).await?;
             let (cause, text) = match self.probe(&login).await {
@@ -161,24 +166,28 @@ impl Dialer {
             let label = if count > 1 { format!("{}:{}: ", login.get_host(), login.get_port()) } else { String::new() };
             failures.push((cause, label + &text));
         }
+
         readable.map(|(host, probed)| self.adopt(host, probed)).ok_or_else(|| self.failure(failures))
     }
 
+    /// Connects to one host and reads its state. If that reveals a pooler, connects again without session settings.
     async fn probe(&self, login: &PgConnectOptions) -> Result<Probed, (Cause, sqlx::Error)> {
-        let sorted = |error| (Cause::of(&error), error);
+        let with_cause = |error| (Cause::of(&error), error);
         loop {
             let pooler = self.has_pooler();
             let options = session::at_connect(login.clone(), &self.timeouts, pooler);
             Counters::add(&self.settings.counters.connects, 1);
-            match within(self.heartbeats.login_time(self.timeouts.connect), options.connect()).await.map_err(sorted) {
+            match within(self.heartbeats.login_time(self.timeouts.connect), options.connect()).await.map_err(with_cause)
+            {
                 Ok(mut connection) => {
                     let rows = within(self.settings.trip, connection.fetch_all(sqlx::raw_sql(PROBE))).await;
                     let rows = rows.map_err(|error| match &error {
                         sqlx::Error::Io(cause) if cause.kind() == ErrorKind::TimedOut => (Cause::Queued, error),
-                        _ => sorted(error),
+                        _ => with_cause(error),
                     })?;
                     let row = rows.first().ok_or(sqlx::Error::RowNotFound).and_then(FromRow::from_row);
-                    let (standby, read_only, started, has_settings): (bool, bool, i64, bool) = row.map_err(sorted)?;
+                    let (standby, read_only, started, has_settings): (bool, bool, i64, bool) =
+                        row.map_err(with_cause)?;
                     if pooler || has_settings {
                         return Ok(Probed { connection, pooler, standby, read_only, started });
                     }
@@ -186,10 +195,12 @@ impl Dialer {
                 Err((Cause::Settings, _)) if !pooler => {}
                 Err(failure) => return Err(failure),
             }
+            // The settings were refused or silently dropped, which is what poolers do.
             self.note_pooler();
         }
     }
 
+    /// Makes `host` the preferred one. If its start time is new, all older connections are retired.
     fn adopt(&self, host: usize, probed: Probed) -> Connection {
         self.host.store(host, SeqCst);
         if self.started.swap(probed.started, SeqCst) != probed.started {
@@ -198,15 +209,18 @@ impl Dialer {
         Connection::over(probed.connection, Arc::clone(&self.settings), probed.pooler, self.generation())
     }
 
+    /// Combines the failures of all hosts into one error. A cause that needs an operator takes precedence.
     fn failure(&self, failures: Vec<(Cause, String)>) -> StoreError {
         let (causes, texts): (Vec<Cause>, Vec<String>) = failures.into_iter().unzip();
         if causes.contains(&Cause::AtLimit) {
             *self.limited_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
         }
 
-        let cause = causes.into_iter().min_by_key(|cause| cause.may_pass()).unwrap_or(Cause::Unreachable);
-        let (url, texts, remedy) = (&self.address.shown, texts.join("; "), cause.remedy());
+        let cause = causes.into_iter().min_by_key(|cause| cause.is_transient()).unwrap_or(Cause::Unreachable);
+        let url = &self.address.shown;
+        let texts = texts.join("; ");
+        let remedy = cause.remedy();
         let message = format!("The PostgreSQL server {url} cannot be used: {texts}. {remedy}.");
-        if cause.may_pass() { StoreError::busy(message) } else { StoreError::refused(message) }
+        if cause.is_transient() { StoreError::busy(message) } else { StoreError::refused(message) }
     }
 }

@@ -1,4 +1,7 @@
 //! Converts failed calls to store errors.
+//!
+//! The result depends on what the server reported ([`Classified`]), and on how far the call had got ([`Phase`]). For a
+//! write, the important question is whether the transaction may have committed.
 
 use leasehold_backend::StoreError;
 use leasehold_core::error::EngineError;
@@ -9,12 +12,11 @@ use sqlx::postgres::{PgDatabaseError, PgSeverity};
 pub(crate) enum Phase {
     /// Nothing was sent.
     Before,
-    /// In a transaction whose `COMMIT` was not sent: it ends with the
-    /// connection.
+    /// Inside a transaction whose `COMMIT` was not sent. Closing the connection rolls it back.
     Within,
     /// A statement that is its own transaction was sent.
     Sent,
-    /// The server ran all of it, or was told `COMMIT`, and did not confirm.
+    /// The statement has run or `COMMIT` was sent, but the server has not confirmed the commit.
     Committing,
 }
 
@@ -32,7 +34,9 @@ impl Failed {
 
     /// Returns the state in which the failure has left the session.
     pub(crate) fn session(&self) -> Session {
-        let Sorted::Answered { kind, ended_connection: false } = sort(&self.source) else { return Session::Ended };
+        let Classified::Answered { kind, ended_connection: false } = classify(&self.source) else {
+            return Session::Ended;
+        };
         match kind {
             Kind::ReadOnly | Kind::StalePlan => Session::Stale,
             Kind::ForeignStatement => Session::Shared,
@@ -44,7 +48,9 @@ impl Failed {
 /// The state of a session after a failed call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Session {
+    /// It can be used again.
     Sound,
+    /// Its connection is closed or unusable.
     Ended,
     /// It would fail again, like the other open sessions. A new one may succeed.
     Stale,
@@ -73,26 +79,32 @@ enum Kind {
 /// The SQLSTATE with which a commit fails that did not find its rows.
 const DAMAGED: &str = "LH001";
 
+/// Classifies a SQLSTATE.
 fn kind_of(code: &str) -> Kind {
     match code {
+        // disk_full
         "53100" => Kind::Full,
+        // data_corrupted and index_corrupted
         DAMAGED | "XX001" | "XX002" => Kind::Corrupt,
+        // read_only_sql_transaction
         "25006" => Kind::ReadOnly,
+        // invalid_sql_statement_name and duplicate_prepared_statement
         "26000" | "42P05" => Kind::ForeignStatement,
-        // Unlike the rest of its class, a missing prerequisite does not pass.
+        // object_not_in_prerequisite_state. Unlike the other errors of class 55, it is not transient.
         "55000" => Kind::Permanent,
-        // Locks, serialisation, resources, intervention, the system below.
+        // The classes for rollbacks, insufficient resources, locks, operator intervention and system errors.
         _ if ["40", "53", "55", "57", "58"].iter().any(|class| code.starts_with(class)) => Kind::Busy,
         _ => Kind::Permanent,
     }
 }
 
-enum Sorted {
+/// What is known about a failed call.
+enum Classified {
     /// The server answered.
     Answered { kind: Kind, ended_connection: bool },
-    /// The connection is gone or out of step, or there never was one.
+    /// The connection was lost, broke the protocol or was never opened.
     Lost,
-    /// The call could not be put on the wire.
+    /// A value could not be encoded, so nothing was sent.
     Unsendable,
 }
 
@@ -101,21 +113,21 @@ fn hides_outcome(code: &str, ended_connection: bool) -> bool {
     code.starts_with("08") || ended_connection && code.starts_with("XX")
 }
 
-fn sort(error: &sqlx::Error) -> Sorted {
+fn classify(error: &sqlx::Error) -> Classified {
     if let Some(answer) = error.as_database_error().and_then(|error| error.try_downcast_ref::<PgDatabaseError>()) {
         let ended_connection = matches!(answer.severity(), PgSeverity::Fatal | PgSeverity::Panic);
         let code = answer.code();
         if hides_outcome(code, ended_connection) {
-            return Sorted::Lost;
+            return Classified::Lost;
         }
         // The routine's name does not depend on the server's language.
         let about_plan = answer.routine() == Some("RevalidateCachedQuery") || answer.message().contains("cached plan");
         let kind = if code == "0A000" && about_plan { Kind::StalePlan } else { kind_of(code) };
-        return Sorted::Answered { kind, ended_connection };
+        return Classified::Answered { kind, ended_connection };
     }
     match error {
-        sqlx::Error::Encode(_) => Sorted::Unsendable,
-        _ => Sorted::Lost,
+        sqlx::Error::Encode(_) => Classified::Unsendable,
+        _ => Classified::Lost,
     }
 }
 
@@ -135,10 +147,10 @@ fn of_kind(kind: Kind, text: String) -> StoreError {
 /// Classifies a failed read. It had no effect, so it is retryable unless the statement itself is at fault.
 pub(crate) fn of_read(failed: &Failed) -> StoreError {
     let text = text_of(&failed.source);
-    match sort(&failed.source) {
-        Sorted::Answered { ended_connection: true, .. } | Sorted::Lost => StoreError::busy(text),
-        Sorted::Answered { kind, .. } => of_kind(kind, text),
-        Sorted::Unsendable => StoreError::permanent(text),
+    match classify(&failed.source) {
+        Classified::Answered { ended_connection: true, .. } | Classified::Lost => StoreError::busy(text),
+        Classified::Answered { kind, .. } => of_kind(kind, text),
+        Classified::Unsendable => StoreError::permanent(text),
     }
 }
 
@@ -149,12 +161,12 @@ pub(crate) fn of_read(failed: &Failed) -> StoreError {
 /// had run may have become durable.
 pub(crate) fn of_write(failed: &Failed) -> StoreError {
     let text = text_of(&failed.source);
-    match (sort(&failed.source), failed.phase) {
-        (Sorted::Unsendable, _) => StoreError::permanent(text),
-        (Sorted::Answered { ended_connection: true, .. }, Phase::Committing)
-        | (Sorted::Lost, Phase::Sent | Phase::Committing) => StoreError::unknown(text),
-        (Sorted::Answered { ended_connection: true, .. } | Sorted::Lost, _) => StoreError::busy(text),
-        (Sorted::Answered { kind, .. }, _) => of_kind(kind, text),
+    match (classify(&failed.source), failed.phase) {
+        (Classified::Unsendable, _) => StoreError::permanent(text),
+        (Classified::Answered { ended_connection: true, .. }, Phase::Committing)
+        | (Classified::Lost, Phase::Sent | Phase::Committing) => StoreError::unknown(text),
+        (Classified::Answered { ended_connection: true, .. } | Classified::Lost, _) => StoreError::busy(text),
+        (Classified::Answered { kind, .. }, _) => of_kind(kind, text),
     }
 }
 
@@ -163,7 +175,7 @@ pub(crate) fn is_lock_timeout(error: &StoreError) -> bool {
     matches!(error, StoreError::Busy { message } if message.ends_with("[55P03]"))
 }
 
-/// The error in one line; the server's detail says which row it is about.
+/// Formats an error as one line, including the server's detail, which names the affected row.
 pub(crate) fn text_of(error: &sqlx::Error) -> String {
     let Some(answer) = error.as_database_error().and_then(|error| error.try_downcast_ref::<PgDatabaseError>()) else {
         return error.to_string();
@@ -172,7 +184,7 @@ pub(crate) fn text_of(error: &sqlx::Error) -> String {
     format!("{}{detail} [{}]", answer.message(), answer.code())
 }
 
-/// The SQLSTATE, where the server answered with one.
+/// Returns the SQLSTATE, if the server sent one.
 pub(crate) fn code_of(error: &sqlx::Error) -> Option<String> {
     Some(error.as_database_error()?.code()?.into_owned())
 }

@@ -1,4 +1,4 @@
-//! Transactional create: the application's side of the inbox.
+//! Creates executions inside an application's own transaction, by inserting them into the store's *inbox* table.
 //!
 //! ```no_run
 //! # async fn example(create: &leasehold_core::command::CreateExecution) -> Result<(), Box<dyn std::error::Error>> {
@@ -13,27 +13,22 @@
 //! # }
 //! ```
 //!
-//! Only the application's connection is used, and nothing of the session is
-//! changed, so that it works through a pooler in transaction mode. The role
-//! needs `USAGE` on the schema, `SELECT` on its `meta` and `INSERT` on its
-//! `inbox`.
+//! These functions use only the application's connection and do not change its session, so they work through a pooler
+//! in transaction mode. The role needs `USAGE` on the schema, `SELECT` on `meta` and `INSERT` on `inbox`.
 //!
-//! # When it starts
+//! # When the execution starts
 //!
-//! | told by | after the commit | what it costs |
+//! | Notification | Delay after the commit | Cost |
 //! |---|---|---|
-//! | nobody | within the nodes' sweep, 1.5 s | nothing |
-//! | [`announce`] after the commit | at once | a trip of its own; lost if the application ends in between |
-//! | [`announce`] in the transaction | at once, exactly if it commits | see below |
-//! | a node in the same process, by its `announce` | at once | nothing |
+//! | None | Up to 1.5 s, until a node polls the inbox | None |
+//! | [`announce`] after the commit | None | One round trip. It is lost if the application exits first |
+//! | [`announce`] in the transaction | None | See below |
+//! | `announce` of a node in the same process | None | None |
 //!
-//! A transaction that has notified takes a lock when it commits that there is
-//! once per *server*, over all databases, and holds it until its commit is on
-//! disk. Such transactions commit one after the other and share no disk sync:
-//! with 16 connections a fifth to a third as many as otherwise.
-//! So the word is not part of [`create`]: say it in the transaction where
-//! commits are few, after it where there are many. A statement that only
-//! notifies writes nothing and holds the lock for as good as no time.
+//! A transaction that has called `NOTIFY` takes a server-wide lock when it commits, and holds it until the commit is on
+//! disk. Such transactions cannot share a disk sync, so 16 connections reach only a fifth to a third of their usual
+//! rate. That is why [`create`] does not notify. Call [`announce`] inside the transaction if commits are rare, and
+//! after it otherwise. A statement that only notifies writes nothing, and holds the lock very briefly.
 
 use crate::errors::{self, Failed};
 use crate::texts::Texts;
@@ -48,8 +43,7 @@ use leasehold_core::inbox;
 use sqlx::postgres::PgConnection;
 use sqlx::{AssertSqlSafe, Row};
 
-/// Inserts into the inbox, if the store has the partition, and tells how many
-/// there are.
+/// Inserts into the inbox if the store has the partition. Returns the number of inserted rows and of partitions.
 const INSERT: &str = "WITH given AS (SELECT ?::integer AS partition, ?::uuid AS execution, ?::bytea AS create_bytes), \
     inserted AS (INSERT INTO @inbox (partition, execution, create_bytes) \
         SELECT partition, execution, create_bytes FROM given \
@@ -62,25 +56,23 @@ const HAS_FORMAT_5: &str = "SELECT 1 FROM pg_proc AS p JOIN pg_namespace AS n ON
     WHERE n.nspname = $1 AND p.proname = 'refuse_older_program' \
     AND substring(p.prosrc FROM 'format ([0-9]+)')::integer >= 5";
 
-/// Creates an execution with the application's transaction: it exists exactly
-/// if that transaction commits. Nothing but one row is inserted. `schema` is
-/// the store's.
+/// Creates an execution in the application's transaction, so that it exists only if that transaction commits. This
+/// inserts one row. `schema` is the store's schema.
 ///
-/// Once it has committed, a node finds it by itself, and at once when it is
-/// told by [`announce`]. It is then decided as any create: with an idempotency
-/// key that stands for another execution by then, nothing comes of this id.
+/// After the commit, a node finds the row by itself, or immediately after [`announce`]. The node then handles it like
+/// any other create. If the idempotency key already belongs to another execution, the returned id is never used.
 ///
 /// # Errors
 ///
-/// The same refusals as `create_execution`, before anything
-/// is sent; `transport` and `resource_exhausted` for what the database
-/// refuses, after which the transaction can only be rolled back.
+/// Rejects the same input as `create_execution`, before anything is sent. Database errors become `transport` or
+/// `resource_exhausted`, after which the transaction can only be rolled back.
 pub async fn create(
     connection: &mut PgConnection,
     schema: &str,
     create: &CreateExecution,
 ) -> Result<ExecutionId, EngineError> {
     let bytes = inbox::encode(create)?;
+
     // An older node would ignore the newer members of the policy, or drop the entry after its commit.
     if create.first_format() >= Format::FIVE
         && sqlx::query(HAS_FORMAT_5)
@@ -91,8 +83,10 @@ pub async fn create(
             .map_err(failed)?
             .is_none()
     {
+        // This always fails, with the usual error for a feature that needs a newer format.
         Format::FOUR.require(Format::FIVE, "inbox::create")?;
     }
+
     let id = create.execution_id;
     let texts = Texts::of(schema).map_err(|error| EngineError::invalid_input(error.to_string()))?;
     let insert = sqlx::query(AssertSqlSafe(texts.get(INSERT)))
@@ -101,6 +95,7 @@ pub async fn create(
         .bind(bytes)
         .persistent(false);
     let row = insert.fetch_one(&mut *connection).await.map_err(failed)?;
+
     let inserted: i64 = row.try_get(0).map_err(failed)?;
     if inserted == 1 {
         return Ok(id);
@@ -113,14 +108,12 @@ pub async fn create(
     )))
 }
 
-/// Tells the nodes that the inbox has something new. In a transaction they
-/// hear of it exactly if and when that commits, and outside one at once; see
-/// [the module](self) for which to choose. Any role may do this.
+/// Notifies the nodes of new inbox rows. Inside a transaction, the notification is sent when that commits. See [the
+/// module](self) for which to choose. Any role may call this.
 ///
 /// # Errors
 ///
-/// `invalid_input` for a name that cannot be a store's; `transport` for what
-/// the database refuses.
+/// `invalid_input` for an invalid schema name, and `transport` for a database error.
 pub async fn announce(connection: &mut PgConnection, schema: &str) -> Result<(), EngineError> {
     let texts = Texts::of(schema).map_err(|error| EngineError::invalid_input(error.to_string()))?;
     sqlx::raw_sql(AssertSqlSafe(watch::notify(texts.schema()))).execute(connection).await.map(drop).map_err(failed)

@@ -1,8 +1,8 @@
 //! Inspects a server and the store's schema.
 //!
-//! [`look`] is what [`prepare`](crate::prepare) judges by; [`inspect`] does the
-//! same for people and alters nothing: the server itself is told that its
-//! transaction only reads.
+//! [`look`] gives [`prepare`](crate::prepare) the facts that decide whether a node may start. [`inspect`] gathers the
+//! same facts and more into a [`Report`] for operators, in a read-only transaction. An *obstacle* is a problem together
+//! with its remedy.
 
 use crate::address::without_password;
 use crate::binds::Binds;
@@ -21,11 +21,11 @@ use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-/// The oldest server that will do, as `server_version_num` counts.
+/// The oldest supported server, as a `server_version_num`.
 const SERVER_VERSION_MIN: i32 = 140_000;
 
 /// Reads the server's version and durability settings, the schema's existence, mark and object count, and the encoding.
-const KIND: &str = "SELECT current_setting('server_version_num')::int4, current_setting('server_version'), \
+const FACTS: &str = "SELECT current_setting('server_version_num')::int4, current_setting('server_version'), \
     pg_is_in_recovery() OR current_setting('transaction_read_only')::bool, \
     current_setting('fsync')::bool, current_setting('full_page_writes')::bool, \
     current_setting('synchronous_commit'), floor(extract(epoch FROM clock_timestamp()) * 1000)::int8, \
@@ -70,7 +70,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Why the engine must not run on it, if it must not.
+    /// Returns the reason why the engine must not run on this server, if there is one.
     pub fn obstacle(&self) -> Option<Obstacle> {
         if self.version_number < SERVER_VERSION_MIN {
             return Some(Obstacle::new(
@@ -126,9 +126,9 @@ impl Server {
 pub enum Contents {
     /// There is no such schema.
     Missing,
-    /// Nothing is in it.
+    /// The schema exists and is empty.
     Empty,
-    /// Something else is in it.
+    /// The schema contains objects of another program.
     Foreign,
     /// A store of a newer version that does not admit this program.
     Newer(u32),
@@ -149,8 +149,7 @@ impl Contents {
         if let Self::Store { version, .. } = self { Some(*version) } else { None }
     }
 
-    /// Why the engine must not run on it with these partition counts, if it
-    /// must not.
+    /// Returns the reason why the engine must not use this schema with these partition counts, if there is one.
     pub fn obstacle(&self, schema: &str, config: &PartitionConfig) -> Option<Obstacle> {
         let place = format!("The schema {schema}");
         match self {
@@ -178,7 +177,7 @@ pub struct Report {
     pub server: Server,
     /// The contents of the schema.
     pub contents: Contents,
-    /// The triggers that are missing, disabled or outdated. [`restore_triggers`](crate::restore_triggers) mends them.
+    /// The triggers that are missing, disabled or outdated. [`restore_triggers`](crate::restore_triggers) fixes them.
     pub broken_triggers: Vec<&'static str>,
     /// The indexes that are missing, each with the statement that creates it.
     pub missing_indexes: Vec<Obstacle>,
@@ -188,15 +187,14 @@ pub struct Report {
     pub upgrade: Option<Remaining>,
     /// The newest schema version this program knows.
     pub known_version: u32,
-    /// The server's clock beside this machine's.
+    /// The server's time, compared with this machine's.
     pub clock: ClockReading,
-    /// Nodes and partitions; none where there is no store.
+    /// The nodes and their partitions, or `None` if there is no store.
     pub holdings: Option<Holdings>,
 }
 
 impl Report {
-    /// Why the engine must not run here with these partition counts, if it
-    /// must not.
+    /// Returns the first reason why the engine must not run here with these partition counts, if there is one.
     pub fn obstacle(&self, config: &PartitionConfig) -> Option<Obstacle> {
         self.server
             .obstacle()
@@ -240,11 +238,13 @@ async fn report(store: &PostgresBackend, url: String) -> StoreResult<Report> {
     let before = clock.now();
     let (server, found) = look_at_server(store, &mut transaction).await?;
     let clock = ClockReading { before, store: server.time, after: clock.now() };
-    // Only now: what the server was set to has been read.
+
+    // This comes after the first query, which would otherwise report the server as read-only.
     transaction.run_plain("SET TRANSACTION READ ONLY").await?;
     if found.marked {
         transaction.run_plain(&store.texts().get(LOCK_NODES)).await?;
     }
+
     let contents = look_inside(store, &mut transaction, found).await?;
     let holdings = match &contents {
         Contents::Store { version, partitions, .. } => {
@@ -262,6 +262,7 @@ async fn report(store: &PostgresBackend, url: String) -> StoreResult<Report> {
     let missing_indexes = indexes::missing(store, &mut transaction, contents.version()).await?;
     let mark = mark::read_mark(store, &mut transaction).await?;
     transaction.commit().await?;
+
     let schema = store.texts().schema().to_owned();
     let known_version = MIGRATIONS.len() as u32;
     Ok(Report {
@@ -301,17 +302,23 @@ pub(crate) async fn look(
 }
 
 /// The catalogue's data about the schema.
-struct Found {
+struct SchemaFacts {
     exists: bool,
+    /// True if the schema's comment identifies it as a Leasehold store.
     marked: bool,
-    things: i64,
+    /// The number of tables, indexes and other relations in the schema.
+    objects: i64,
 }
 
-async fn look_at_server(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<(Server, Found)> {
+/// Reads the server's settings, and the catalogue's facts about the schema.
+async fn look_at_server(
+    store: &PostgresBackend,
+    transaction: &mut Transaction<'_>,
+) -> StoreResult<(Server, SchemaFacts)> {
     let schema = store.texts().schema();
     let mut binds = Binds::default();
     binds.text(schema);
-    let rows = transaction.run(store.texts().get(KIND), binds).await?;
+    let rows = transaction.run(store.texts().get(FACTS), binds).await?;
     let Some(row) = rows.first() else { return Err(corrupt("server", schema, "kind", "the query returned no rows")) };
     let column = Column::of(row, "server", &schema);
     let server = Server {
@@ -324,24 +331,25 @@ async fn look_at_server(store: &PostgresBackend, transaction: &mut Transaction<'
         encoding: column.text(10, "server_encoding")?.to_owned(),
         time: TimestampMs(column.int(6, "time")?),
     };
-    let found = Found {
+    let found = SchemaFacts {
         exists: column.bool(7, "exists")?,
         marked: column.text(8, "comment")? == MARK,
-        things: column.int(9, "things")?,
+        objects: column.int(9, "things")?,
     };
     Ok((server, found))
 }
 
+/// Determines what the schema contains. It reads the store's tables only if the schema is marked as a store.
 async fn look_inside(
     store: &PostgresBackend,
     transaction: &mut Transaction<'_>,
-    found: Found,
+    found: SchemaFacts,
 ) -> StoreResult<Contents> {
     if !found.marked {
         return Ok(match found {
-            Found { things: 1.., .. } => Contents::Foreign,
-            Found { exists: true, .. } => Contents::Empty,
-            Found { exists: false, .. } => Contents::Missing,
+            SchemaFacts { objects: 1.., .. } => Contents::Foreign,
+            SchemaFacts { exists: true, .. } => Contents::Empty,
+            SchemaFacts { exists: false, .. } => Contents::Missing,
         });
     }
     let schema = store.texts().schema();
@@ -350,6 +358,7 @@ async fn look_inside(
         return Ok(Contents::Newer(version));
     }
     let rows = transaction.run(store.texts().get(META), Binds::default()).await?;
+
     let Some(row) = rows.first() else { return Err(corrupt("meta", schema, "store_id", "it is missing")) };
     let column = Column::of(row, "meta", &"store");
     Ok(Contents::Store {
@@ -381,6 +390,7 @@ pub(crate) async fn version(store: &PostgresBackend, transaction: &mut Transacti
     u32::try_from(version).map_err(|error| corrupt("migrations", schema, "version", error))
 }
 
+/// Returns what an upgrade must still wait for or convert: live older nodes, and partitions with records of format 1.
 async fn remaining(
     store: &PostgresBackend,
     transaction: &mut Transaction<'_>,
@@ -399,6 +409,7 @@ async fn remaining(
     Ok(remaining)
 }
 
+/// Reads the nodes, and counts the partitions that each owns.
 async fn holdings(
     store: &PostgresBackend,
     transaction: &mut Transaction<'_>,

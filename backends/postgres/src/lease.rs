@@ -1,14 +1,15 @@
 //! Renews and ends a node's lease.
 //!
-//! A heartbeat has its own table and its own connection, and does not wait for the disk. Slow commits therefore
-//! cannot end a node's incarnation. A server that crashes may forget a heartbeat. The lease then ends earlier in the
-//! store than the node counts, until the next heartbeat renews it or finds it lapsed. Epochs fence commits meanwhile.
+//! A heartbeat has its own table and its own connection, and does not wait for the disk. Slow commits therefore cannot
+//! cost a node its lease. A server that crashes may forget a heartbeat. The lease then ends earlier in the store than
+//! the node assumes, until the next heartbeat renews it or finds that it has expired. Epochs fence commits meanwhile.
 //!
 //! The first heartbeat opens the connection, so the runtime that sends heartbeats also drives it. While its login
 //! fails or is slow, heartbeats borrow the connection over which the node has registered.
 //!
-//! A heartbeat updates the row in `leases` and a burial deletes it. The later one waits for the earlier one and
-//! then checks the row again. So a buried node is never renewed, and a renewed one is not buried.
+//! To *bury* a node is to mark it as dead, which frees its partitions. A heartbeat updates the node's row in `leases`,
+//! and a burial deletes it. The later one waits for the earlier one and then checks the row again. So a buried node is
+//! never renewed, and a renewed one is not buried.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -22,8 +23,8 @@ use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A heartbeat waits for its login for this part of the lease. The login goes on after that.
-const LOGIN_PART: u32 = 12;
+/// A heartbeat waits at most a twelfth of the lease for its own connection. The login then continues in the background.
+const LOGIN_WAIT_DIVISOR: u32 = 12;
 
 /// The server's clock in milliseconds, unless a time is given.
 macro_rules! now_ms {
@@ -78,7 +79,9 @@ const BURY: &str = concat!(
         OR NOT EXISTS (SELECT FROM @leases AS l WHERE l.node = (SELECT node FROM t) FOR KEY SHARE)"
 );
 
-/// Runs a renewing statement within the lease. Returns the store's time and the rows if it renewed.
+/// Sends a heartbeat with [`ALONE`] or [`WITH_ROSTER`]. Returns the store's time and the rows if the lease was renewed.
+///
+/// If the first try is slow, further tries run beside it on new connections, for at most the length of the lease.
 pub(crate) async fn send(
     store: &PostgresBackend,
     statement: &'static str,
@@ -87,8 +90,9 @@ pub(crate) async fn send(
 ) -> StoreResult<Option<(TimestampMs, Vec<Row>)>> {
     let pools = &store.pools;
     let lease = Duration::from_millis(ttl_ms);
+
     let first = async {
-        let pool = match tokio::time::timeout(lease / LOGIN_PART, pools.heartbeats.connect_in_task()).await {
+        let pool = match tokio::time::timeout(lease / LOGIN_WAIT_DIVISOR, pools.heartbeats.connect_in_task()).await {
             Ok(Ok(())) => &pools.heartbeats,
             _ => &pools.ownership,
         };
@@ -98,10 +102,12 @@ pub(crate) async fn send(
         let spare = Pool::new("heartbeats", 1, Arc::clone(&pools.dialer));
         Box::pin(async move { renew(store, &spare, statement, node, ttl_ms).await })
     };
+
     let answer = pools.dialer.heartbeats.send(lease, Box::pin(first), further).await;
     answer.unwrap_or_else(|| Err(StoreError::busy(format!("no response to a heartbeat within {ttl_ms} ms"))))
 }
 
+/// Makes one try. If the server may have lost commits, the node buries itself, so that it restarts and reloads.
 async fn renew(
     store: &PostgresBackend,
     pool: &Pool,
@@ -118,21 +124,23 @@ async fn renew(
         binds.maybe_int(store.given_time());
         binds
     };
-    let rows = store.write_again(pool, statement, binds).await?;
+    let rows = store.run_idempotent(pool, statement, binds).await?;
     let Some(row) = rows.first() else { return Ok(None) };
+
     let column = Column::of(row, "leases", &node);
     if store.restart_detector().is_lost(node, column.int(1, "started")?) {
         tracing::warn!(%node, "the store may have lost commits in a restart or failover; restarting the node's engine");
         bury(store, pool, node, true).await?;
         return Ok(None);
     }
+
     let now = TimestampMs(column.int(0, "expires_at")?.saturating_sub(ttl));
     Ok(Some((now, rows)))
 }
 
 /// Buries a node over a connection of `pool`. Returns true if the node is dead afterwards.
 pub(crate) async fn bury(store: &PostgresBackend, pool: &Pool, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
-    let rows = store.write_again(pool, BURY, || {
+    let rows = store.run_idempotent(pool, BURY, || {
         let mut binds = Binds::default();
         binds.maybe_int(store.given_time());
         binds.uuid(node.as_uuid());

@@ -4,43 +4,40 @@
 //!
 //! # Model
 //!
-//! One schema holds everything. A batch is one statement of data-modifying
-//! `WITH` queries, one per table and kind of change, whatever the batch's
-//! size; its head is the row of its committer. Executions that have
-//! not ended lie apart from those that have. Reads are one statement each.
+//! One schema holds all tables, which `docs/internals/stores/postgres.md` lists. Open and finished executions are in
+//! separate tables. A batch of any size is one statement of data-modifying `WITH` queries (`write`), and each read is
+//! one statement too (`read`).
 //!
-//! # Trips
+//! # Round trips
 //!
 //! | call | round trips |
 //! |---|---|
-//! | `commit` | 1; one more after each takeover, and two more where that comes at the same moment |
+//! | `commit` | 1; one more after each takeover, or two more if the takeover races with the commit |
 //! | heartbeats, `bury_node`, `now`, `ping`, node info, settings, `roster`, `owners` | 1 |
 //! | `register_node` | 2 |
 //! | `take_partitions`, `take_given` | 2 |
 //! | every load, scan and list, also of many partitions | 1 |
-//! | `landed` | 1, and 1 more where a commit was refused altogether |
+//! | `landed` | 1, and 1 more if every part was refused |
 //! | `prepare` | 7 when the schema is up to date |
 //!
-//! A statement costs one more the first time a connection sees it. Behind a
-//! pooler, which `dialer` detects, a trip becomes
-//! four: `BEGIN`, prepare, run, `COMMIT`.
+//! A statement needs one more round trip the first time that a connection prepares it. Behind a connection pooler,
+//! which `dialer` detects, each round trip becomes four: `BEGIN`, prepare, run and `COMMIT`.
 //!
 //! # Authority
 //!
-//! (epoch, nonce) of a partition decides who may write to it. A commit takes
-//! its head, a takeover all heads of the nodes that lose something;
-//! so the two never overlap. `write` says how a commit that began too early is
-//! recognised.
+//! A partition's epoch and nonce decide who may write to it. Each committer of a node has a *head*, a row that every
+//! commit locks and advances. A takeover locks all heads of the nodes that lose a partition, so it never overlaps with
+//! their commits. `write` explains how a former owner's commit is detected.
 //!
 //! # Failures
 //!
-//! An error that the server answers with has rolled everything back. What was
-//! sent and not answered is reported as unknown when it writes and tried once
-//! more on a fresh connection when it reads. Every wait has a bound, on the
-//! server and here ([`Timeouts`]); commits, ownership and heartbeats each have
-//! a connection, so that none waits for reads. Another listens for word from
-//! outside writers; `watch` says what its loss means. While the server is at
-//! its connection limit, a pool without a connection borrows one (`idle`).
+//! If the server responds with an error, it has rolled everything back. If it does not respond, a write has an unknown
+//! outcome, and a read is retried on a fresh connection. Every wait has a [timeout](Timeouts), both on the server and
+//! here.
+//!
+//! Commits, ownership changes and heartbeats each have their own connection, so none of them waits for reads. Another
+//! connection listens for new inbox rows (`watch`). While the server is at its connection limit, a pool without a
+//! connection borrows one (`idle`).
 
 mod address;
 mod binds;
@@ -105,7 +102,7 @@ use tokio::sync::RwLock;
 use write::{OwnershipCache, Packs, Shapes};
 
 /// Bounds the wait for the heartbeats' connection to close.
-const GOODBYE: Duration = Duration::from_millis(100);
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// A store on a PostgreSQL server.
 pub struct PostgresBackend {
@@ -115,14 +112,14 @@ pub struct PostgresBackend {
     counters: Arc<Counters>,
     recorder: Recorder,
     exclusive: bool,
-    /// The last write found no room.
+    /// True if the last write failed because the store is full.
     full: AtomicBool,
     restart_detector: RestartDetector,
     ownership_cache: Arc<OwnershipCache>,
     packs: Arc<Packs>,
     shapes: Shapes,
-    /// Is shared by this store's takeovers and unpacking, which lock the rows of its commits.
-    /// A commit that has waited too long for a row takes it alone, and tries again.
+    /// This store's takeovers and unpacking hold this lock in shared mode, because they lock rows that its commits
+    /// need. After a lock timeout, a commit takes it exclusively and tries again.
     upkeep: Arc<RwLock<()>>,
 }
 
@@ -204,7 +201,7 @@ impl PostgresBackend {
         &self.ownership_cache
     }
 
-    /// The time to go by, where it is not the server's.
+    /// Returns the time of [`PostgresOptions::clock`], or `None` if the server's clock is used.
     fn given_time(&self) -> Option<i64> {
         self.clock.as_ref().map(|clock| clock.now().0)
     }
@@ -219,19 +216,20 @@ impl PostgresBackend {
         self.pools.readers.read(text, binds).await
     }
 
-    /// Runs a statement about ownership that does the same a second time.
-    async fn own_again(&self, template: &'static str, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
-        self.write_again(&self.pools.ownership, template, binds).await
+    /// Runs an idempotent statement on the connection for ownership changes.
+    async fn run_on_ownership(&self, template: &'static str, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
+        self.run_idempotent(&self.pools.ownership, template, binds).await
     }
 
-    async fn write_again(
+    /// Runs a statement that is safe to repeat, and retries it if the pooled connection has gone stale.
+    async fn run_idempotent(
         &self,
         pool: &Pool,
         template: &'static str,
         binds: impl Fn() -> Binds,
     ) -> StoreResult<Vec<Row>> {
         let rows = pool.repeatable(&self.texts.get(template), binds).await;
-        self.note_room(&rows);
+        self.note_if_full(&rows);
         rows
     }
 
@@ -239,13 +237,14 @@ impl PostgresBackend {
         self.pools.ownership.transaction().await
     }
 
+    /// Sends a commit statement. It borrows a reader's connection if the connection for commits is in use.
     async fn write_batch(&self, text: Arc<str>, binds: Binds) -> StoreResult<()> {
         let written = self.pools.commits.write_or_borrow(&self.pools.readers, text, binds).await;
-        self.note_room(&written);
+        self.note_if_full(&written);
         written.map(drop)
     }
 
-    fn note_room<T>(&self, outcome: &StoreResult<T>) {
+    fn note_if_full<T>(&self, outcome: &StoreResult<T>) {
         match outcome {
             Ok(_) => self.full.store(false, Relaxed),
             Err(StoreError::Full { .. }) => self.full.store(true, Relaxed),
@@ -297,6 +296,6 @@ impl Lifecycle for PostgresBackend {
         self.pools.commits.close().await;
         self.pools.ownership.close().await;
         // Another runtime drives this connection, and may have stopped. The connection is dropped either way.
-        _ = tokio::time::timeout(GOODBYE, self.pools.heartbeats.close()).await;
+        _ = tokio::time::timeout(CLOSE_TIMEOUT, self.pools.heartbeats.close()).await;
     }
 }

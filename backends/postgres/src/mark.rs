@@ -1,4 +1,4 @@
-//! Reads and writes the mark of a move.
+//! Reads and writes the *mark*, which records the stage of a move to another store and blocks other writers.
 //!
 //! The mark is the comment on the function `reject_during_move`, which exists only while the store is marked. Every
 //! role can read a comment without a grant. Triggers on `inbox` and `nodes` call the function, so they also stop
@@ -26,7 +26,7 @@ const ADOPT: &str = "WITH identity AS (UPDATE @meta SET store_id = ?) \
 
 /// Reads the mark outside a transaction.
 pub(crate) async fn current_mark(store: &PostgresBackend) -> StoreResult<Option<Mark>> {
-    parse_mark(&store.own_again(MARK, || schema_name(store)).await?)
+    parse_mark(&store.run_on_ownership(MARK, || schema_name(store)).await?)
 }
 
 pub(crate) async fn read_mark(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<Option<Mark>> {
@@ -43,7 +43,8 @@ fn parse_mark(rows: &[Row]) -> StoreResult<Option<Mark>> {
     rows.first().map(|row| Column::of(row, "pg_proc", &"reject_during_move").text(0, "comment")?.parse()).transpose()
 }
 
-/// Turns a store into the target of a move, in the transaction that creates it.
+/// Makes a new store the target of a move: gives it the source's id and original format, and marks it. It runs in the
+/// transaction that creates the store.
 pub(crate) async fn adopt(
     store: &PostgresBackend,
     transaction: &mut Transaction<'_>,

@@ -1,4 +1,6 @@
-//! Implements the calls of a cluster.
+//! Implements the calls that a cluster needs: the list of nodes (the *roster*), the description that each node
+//! publishes (its *card*), partition handovers and shared settings. The setting `wishes` holds the operators' placement
+//! overrides.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -40,7 +42,7 @@ const READ_SETTING: &str = "SELECT value FROM @settings WHERE name = ?";
 #[async_impl]
 impl Membership for PostgresBackend {
     async fn publish_card(&self, node: NodeId, card: &[u8]) -> StoreResult<()> {
-        let published = self.own_again(PUBLISH, || {
+        let published = self.run_on_ownership(PUBLISH, || {
             let mut binds = Binds::default();
             binds.bytes(card);
             binds.uuid(node.as_uuid());
@@ -80,7 +82,7 @@ impl Membership for PostgresBackend {
         expected: Option<&[u8]>,
         new: &[u8],
     ) -> StoreResult<Option<Vec<u8>>> {
-        let rows = self.own_again(if expected.is_some() { REPLACE_SETTING } else { CREATE_SETTING }, || {
+        let rows = self.run_on_ownership(if expected.is_some() { REPLACE_SETTING } else { CREATE_SETTING }, || {
             let mut binds = Binds::default();
             if let Some(expected) = expected {
                 binds.bytes(expected);

@@ -1,4 +1,4 @@
-//! Connecting to the server for the first time.
+//! Creates the connection pools, and opens the first connection.
 
 use crate::connection::Purpose;
 use crate::dialer::Dialer;
@@ -11,7 +11,7 @@ use leasehold_backend::{StoreResult, SystemClock};
 use std::sync::Arc;
 use tokio::sync::OnceCell;
 
-/// The connections by what they are for.
+/// The connection pools, one for each purpose.
 pub(crate) struct Pools {
     pub(crate) dialer: Arc<Dialer>,
     pub(crate) commits: Pool,
@@ -37,12 +37,11 @@ impl Pools {
     }
 }
 
-/// Connects once, to find out whether the server can be had at all.
+/// Creates the pools, and connects once to check that the server can be used.
 ///
 /// # Errors
 ///
-/// `Refused` for a URL that cannot be read and for what only a person can
-/// mend; `Busy` for a failure that may pass.
+/// `Refused` for an invalid URL or another problem that needs an operator, and `Busy` for a transient failure.
 pub(crate) async fn open(options: &PostgresOptions, purpose: Purpose, counters: &Arc<Counters>) -> StoreResult<Pools> {
     let dialer = Arc::new(Dialer::new(options, purpose, Arc::clone(counters))?);
     let [for_commits, for_ownership, for_reads] = Idle::group();

@@ -12,14 +12,28 @@ use std::sync::Arc;
 ///
 /// Some services make a database read-only when its disk is full. A running node then reports that the store is full,
 /// and resumes when writes are allowed again. A new node refuses to start.
+///
+/// A node logs a warning at startup if `fsync`, `full_page_writes` or `synchronous_commit` is off.
 #[derive(Clone)]
 pub struct PostgresOptions {
-    /// The server, the database and the role, as
-    /// `postgres://role:password@host:port/database?sslmode=verify-full`.
-    /// `docs/stores.md` describes lists of hosts and the common parameters.
-    /// The URL can name files and a command, so it must come from a trusted source.
+    /// The server, the database and the role, as `postgres://role:password@host:port/database?sslmode=verify-full`.
+    /// `docs/stores.md` describes lists of hosts and changing passwords. The URL can name files and a command, so it
+    /// must come from a trusted source.
     ///
-    /// Less common parameters:
+    /// Parameters for TLS:
+    ///
+    /// * `sslmode=verify-full` verifies the CA and the host name. `verify-ca` verifies only the CA, so it also accepts
+    ///   any certificate from a public CA. `require` encrypts without verifying and logs a warning, but means
+    ///   `verify-ca` if `sslrootcert` is set. `prefer`, the default, and `allow` encrypt if the server can, without
+    ///   verifying.
+    /// * `sslrootcert` is a PEM file with CAs to trust in addition to the built-in public ones. The value `system`
+    ///   means `verify-full` with only the built-in CAs.
+    /// * `sslcert` and `sslkey` are a client certificate and its unencrypted key, as PEM files.
+    /// * `channel_binding` is ignored.
+    ///
+    /// Certificates, keys and `.pgpass` are read again for each new connection.
+    ///
+    /// Other parameters:
     ///
     /// * `host` and `port` override those of the URL. Both accept lists, and `host` also accepts the folder of a Unix
     ///   socket.
@@ -32,11 +46,11 @@ pub struct PostgresOptions {
     /// The node checks that each new connection is not to a standby. After switching to another server, it reloads all
     /// its data.
     pub url: String,
-    /// The schema that holds the store. `leasehold` unless said otherwise; it
-    /// is made when it is missing. Lower-case letters, digits and underscores.
+    /// The schema that holds the store, `leasehold` by default. It is created if it is missing. The name can have
+    /// lower-case letters, digits and underscores.
     pub schema: String,
-    /// Assumes a pooler before the server instead of detecting one. Off by default.
-    /// Behind a pooler nothing outlives a transaction, and a call takes four trips instead of one.
+    /// Assumes that a connection pooler is in front of the server, instead of detecting one. Off by default. Behind a
+    /// pooler, the store keeps no session state, and a call takes four round trips instead of one.
     pub pooler: bool,
     /// Number of reading connections, 4 by default. Commits and ownership each have one more, so that reads
     /// cannot starve them. A node has as many committers, up to four; all but one borrow a reading connection.
@@ -44,20 +58,18 @@ pub struct PostgresOptions {
     /// Listens for notifications from outside writers, on one extra connection. On by default. When off, and
     /// always behind a pooler, periodic sweeps find new inbox entries.
     pub listen: bool,
-    /// The bounds of every wait.
+    /// The timeouts for all calls.
     pub timeouts: Timeouts,
-    /// None: the server's clock decides. Some: this one does, and its time is
-    /// sent along; for tests.
+    /// A clock to use instead of the server's, for tests.
     pub clock: Option<Arc<dyn Clock>>,
-    /// The caller's promise that no other node uses the store, which
-    /// [`Lifecycle::exclusive`] passes on. Off unless said otherwise.
+    /// The caller's promise that no other node uses the store, which [`Lifecycle::exclusive`] reports. Off by default.
     ///
     /// [`Lifecycle::exclusive`]: leasehold_backend::Lifecycle::exclusive
     pub exclusive: bool,
 }
 
 impl PostgresOptions {
-    /// The defaults for a server.
+    /// Returns the default options for this URL.
     pub fn new(url: impl Into<String>) -> Self {
         Self {
             url: url.into(),

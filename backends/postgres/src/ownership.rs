@@ -1,7 +1,7 @@
-//! Nodes, their leases, and who owns which partition.
+//! Registers and lists nodes, and implements [`Ownership`].
 //!
-//! Time is the server's unless the store was opened with a clock. An unburied
-//! node has a row in `leases`; `lease` renews it.
+//! Times come from the server, unless the store was opened with a clock. A node has a row in `leases` until it is
+//! *buried*, that is, marked as dead. `lease` renews and buries, and `takeover` assigns partitions.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -21,8 +21,8 @@ use leasehold_macros::async_impl;
 /// The time.
 const NOW: &str = concat!("SELECT ", now_ms!());
 
-/// Adds a node and forgets those long dead. An identity that was used before
-/// stays as it is, so that nobody comes back from the dead.
+/// Adds a node, and deletes nodes that have long been dead. An id that exists already is left unchanged, so a dead node
+/// cannot be revived.
 const REGISTER: &str = concat!(
     "WITH t AS MATERIALIZED (SELECT ",
     now_ms!(),
@@ -49,13 +49,12 @@ const OF_OLDER_PROGRAMS: &str = "SELECT n.node, coalesce(l.expires_at, n.expires
     FROM @nodes AS n LEFT JOIN @leases AS l ON l.node = n.node \
     WHERE NOT n.dead AND n.program < ?::int8 ORDER BY n.node";
 
-/// A dead node that owns nothing is forgotten after a week, which is longer
-/// than anybody asks for it.
+/// A dead node without partitions is deleted after a week. Until then, `find_lost` can still check its commits.
 const FORGET_AFTER_MS: i64 = 7 * 86_400_000;
 
 pub(crate) async fn now(store: &PostgresBackend) -> StoreResult<TimestampMs> {
     let rows = store
-        .own_again(NOW, || {
+        .run_on_ownership(NOW, || {
             let mut binds = Binds::default();
             binds.maybe_int(store.given_time());
             binds
@@ -73,12 +72,13 @@ impl Ownership for PostgresBackend {
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
         let ttl = number("lease time", ttl_ms)?;
         self.pools.open_all().await?;
-        // What is read from here on is of the server that runs now, or of a later
-        // one, which will show.
-        let started = self.own_again(STARTED, Binds::default).await?;
+
+        // Note the server's start time before the node reads anything, so that heartbeats detect every later restart.
+        let started = self.run_on_ownership(STARTED, Binds::default).await?;
         let started = started.first().map(|row| Column::of(row, "server", &"started").int(0, "started")).transpose()?;
         self.restart_detector().begin(started);
-        let rows = self.own_again(REGISTER, || {
+
+        let rows = self.run_on_ownership(REGISTER, || {
             let mut binds = Binds::default();
             binds.maybe_int(self.given_time());
             binds.int(FORGET_AFTER_MS);
@@ -138,7 +138,7 @@ pub(crate) async fn of_older_programs(
     transaction.run(store.texts().get(OF_OLDER_PROGRAMS), binds).await?.iter().map(node_row).collect()
 }
 
-/// A row of [`NODES`].
+/// Parses a row of [`NODES`].
 fn node_row(row: &Row) -> StoreResult<NodeRow> {
     let node = NodeId::from_uuid(Column::of(row, "nodes", &"?").uuid(0, "node")?);
     let column = Column::of(row, "nodes", &node);

@@ -1,4 +1,8 @@
-//! A bounded set of connections to the server.
+//! A bounded pool of connections for one purpose.
+//!
+//! A call first takes a permit, and then an idle connection or a new one. The connection returns to the pool only after
+//! a complete response. An idle connection may have died unnoticed, so reads and idempotent writes retry on a fresh
+//! one. Other writes never retry here, because they may have taken effect.
 
 use crate::binds::Binds;
 use crate::connection::Connection;
@@ -12,28 +16,38 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-/// Behind a pooler a spare connection is closed after this long. In session mode it keeps another client out.
+/// Behind a pooler, a spare connection is closed after this long, because in session mode it keeps another client out.
 const SPARE_FOR: Duration = Duration::from_secs(10);
 
 /// The rows of a statement, or `None` if its connection had ended while it was idle.
 type Attempt = StoreResult<Option<Vec<Row>>>;
 
-/// Connections that are made when they are needed.
+/// Connections that are opened on demand.
 pub(crate) struct Pool {
+    /// The pool's purpose, for error messages.
     name: &'static str,
     dialer: Arc<Dialer>,
     pub(crate) size: usize,
     permits: Arc<Semaphore>,
+    /// Queues reads by urgency, and rejects them under overload.
     gate: ReadGate,
     idle: Idle,
 }
 
-/// A connection in somebody's hands.
+/// A connection that a call has taken from the pool.
 pub(crate) struct Held {
     connection: Connection,
+    /// True if it was not opened for this call, so it may have died unnoticed.
     was_idle: bool,
+    /// Counts it as in use (see [`Idle::begin_use`]).
     _use: Arc<()>,
     _permit: OwnedSemaphorePermit,
+}
+
+/// A connection, and whether it had been open before the call asked for it.
+struct Obtained {
+    connection: Connection,
+    was_idle: bool,
 }
 
 impl Pool {
@@ -61,12 +75,14 @@ impl Pool {
         }
     }
 
-    fn taken(&self) -> Option<Connection> {
+    /// Takes the most recently used idle connection. Also discards those that are outdated or spare.
+    fn take_idle(&self) -> Option<Connection> {
         let mut idle = self.idle.own();
         let generation = self.dialer.generation();
         idle.retain(|connection| connection.generation == generation);
         let newest = idle.pop();
-        // The sweeps of the inbox come here regularly, so no timer is needed.
+
+        // The node's regular polls of the inbox come through here, so closing spare connections needs no timer.
         let is_spare = |connection: &mut Connection| {
             connection.pooler && self.dialer.clock.monotonic() >= connection.idle_since + SPARE_FOR
         };
@@ -81,21 +97,22 @@ impl Pool {
         self.idle.push(connection);
     }
 
-    async fn held(&self) -> StoreResult<Held> {
-        self.held_by(self.permit().await?).await
+    async fn checkout(&self) -> StoreResult<Held> {
+        self.checkout_with(self.permit().await?).await
     }
 
-    async fn held_by(&self, permit: OwnedSemaphorePermit) -> StoreResult<Held> {
-        let (connection, was_idle) = match self.taken() {
-            Some(connection) => (connection, true),
+    async fn checkout_with(&self, permit: OwnedSemaphorePermit) -> StoreResult<Held> {
+        let Obtained { connection, was_idle } = match self.take_idle() {
+            Some(connection) => Obtained { connection, was_idle: true },
             // Unboxed, the state of a handshake would be part of every call's future, which is copied.
             None => Box::pin(self.connect_or_borrow()).await.map_err(StoreError::unsent)?,
         };
         Ok(Held { connection, was_idle, _use: self.idle.begin_use(), _permit: permit })
     }
 
-    /// Connects, or waits for an open connection if the server is at its limit. Returns true with a borrowed one.
-    async fn connect_or_borrow(&self) -> StoreResult<(Connection, bool)> {
+    /// Opens a connection. While the server is at its connection limit, alternates between waiting for an idle
+    /// connection and trying to open one.
+    async fn connect_or_borrow(&self) -> StoreResult<Obtained> {
         let deadline = Instant::now() + self.dialer.timeouts.acquire;
         let must_borrow = || self.idle.can_borrow() && self.dialer.is_at_limit();
         loop {
@@ -103,18 +120,18 @@ impl Pool {
                 && let Ok(connection) =
                     tokio::time::timeout(LIMIT_HOLDS_FOR, self.idle.borrow(self.dialer.generation())).await
             {
-                return Ok((connection, true));
+                return Ok(Obtained { connection, was_idle: true });
             }
             match self.dialer.reconnect().await {
                 Err(_) if must_borrow() && Instant::now() < deadline => {}
-                connected => return connected.map(|connection| (connection, false)),
+                connected => return connected.map(|connection| Obtained { connection, was_idle: false }),
             }
         }
     }
 
     /// Takes an idle connection or opens one, but borrows none.
     pub(crate) async fn own_connection(&self) -> StoreResult<Connection> {
-        match self.taken() {
+        match self.take_idle() {
             Some(connection) => Ok(connection),
             None => self.dialer.reconnect().await.map_err(StoreError::unsent),
         }
@@ -128,7 +145,7 @@ impl Pool {
         }
         let pool = Arc::clone(self);
         let task = tokio::spawn(async move {
-            let held = pool.held().await?;
+            let held = pool.checkout().await?;
             pool.put_back(held.connection);
             Ok(())
         });
@@ -151,7 +168,7 @@ impl Pool {
     }
 
     async fn write_by(&self, permit: OwnedSemaphorePermit, text: Arc<str>, binds: Binds) -> StoreResult<Vec<Row>> {
-        let mut held = self.held_by(permit).await?;
+        let mut held = self.checkout_with(permit).await?;
         match held.connection.run_alone(text, binds).await {
             Ok(rows) => {
                 self.put_back(held.connection);
@@ -164,9 +181,7 @@ impl Pool {
         }
     }
 
-    /// Runs a statement that may be repeated: a read, or a write that does
-    /// the same a second time. Where a connection that had been idle turns out
-    /// to be gone or stale, a fresh one is tried.
+    /// Runs a read or an idempotent write. If an idle connection turns out to be dead or stale, tries a fresh one.
     pub(crate) async fn repeatable(&self, text: &Arc<str>, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
         loop {
             if let Some(rows) = self.attempt(self.permit().await?, Arc::clone(text), binds()).await? {
@@ -175,7 +190,7 @@ impl Pool {
         }
     }
 
-    /// Acts as [`Self::repeatable`], behind the gate for reads.
+    /// Runs a read once the [`ReadGate`] admits it, and retries as [`Self::repeatable`] does.
     pub(crate) async fn read(self: &Arc<Self>, text: &Arc<str>, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
         loop {
             let pool = Arc::clone(self);
@@ -188,8 +203,9 @@ impl Pool {
         }
     }
 
+    /// Runs a repeatable statement once.
     async fn attempt(&self, permit: OwnedSemaphorePermit, text: Arc<str>, binds: Binds) -> Attempt {
-        let mut held = self.held_by(permit).await?;
+        let mut held = self.checkout_with(permit).await?;
         match held.connection.run_alone(text, binds).await {
             Ok(rows) => {
                 self.put_back(held.connection);
@@ -201,18 +217,17 @@ impl Pool {
                 if is_sound || !held.was_idle {
                     return Err(errors::of_read(&failed));
                 }
-                // The others are as old as this one.
+                // The other idle connections are at least as old, so they have probably died too.
                 self.idle.own().clear();
                 Ok(None)
             }
         }
     }
 
-    /// Opens a transaction of several statements. Dropping it takes the
-    /// connection along, and with that ends it without effect.
+    /// Begins a transaction. Dropping it closes the connection, which rolls it back.
     pub(crate) async fn transaction(&self) -> StoreResult<Transaction<'_>> {
         loop {
-            let mut held = self.held().await?;
+            let mut held = self.checkout().await?;
             match held.connection.begin().await {
                 Ok(()) => return Ok(Transaction { pool: self, held }),
                 Err(failed) if failed.session() == Session::Sound || !held.was_idle => {
@@ -233,7 +248,7 @@ impl Pool {
         }
     }
 
-    /// Ends all connections. Those in somebody's hands end with their call.
+    /// Closes the pool and its idle connections. Calls that are running can finish.
     pub(crate) async fn close(&self) {
         self.permits.close();
         let idle = std::mem::take(&mut *self.idle.own());
@@ -250,7 +265,7 @@ pub(crate) struct Transaction<'p> {
 }
 
 impl Transaction<'_> {
-    /// Gives each later statement without values this much time, until the transaction ends.
+    /// Sets the time limit for the rest of the transaction. The client waits longer only in [`Self::run_plain`].
     pub(crate) async fn allow(&mut self, time: std::time::Duration) -> StoreResult<()> {
         self.run_plain(&set_limits(time, time)).await?;
         self.held.connection.extra_time = time;
@@ -270,7 +285,7 @@ impl Transaction<'_> {
         self.end("COMMIT", Duration::ZERO).await.map(drop)
     }
 
-    /// Runs statements without values and commits, in one message. They get a multiple of the usual time limits.
+    /// Runs statements without bound values and commits, in one message, with `factor` times the usual time limits.
     pub(crate) async fn commit_with(self, text: &str, factor: u32) -> StoreResult<Vec<Row>> {
         let usual = self.pool.dialer.timeouts;
         let limits = set_limits(usual.statement * factor, usual.lock * factor);

@@ -1,4 +1,4 @@
-//! Prepares the schema and checks the store's partition counts.
+//! Creates or upgrades the schema when a node starts, and checks the store's partition counts.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -14,40 +14,44 @@ use uuid::Uuid;
 
 /// Lets one node at a time prepare a schema. The lock ends with the
 /// transaction.
-const ALONE: &str = "SELECT pg_advisory_xact_lock(hashtextextended('leasehold prepares ' || ?::text, 0))";
+const LOCK_SCHEMA: &str = "SELECT pg_advisory_xact_lock(hashtextextended('leasehold prepares ' || ?::text, 0))";
 
-/// Returns the newest migration of the transaction that made the store. An older identity, restored into a new
-/// schema, gives 0.
+/// Returns the schema version with which the store was created: the newest migration of the first transaction. Returns
+/// 0 if an older `meta` row was restored into a new schema.
 const BORN: &str = "SELECT coalesce(max(b.version), 0) \
     FROM @migrations AS a JOIN @migrations AS b USING (applied_at) \
     WHERE a.version = 1 AND floor(extract(epoch FROM applied_at) * 1000) <= (SELECT created_at FROM @meta)";
 
-/// Notes a migration.
+/// Records that a migration was applied.
 const APPLIED: &str = "INSERT INTO @migrations (version) VALUES (?::int8::int4)";
 
-/// Notes once what the store was set up for. The identity is a random
-/// (version 4) uuid of the server's.
+/// Stores the partition counts and a random store id.
 const SET_UP: &str = "INSERT INTO @meta \
     (only_row, store_id, flow_partitions, budget_partitions, quota_partitions, created_at) \
     VALUES (true, gen_random_uuid(), ?, ?, ?, floor(extract(epoch FROM clock_timestamp()) * 1000)::int8) \
     RETURNING store_id";
 
 /// Brings the schema to a version that this program serves, and checks that the store belongs to this configuration.
+///
+/// `new` is given if the store is the target of a move, and is used only if the store does not exist yet.
 pub(crate) async fn prepare(
     store: &PostgresBackend,
     config: &PartitionConfig,
     new: Option<NewStore<'_>>,
 ) -> StoreResult<StoreIdentity> {
     config.validate().map_err(|error| StoreError::refused(format!("The partition counts are invalid: {error}.")))?;
+
+    // Lock before inspecting, so that only one of several starting nodes creates the store.
     let mut transaction = store.ownership_transaction().await?;
     let mut binds = Binds::default();
     binds.text(store.texts().schema());
-    transaction.run(store.texts().get(ALONE), binds).await?;
+    transaction.run(store.texts().get(LOCK_SCHEMA), binds).await?;
     let (server, contents) = inspect::look(store, &mut transaction, config).await?;
     let broken = triggers::broken(store, &mut transaction, contents.version()).await?;
     if let Some(obstacle) = triggers::obstacle(store.texts().schema(), &broken) {
         return Err(obstacle.into());
     }
+
     if contents == Contents::Missing {
         create(store, &mut transaction).await?;
     }
@@ -67,9 +71,12 @@ pub(crate) async fn prepare(
     };
     let born_format = born_format(store, &mut transaction).await?;
     transaction.commit().await?;
+
     for risk in server.risks().into_iter().chain(store.pools.dialer.address.risk()) {
         tracing::warn!(remedy = risk.mend, "{}", risk.what);
     }
+
+    // This upgrade uses its own transactions on the same connection, so it must follow the commit.
     if version < WITH_LEASES {
         upgrade::run(store, config, &SystemClock::default()).await?;
     }
@@ -90,8 +97,7 @@ async fn create(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> S
     transaction.run_plain(&create).await.map(drop).map_err(|error| not_allowed(error, schema))
 }
 
-/// Runs a migration, which names nothing but its own things, with the schema
-/// first on the path until the transaction ends.
+/// Runs and records a migration. Migrations do not name the schema, so this sets the search path for the transaction.
 pub(crate) async fn apply(
     store: &PostgresBackend,
     transaction: &mut Transaction<'_>,
@@ -107,6 +113,7 @@ pub(crate) async fn apply(
     transaction.run(store.texts().get(APPLIED), binds).await.map(drop)
 }
 
+/// Explains a permanent failure, whose likely cause is a missing privilege.
 fn not_allowed(error: StoreError, schema: &str) -> StoreError {
     match error {
         StoreError::Permanent { message } => StoreError::refused(format!(

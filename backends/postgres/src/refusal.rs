@@ -61,7 +61,7 @@ impl Cause {
     }
 
     /// Returns true if a later attempt can succeed without anybody's help.
-    pub(crate) fn may_pass(self) -> bool {
+    pub(crate) fn is_transient(self) -> bool {
         matches!(self, Self::Unreachable | Self::Occupied | Self::AtLimit | Self::Queued | Self::NoPrimary)
     }
 

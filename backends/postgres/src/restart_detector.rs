@@ -1,10 +1,8 @@
 //! Detects that the server was restarted or restored, after which cached records must not be trusted.
 //!
-//! A server that was started again may be another one than it was: a backup
-//! was put in its place, or a standby that had not received everything. And a
-//! node whose head is not where its committer left it has lost commits, even
-//! where the server went on, as when tables are put back from a dump. Whoever
-//! keeps in memory what it has read there has to begin anew.
+//! After a restart, the server may be a restored backup, or a standby that had not received every commit. Commits can
+//! also vanish without a restart, as when tables are restored from a dump. A committer notices that when its head has
+//! an unexpected number. In both cases the next heartbeat ends the node's lease, so that the node reloads everything.
 //!
 //! The start time stays the same when the server recovers from the crash of one of its processes. That recovery
 //! replays the server's own log, so it keeps every commit that waited for the disk.
@@ -25,13 +23,12 @@ struct Known {
 }
 
 impl RestartDetector {
-    /// From here on everything is read afresh, from a server that was started
-    /// then.
+    /// Starts over for a new node, which has read nothing yet. `started` is the server's start time.
     pub(crate) fn begin(&self, started: Option<i64>) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Known { started, lost_by: None };
     }
 
-    /// A node's commit found another head than its own.
+    /// Records that a commit of this node found an unexpected head.
     pub(crate) fn lost_by(&self, node: NodeId) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).lost_by = Some(node);
     }
@@ -50,7 +47,8 @@ mod tests {
 
     #[test]
     fn another_start_or_another_head_is_a_loss_until_everything_is_read_afresh() {
-        let (one, other) = (NodeId::from_uuid(Uuid::from_u128(1)), NodeId::from_uuid(Uuid::from_u128(2)));
+        let one = NodeId::from_uuid(Uuid::from_u128(1));
+        let other = NodeId::from_uuid(Uuid::from_u128(2));
         let detector = RestartDetector::default();
         assert!(!detector.is_lost(one, 5));
         detector.begin(Some(5));

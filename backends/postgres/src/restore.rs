@@ -1,13 +1,13 @@
-//! Creates the [triggers](crate::triggers) anew that a schema lacks.
+//! Recreates the [triggers](crate::triggers) that are missing, disabled or outdated.
 
 use crate::inspect;
 use crate::schema::{MIGRATIONS, WITH_HEADS};
-use crate::triggers::{BAR, KEEP_HEADS, broken};
+use crate::triggers::{KEEP_HEADS, REFUSE_OLDER, broken};
 use crate::{PostgresBackend, PostgresOptions};
 use leasehold_backend::{Lifecycle as _, StoreError, StoreResult};
 use leasehold_core::partition::PartitionConfig;
 
-/// Keeps a switch and other writers of `nodes` away, in the switch's order.
+/// Blocks a format upgrade and other writers of `nodes`. It locks in the same order as `switch`, to avoid a deadlock.
 const LOCK: &str = "LOCK TABLE @migrations IN EXCLUSIVE MODE; LOCK TABLE @nodes IN SHARE ROW EXCLUSIVE MODE";
 
 /// Does what `keep_heads` has missed. The last statement makes it copy each node's fence to the heads.
@@ -16,7 +16,7 @@ const CATCH_UP: &str = "DELETE FROM heads AS h WHERE NOT EXISTS (SELECT FROM nod
     FROM nodes AS n, generate_series(0, 4) AS c WHERE NOT EXISTS (SELECT FROM heads AS h WHERE h.node = n.node); \
     UPDATE nodes SET commit_seq = -1, fence = fence + 1";
 
-/// Creates the broken triggers of a store anew.
+/// Recreates the broken triggers of a store.
 ///
 /// # Errors
 ///
@@ -52,7 +52,7 @@ fn definition(name: &str, version: u32) -> StoreResult<String> {
     } else {
         let created =
             cut(version, "CREATE OR REPLACE FUNCTION refuse_older", "EXECUTE FUNCTION refuse_older_program();");
-        created.map(|text| format!("{text} ALTER TABLE nodes ENABLE TRIGGER {BAR}"))
+        created.map(|text| format!("{text} ALTER TABLE nodes ENABLE TRIGGER {REFUSE_OLDER}"))
     };
     statements.ok_or_else(|| StoreError::refused(format!("Version {version} has no definition of the trigger {name}.")))
 }
@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn each_version_with_heads_defines_both_triggers() {
         for version in WITH_HEADS..=MIGRATIONS.len() as u32 {
-            for name in [KEEP_HEADS, BAR] {
+            for name in [KEEP_HEADS, REFUSE_OLDER] {
                 assert!(definition(name, version).unwrap().contains(&format!("CREATE OR REPLACE TRIGGER {name} ")));
             }
         }

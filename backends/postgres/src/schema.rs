@@ -1,6 +1,6 @@
 //! Lists the migrations and the mark of a store's schema.
 
-/// Migrations in order; the schema's version is how many were applied.
+/// The migrations in order. A schema's version is the number of them that it has applied.
 pub(crate) const MIGRATIONS: &[&str] = &[
     include_str!("../migrations/0001_initial.sql"),
     include_str!("../migrations/0002_inbox.sql"),
@@ -17,7 +17,7 @@ pub(crate) const MIGRATIONS: &[&str] = &[
     include_str!("../migrations/0013_format_7.sql"),
 ];
 
-/// Returns the version that shuts out the programs of a store, or `None` if they need not stop for this one.
+/// Returns the schema version that locks out the nodes of a store at `version`, or `None` if no such step is needed.
 pub(crate) const fn shutting_out(version: u32) -> Option<usize> {
     match version {
         0..=4 => Some(5),

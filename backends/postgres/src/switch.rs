@@ -1,4 +1,4 @@
-//! Switches a serving store to the newest format.
+//! Upgrades a running store to the newest format, which the code calls the *switch*.
 //!
 //! One transaction locks `nodes` against writers, looks for older nodes and bars their program. A registration
 //! therefore either comes first and is seen, or comes later and is refused. Commits wait for that transaction,
@@ -22,20 +22,22 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Reads the store's format.
 pub(crate) async fn format(store: &PostgresBackend) -> StoreResult<u32> {
-    let rows = store.own_again(inspect::VERSION, Binds::default).await?;
+    let rows = store.run_on_ownership(inspect::VERSION, Binds::default).await?;
     let row = rows.first().ok_or_else(|| corrupt("migrations", "newest", "version", "the query returned no rows"))?;
     let version = Column::of(row, "migrations", &"newest").small_int(0, "version")?;
     Ok(format_of(version).max(FORMAT_BEFORE_SWITCH))
 }
 
-/// Switches the store, or returns the older nodes if one of them is not gone.
+/// Upgrades the format and returns an empty list. If a node of an older release is not in `gone`, changes nothing and
+/// returns the older nodes.
 pub(crate) async fn switch(store: &PostgresBackend, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
-    let hold_back = |older: &[NodeRow]| older.iter().any(|row| !gone.contains(row));
+    let any_may_run = |older: &[NodeRow]| older.iter().any(|row| !gone.contains(row));
     loop {
         let mut transaction = store.ownership_transaction().await?;
+
         // The first look locks nothing, so that waiting never disturbs a live node.
         let mut older = ownership::of_older_programs(store, &mut transaction).await?;
-        if !hold_back(&older) {
+        if !any_may_run(&older) {
             match transaction.run_plain(&store.texts().get(LOCK)).await {
                 Err(StoreError::Busy { message: cause }) => {
                     drop(transaction);
@@ -45,9 +47,11 @@ pub(crate) async fn switch(store: &PostgresBackend, gone: &[NodeRow]) -> StoreRe
                 }
                 locked => locked?,
             };
+            // An older node may have registered before the lock was granted.
             older = ownership::of_older_programs(store, &mut transaction).await?;
         }
-        if hold_back(&older) {
+
+        if any_may_run(&older) {
             return transaction.commit().await.map(|()| older);
         }
         return store.migrate_to(transaction, SWITCHED as usize).await.map(|()| Vec::new());

@@ -1,8 +1,8 @@
 //! Gives partitions to a node.
 //!
-//! One message takes the locks, does the work and commits. So the server holds no lock while it waits for the node:
-//! a frozen node blocks nobody, and a slow one has no deadline to miss. Several statements in a message cannot have
-//! bound values. Theirs are written into the text, and are only numbers and uuids.
+//! One message takes the locks, does the work and commits. So the server holds no lock while it waits for the node: a
+//! frozen node blocks nobody, and a slow one has no deadline to miss. A message with several statements cannot have
+//! bound values, so the values are written into the text. They are only numbers and UUIDs.
 
 use crate::PostgresBackend;
 use crate::row::Row;
@@ -19,10 +19,9 @@ const ONE_AT_A_TIME: &str = "SELECT FROM @meta FOR UPDATE";
 
 /// Gives the partitions that the query `{free}` selects to a node, if it is alive.
 ///
-/// Whoever loses a partition has the fence of its row moved, for which this
-/// waits until the commits of that node that are on their way are over. The time is
-/// read from the row then, since they may have moved it. The
-/// trigger `keep_heads` does the waiting.
+/// It increments the `fence` of the taker and of each previous owner. The trigger `keep_heads` copies the fence to
+/// their heads, and so waits for their commits in flight. Only then is each node's time read, because those commits may
+/// have advanced it.
 const TAKE: &str = "WITH given (node, nonce, floor) AS MATERIALIZED ({given}), \
     taker AS (UPDATE @nodes AS n SET fence = n.fence + 1 FROM given AS g \
         WHERE n.node = g.node AND NOT n.dead RETURNING n.node, n.time), \
@@ -50,6 +49,8 @@ impl Taker {
     /// Takes partitions without a live other owner.
     pub(crate) async fn take_free(&self, store: &PostgresBackend, partitions: &[Partition]) -> StoreResult<Vec<Taken>> {
         let wanted = array("int4", partitions.iter().map(|partition| partition.number()));
+        // A partition's number is its family times 65,536 plus its index. Indexes that the store does not have are
+        // skipped.
         let free = format!(
             "SELECT v.partition, p.epoch, p.time, p.owner \
             FROM (SELECT DISTINCT x AS partition FROM unnest({wanted}) AS x) AS v \
@@ -79,25 +80,33 @@ impl Taker {
         self.take(store, &wanted, &free).await
     }
 
+    /// Runs the takeover. `wanted` is a SQL array of partitions, and `free` is the query for those that may be taken.
     async fn take(&self, store: &PostgresBackend, wanted: &str, free: &str) -> StoreResult<Vec<Taken>> {
-        let (node, nonce) = (self.node.as_uuid(), self.nonce.cast_signed());
+        let node = self.node.as_uuid();
+        let nonce = self.nonce.cast_signed();
         let floor = number("ownership epoch", self.epoch_floor)?;
         let given = format!("SELECT '{node}'::uuid, '{nonce}'::int8, {floor}::int8");
         let take = TAKE.replace("{given}", &given).replace("{free}", free);
+
+        // The same message unpacks the claim packs of the partitions that the node owns afterwards.
         let owned =
             format!("ARRAY(SELECT partition FROM @partitions WHERE partition = ANY ({wanted}) AND owner = '{node}')");
-        // The node's row, locked by then, shows whether the store has packs. A skipped branch needs no tables.
+        // A negative `commit_seq` in the node's row, which is locked by then, shows that the store has packs. In an
+        // older store the branch is skipped, so its tables need not exist.
         let text = format!(
             "{ONE_AT_A_TIME}; {take}; DO $$ BEGIN \
             IF (SELECT commit_seq < 0 AND NOT dead FROM @nodes WHERE node = '{node}') THEN {}; END IF; END $$",
             unpack::in_takeover(&owned)
         );
+
         let _upkeep = store.upkeep.read().await;
         let transaction = store.ownership_transaction().await?;
-        // It waits for the commit of each committer in turn. With the limits of one it would never end on a slow server.
+        // The takeover may wait for each committer in turn. On a slow server, the limits for one commit would never
+        // suffice.
         let rows = transaction.commit_with(&store.texts().qualified(&text), COMMITTERS as u32).await;
         store.ownership_cache().forget();
-        // The row of the lock has no columns.
+
+        // Skip the row of `ONE_AT_A_TIME`, which has no columns.
         rows?.iter().filter(|row| !row.0.is_empty()).map(taken).collect()
     }
 }

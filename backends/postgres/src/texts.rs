@@ -1,14 +1,13 @@
-//! Statement texts, made from templates.
+//! Turns templates into the text of statements.
 //!
-//! In a template `@name` stands for an object of the store's schema and `?`
-//! for the next value. A text is made once; the same text is prepared once per
-//! connection. The schema's name is checked before it gets here.
+//! In a template, `@name` stands for an object in the store's schema, and `?` for the next bound value. Each text is
+//! built once and cached, and each connection prepares it once.
 
 use leasehold_backend::{StoreError, StoreResult};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Makes and keeps texts.
+/// Builds and caches the statements for one schema.
 #[derive(Debug)]
 pub(crate) struct Texts {
     schema: String,
@@ -16,12 +15,11 @@ pub(crate) struct Texts {
 }
 
 impl Texts {
-    /// For a schema.
+    /// Creates an empty cache for a schema.
     ///
     /// # Errors
     ///
-    /// `Refused` for a name that would have to be quoted or that the server
-    /// keeps for itself.
+    /// `Refused` for a name that needs quoting or is reserved. This check makes it safe to write the name into SQL.
     pub(crate) fn of(schema: &str) -> StoreResult<Self> {
         let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
         let starts_well = schema.bytes().next().is_some_and(|byte| byte.is_ascii_lowercase() || byte == b'_');
@@ -38,20 +36,19 @@ impl Texts {
         &self.schema
     }
 
-    /// The text of a template.
+    /// Returns the text of a constant template.
     pub(crate) fn get(&self, template: &'static str) -> Arc<str> {
-        self.made_of(template, 0, || template.to_owned())
+        self.get_or_build(template, 0, || template.to_owned())
     }
 
-    /// The text of a template that is put together, by a name and a number
-    /// that tell it from the others.
-    pub(crate) fn made_of(&self, name: &'static str, number: u32, template: impl FnOnce() -> String) -> Arc<str> {
+    /// Returns the text of a computed template. `name` and `number` are its key in the cache.
+    pub(crate) fn get_or_build(&self, name: &'static str, number: u32, template: impl FnOnce() -> String) -> Arc<str> {
         let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
         let text = made.entry((name, number)).or_insert_with(|| self.qualified(&template()).into());
         Arc::clone(text)
     }
 
-    /// Names qualified and values numbered.
+    /// Replaces `@` with the schema and numbers the placeholders, without caching the result.
     pub(crate) fn qualified(&self, template: &str) -> String {
         let mut text = String::with_capacity(template.len() + 256);
         let mut values = 0;

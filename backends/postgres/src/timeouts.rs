@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
-/// The bounds of every wait. The defaults stay below a node's lease, so that a commit that hangs is over before
-/// another node takes its partitions. A takeover gets four times `lock` and `statement`.
+/// The timeouts for all calls. The defaults are shorter than a node's lease, so a commit that hangs ends before another
+/// node takes its partitions. A takeover gets four times `lock` and `statement`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// For a connection to be made. 3 s.
+    /// The time to open a connection. Defaults to 3 s.
     pub connect: Duration,
-    /// For a connection of the pool to be free. 5 s.
+    /// The time to wait for a free connection of a pool. Defaults to 5 s.
     pub acquire: Duration,
-    /// For a row or table that somebody else has locked; the server ends the
-    /// statement then. 2 s.
+    /// The server's `lock_timeout`. Defaults to 2 s.
     pub lock: Duration,
-    /// For a statement; the server ends it then. 5 s.
+    /// The server's `statement_timeout`. Defaults to 5 s.
     pub statement: Duration,
     /// Extra time beyond `statement` to wait for an answer before dropping the connection. Defaults to 2 s.
     pub answer: Duration,
@@ -32,7 +31,7 @@ impl Default for Timeouts {
 }
 
 impl Timeouts {
-    /// For one trip to the server and back.
+    /// Returns the timeout for one round trip.
     pub(crate) fn trip(&self) -> Duration {
         self.statement + self.answer
     }

@@ -1,4 +1,4 @@
-//! Provides the steps of a move on PostgreSQL.
+//! Implements the steps of a move to or from another store. `mark` explains how a store records the move's stage.
 
 use crate::binds::Binds;
 use crate::mark::{UNMARK, current_mark, read_mark, write_mark};
@@ -90,7 +90,7 @@ impl Transfer for PostgresBackend {
             rows.push((head.partition, number("ownership epoch", head.epoch)?, number("ownership epoch", *epoch)?));
         }
 
-        let update = self.own_again(SET_EPOCHS, || {
+        let update = self.run_on_ownership(SET_EPOCHS, || {
             let mut binds = Binds::default();
             binds.partitions(rows.iter().map(|(partition, ..)| *partition));
             binds.ints(rows.iter().map(|(_, old, _)| *old));
@@ -105,7 +105,7 @@ impl Transfer for PostgresBackend {
     }
 
     async fn replicas(&self) -> StoreResult<Vec<Replica>> {
-        self.own_again(STANDBYS, Binds::default).await?.iter().map(parse_standby).collect()
+        self.run_on_ownership(STANDBYS, Binds::default).await?.iter().map(parse_standby).collect()
     }
 }
 

@@ -1,7 +1,8 @@
 //! Checks the triggers of the table `nodes`.
 //!
-//! Logical replication copies the rows of `migrations`, but not what a migration creates. So a schema may have the
-//! newest version and lack the trigger on which fencing rests.
+//! Logical replication copies the rows of `migrations`, but not the triggers that a migration creates. Without
+//! `keep_heads`, nothing would block the writes of a node that has lost its partitions. So a node refuses to start
+//! while a trigger is missing, disabled or outdated, and `leasehold migrate` restores it.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -10,11 +11,11 @@ use crate::schema::{MIGRATIONS, WITH_HEADS, format_of};
 use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::{Obstacle, StoreResult};
 
-/// Makes the heads follow their node.
+/// Creates and deletes a node's rows in `heads`, and copies its fence to them.
 pub(crate) const KEEP_HEADS: &str = "keep_heads";
 
-/// Bars older programs. Its message names the format, which writers to the inbox read.
-pub(crate) const BAR: &str = "this_store_needs_a_newer_program";
+/// Rejects the nodes of older releases. Its message names the format, which `inbox::create` reads.
+pub(crate) const REFUSE_OLDER: &str = "this_store_needs_a_newer_program";
 
 /// Counts the enabled triggers of a name whose function matches a pattern. Fencing must also work in a replica's role.
 const FIRING: &str = "SELECT count(*) FROM pg_trigger AS t JOIN pg_proc AS p ON p.oid = t.tgfoid \
@@ -34,7 +35,7 @@ pub(crate) async fn broken(
     // A switch may have come since the version was read, so a later format is no fault.
     let format = format!("switched to format ([{}-9]|\\d\\d)", format_of(version.cast_signed()));
     let mut broken = Vec::new();
-    for (name, pattern) in [(KEEP_HEADS, "heads"), (BAR, format.as_str())] {
+    for (name, pattern) in [(KEEP_HEADS, "heads"), (REFUSE_OLDER, format.as_str())] {
         let mut binds = Binds::default();
         binds.text(name);
         binds.text(pattern);

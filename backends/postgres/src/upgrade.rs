@@ -1,4 +1,7 @@
-//! Provides the steps of an upgrade on PostgreSQL.
+//! Implements the steps of an [`Upgrade`] from a schema older than [`WITH_LEASES`], during which no node may run.
+//!
+//! The steps lock out older nodes, convert the records of format 1, and apply the remaining migrations. Later formats
+//! are reached through `switch`.
 
 use crate::binds::Binds;
 use crate::pool::Transaction;
@@ -33,14 +36,16 @@ const MOVE: &str = "\
 impl Upgrade for PostgresBackend {
     async fn shut_out(&self, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
         // The first look locks nothing, so that waiting never disturbs a live node.
-        let mut transaction = self.patient_transaction().await?;
-        let early = self.early_answer(&mut transaction, gone).await?;
+        let mut transaction = self.long_transaction().await?;
+        let early = self.answer_without_migrating(&mut transaction, gone).await?;
         transaction.commit().await?;
         if let Some(unburied) = early {
             return Ok(unburied);
         }
+
+        // Check again under the lock, because a node may have registered or another process may have migrated.
         let mut transaction = self.lock_nodes().await?;
-        match self.early_answer(&mut transaction, gone).await? {
+        match self.answer_without_migrating(&mut transaction, gone).await? {
             Some(unburied) => transaction.commit().await.map(|()| unburied),
             None => {
                 let version = shutting_out(inspect::version(self, &mut transaction).await?).unwrap_or_default();
@@ -78,7 +83,7 @@ impl Upgrade for PostgresBackend {
     }
 
     async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()> {
-        let moved = self.own_again(MOVE, || {
+        let moved = self.run_on_ownership(MOVE, || {
             let mut binds = Binds::default();
             binds.partition(partition);
             for _ in 0..2 {
@@ -91,21 +96,22 @@ impl Upgrade for PostgresBackend {
         moved.await.map(drop)
     }
 
-    /// All indexes span partitions.
+    /// Does nothing, because no index is built per partition.
     async fn finish_partition(&self, _: Partition) -> StoreResult<()> {
         Ok(())
     }
 
     async fn finish(&self) -> StoreResult<()> {
-        let mut transaction = self.patient_transaction().await?;
+        let mut transaction = self.long_transaction().await?;
         transaction.run_plain(&self.texts().get(LOCK_VERSION)).await?;
         self.migrate_to(transaction, WITH_LEASES as usize).await
     }
 }
 
 impl PostgresBackend {
-    /// Returns the answer of `shut_out` if the schema is to stay as it is.
-    async fn early_answer(
+    /// Returns the result of `shut_out` if it must not migrate: an empty list if older nodes are locked out already, or
+    /// the nodes that are not marked as dead if one of them may still run. Returns `None` if it can migrate.
+    async fn answer_without_migrating(
         &self,
         transaction: &mut Transaction<'_>,
         gone: &[NodeRow],
@@ -119,10 +125,10 @@ impl PostgresBackend {
         Ok(unburied.iter().any(|row| !gone.contains(row)).then_some(unburied))
     }
 
-    /// Opens a transaction that holds the schema's version and the nodes.
+    /// Opens a transaction that has locked `migrations` and `nodes`. Retries until it gets both locks.
     async fn lock_nodes(&self) -> StoreResult<Transaction<'_>> {
         loop {
-            let mut transaction = self.patient_transaction().await?;
+            let mut transaction = self.long_transaction().await?;
             transaction.run_plain(&self.texts().get(LOCK_VERSION)).await?;
             match transaction.run_plain(&self.texts().get(LOCK_NODES)).await {
                 Err(StoreError::Busy { message: cause }) => {
@@ -137,12 +143,13 @@ impl PostgresBackend {
     }
 
     /// Opens a transaction that may build an index, or wait for another process that does.
-    async fn patient_transaction(&self) -> StoreResult<Transaction<'_>> {
+    async fn long_transaction(&self) -> StoreResult<Transaction<'_>> {
         let mut transaction = self.ownership_transaction().await?;
         transaction.allow(INDEX_TIME_MAX).await?;
         Ok(transaction)
     }
 
+    /// Applies the missing migrations up to `version`, and commits.
     pub(crate) async fn migrate_to(&self, mut transaction: Transaction<'_>, version: usize) -> StoreResult<()> {
         let from = inspect::version(self, &mut transaction).await? as usize;
         for (index, migration) in MIGRATIONS.iter().enumerate().take(version).skip(from) {

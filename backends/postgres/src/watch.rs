@@ -7,23 +7,18 @@
 //!  announce ──▶ this connection ──NOTIFY──▶ other nodes
 //! ```
 //!
-//! The channel has the name of the store's schema, and what is sent carries
-//! nothing. What this node says itself comes back to it and is passed over.
-//! Several announcements within [`REST`] go out as one. Nothing is sent in a
-//! commit of the engine: a transaction that notifies holds a lock of the whole
-//! server while it ends.
+//! A *hint* tells the node to read the inbox now. The channel is named after the store's schema, and notifications have
+//! no payload. The node ignores its own. Announcements within [`MERGE_FOR`] are sent as one. The engine's commits never
+//! notify, because `NOTIFY` takes a server-wide lock during the commit.
 //!
-//! The connection is made when somebody first asks for hints, so that a store
-//! that is only read or migrated does without.
+//! The connection opens when hints are first requested, so a store that is only read or migrated does not need it.
 //!
 //! # Failures
 //!
-//! Any word may be lost; whoever listens looks into the inbox from time to
-//! time all the same. A connection that ends is made again, at first at once
-//! and then ever more rarely up to [`BACKOFF_MAX`], and gives a hint when it
-//! stands, for what was missed. One that hears nothing is asked for an answer
-//! every [`PROBE_EVERY`], so that it does not stay deaf for good. Behind a
-//! pooler in transaction mode there is no session that could listen.
+//! Notifications can be lost, so the node also polls the inbox. A lost connection is reopened immediately, and then
+//! with a backoff of up to [`BACKOFF_MAX`]. Each new connection gives a hint, for anything that was missed. A silent
+//! connection is probed every [`PROBE_EVERY`], in case it has died. Behind a pooler the store does not listen, because
+//! transaction mode has no lasting session.
 
 use crate::connection::within;
 use crate::dialer::Dialer;
@@ -38,7 +33,7 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
 /// Time for which further announcements are merged after one was sent.
-const REST: Duration = Duration::from_millis(10);
+const MERGE_FOR: Duration = Duration::from_millis(10);
 
 /// The first pause before a connection is made again; doubled each time.
 const BACKOFF: Duration = Duration::from_millis(100);
@@ -54,38 +49,37 @@ pub(crate) struct ListenerContext {
     pub(crate) dialer: Arc<Dialer>,
     /// The notification channel, named after the store's schema.
     pub(crate) channel: String,
-    /// For a connection to be made.
+    /// The timeout for connecting.
     pub(crate) connect: Duration,
-    /// For an answer.
+    /// The timeout for one round trip.
     pub(crate) trip: Duration,
     pub(crate) counters: Arc<Counters>,
-    /// The machine's, also where the store is given another one: a network
-    /// does not wait for that.
+    /// Always the real clock, even if the store has a test clock, because the network runs in real time.
     pub(crate) clock: SystemClock,
 }
 
-/// Hints for this node, and word for others.
+/// Receives hints for this node, and notifies other nodes.
 pub(crate) struct Watch {
     shared: Arc<Shared>,
-    /// None where nobody can listen.
+    /// `None` if the store does not listen.
     task: Option<AbortHandle>,
 }
 
 #[derive(Default)]
 struct Shared {
     hinter: Hinter,
-    /// Somebody asks for hints.
+    /// Starts the listener when hints are first requested.
     wanted: Notify,
-    /// Something is to be told to others.
-    news: Notify,
+    /// Asks the listener to notify the other nodes.
+    announced: Notify,
     /// True once heartbeats look into the inbox.
-    is_covered: AtomicBool,
+    heartbeats_check_inbox: AtomicBool,
     /// True if one of them has found an entry since the last probe.
-    was_needed: AtomicBool,
+    heartbeat_found_entries: AtomicBool,
 }
 
 impl Watch {
-    /// Without a context nothing is heard and nothing is told.
+    /// Spawns the listener. Without a context, the watch neither receives nor sends notifications.
     pub(crate) fn new(context: Option<ListenerContext>) -> Self {
         let shared = Arc::<Shared>::default();
         let task = context.map(|context| tokio::spawn(keep_listening(context, Arc::clone(&shared))).abort_handle());
@@ -102,12 +96,12 @@ impl Watch {
 
     /// Notes that a heartbeat has looked into the inbox. While heartbeats find nothing, silence needs no probe.
     pub(crate) fn looked(&self, has_entries: bool) {
-        self.shared.is_covered.store(true, Relaxed);
-        self.shared.was_needed.fetch_or(has_entries, Relaxed);
+        self.shared.heartbeats_check_inbox.store(true, Relaxed);
+        self.shared.heartbeat_found_entries.fetch_or(has_entries, Relaxed);
     }
 
     pub(crate) fn announce(&self) {
-        self.shared.news.notify_one();
+        self.shared.announced.notify_one();
     }
 
     pub(crate) fn close(&self) {
@@ -123,13 +117,14 @@ impl Drop for Watch {
     }
 }
 
+/// Listens and reconnects, until the task is aborted or a pooler is detected.
 async fn keep_listening(context: ListenerContext, shared: Arc<Shared>) {
     shared.wanted.notified().await;
     let mut pause = BACKOFF;
     while !context.dialer.has_pooler() {
-        let mut stood = false;
-        let Err(error) = listen(&context, &shared, &mut stood).await;
-        if stood {
+        let mut was_listening = false;
+        let Err(error) = listen(&context, &shared, &mut was_listening).await;
+        if was_listening {
             tracing::warn!(%error, "lost the LISTEN connection to PostgreSQL; reconnecting");
             pause = BACKOFF;
         } else {
@@ -140,48 +135,53 @@ async fn keep_listening(context: ListenerContext, shared: Arc<Shared>) {
     }
 }
 
-/// The statement that tells whoever listens for a schema.
+/// Returns the statement that notifies the listeners of a schema.
 pub(crate) fn notify(schema: &str) -> String {
     format!("NOTIFY \"{schema}\"")
 }
 
+/// The event that has woken the listener.
 enum Next {
-    /// Somebody has told something, or the connection is gone.
+    /// A notification from the session with this process id, or `Ok(None)` if the connection has closed.
     Heard(Result<Option<u32>, sqlx::Error>),
-    /// Nothing was heard for long.
+    /// Nothing has arrived for [`PROBE_EVERY`].
     Silence,
-    /// Something is to be told.
-    News,
+    /// The other nodes must be notified.
+    Announce,
 }
 
-/// Listens for as long as the connection stands.
+/// Connects, and listens until the connection fails. Sets `was_listening` once `LISTEN` has succeeded.
 async fn listen(
     context: &ListenerContext,
     shared: &Shared,
-    stood: &mut bool,
+    was_listening: &mut bool,
 ) -> Result<std::convert::Infallible, sqlx::Error> {
     let options = context.dialer.session_options().await;
     let options = options.map_err(|obstacle| sqlx::Error::Configuration(obstacle.to_string().into()))?;
-    // One of its own each time: what is left of a connection that hangs must
-    // not keep the next one waiting.
+
+    // Each try has its own pool, so that a hanging connection cannot block the next one.
     let pool = PgPoolOptions::new().max_connections(1).max_lifetime(None).idle_timeout(None);
     let pool = pool.acquire_timeout(context.connect).connect_lazy_with(options);
     Counters::add(&context.counters.connects, 1);
     let mut listener = within(context.connect, PgListener::connect_with(&pool)).await?;
     listener.eager_reconnect(false);
+
     let own_pid = sqlx::query_scalar::<_, i32>("SELECT pg_backend_pid()").fetch_one(&mut listener);
     let own_pid = within(context.trip, own_pid).await?.cast_unsigned();
     within(context.trip, listener.listen(&context.channel)).await?;
-    *stood = true;
+    *was_listening = true;
+
+    // Notifications may have been missed while there was no connection.
     shared.hinter.hint();
-    let mut rested = context.clock.monotonic();
+    let mut next_send_at = context.clock.monotonic();
     loop {
         let next = tokio::select! {
             heard = tokio::time::timeout(PROBE_EVERY, listener.try_recv()) => {
-                heard.map_or(Next::Silence, |heard| Next::Heard(heard.map(|word| word.map(|word| word.process_id()))))
+                heard.map_or(Next::Silence, |heard| Next::Heard(heard.map(|sent| sent.map(|sent| sent.process_id()))))
             }
-            () = told(context, shared, rested) => Next::News,
+            () = announcement(context, shared, next_send_at) => Next::Announce,
         };
+
         let text = match next {
             Next::Heard(Ok(Some(pid))) => {
                 if pid != own_pid {
@@ -191,19 +191,25 @@ async fn listen(
             }
             Next::Heard(Ok(None)) => return Err(sqlx::Error::WorkerCrashed),
             Next::Heard(Err(error)) => return Err(error),
-            Next::Silence if shared.is_covered.load(Relaxed) && !shared.was_needed.swap(false, Relaxed) => continue,
+            Next::Silence
+                if shared.heartbeats_check_inbox.load(Relaxed)
+                    && !shared.heartbeat_found_entries.swap(false, Relaxed) =>
+            {
+                continue;
+            }
             Next::Silence => "SELECT 1".to_owned(),
-            Next::News => notify(&context.channel),
+            Next::Announce => notify(&context.channel),
         };
+
         Counters::add(&context.counters.statements, 1);
         Counters::add(&context.counters.round_trips, 1);
         within(context.trip, listener.execute(AssertSqlSafe(text))).await?;
-        rested = context.clock.monotonic() + REST;
+        next_send_at = context.clock.monotonic() + MERGE_FOR;
     }
 }
 
-/// Ends when something is to be told, and not before the rest is over.
-async fn told(context: &ListenerContext, shared: &Shared, rested: Duration) {
-    context.clock.sleep_until(rested).await;
-    shared.news.notified().await;
+/// Waits for an announcement, but at least until `next_send_at`.
+async fn announcement(context: &ListenerContext, shared: &Shared, next_send_at: Duration) {
+    context.clock.sleep_until(next_send_at).await;
+    shared.announced.notified().await;
 }

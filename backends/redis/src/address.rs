@@ -16,7 +16,8 @@ const PASSED_ON: [&str; 4] = ["protocol", "db", "user", "pass"];
 
 /// The configured servers.
 pub(crate) struct Address {
-    /// Never empty. With [`Self::sentinel`], these are Sentinels and carry the primary's login.
+    /// The servers in the URLs. There is at least one. With [`Self::sentinel`], these are Sentinels, but have the
+    /// primary's login.
     pub(crate) seeds: Vec<Endpoint>,
     pub(crate) sentinel: Option<Sentinel>,
     pub(crate) credentials: Arc<Credentials>,
@@ -40,8 +41,11 @@ impl Address {
     pub(crate) fn parse(urls: &[String]) -> Result<Self, Obstacle> {
         let mut parameters = BTreeMap::new();
         let infos = servers(urls, &mut parameters)?;
+
+        // Take out each known parameter, so that only the unsupported ones remain.
         let mut take = |name: &str| parameters.remove(name);
         let credentials = Arc::new(Credentials::new(take("password_file"), take("password_command"))?);
+
         let client = match (take("cert"), take("key")) {
             (Some(certificate), Some(key)) => Some((certificate.into(), key.into())),
             (None, None) => None,
@@ -57,13 +61,17 @@ impl Address {
                 "Begin each address with rediss://",
             ));
         }
+
         let sentinel = take("sentinel").map(|name| {
-            let (user, password) = (take("sentinel_user"), take("sentinel_password"));
+            let user = take("sentinel_user");
+            let password = take("sentinel_password");
             Sentinel { name, login: with_login(RedisConnectionInfo::default(), user.as_deref(), password.as_deref()) }
         });
+
         for name in parameters.keys().filter(|name| !PASSED_ON.contains(&name.as_str())) {
             tracing::warn!(parameter = ?name, "a parameter of the store's address is not supported and is ignored");
         }
+
         let endpoint =
             |info| Endpoint { info, certificates: Arc::clone(&certificates), credentials: Arc::clone(&credentials) };
         Ok(Self { seeds: infos.into_iter().map(endpoint).collect(), sentinel, credentials })
@@ -74,6 +82,7 @@ impl Address {
 fn servers(urls: &[String], parameters: &mut BTreeMap<String, String>) -> Result<Vec<ConnectionInfo>, Obstacle> {
     let unreadable = |why: &str| Obstacle::new(format!("The store's address cannot be read: {why}"), FORM);
     let scheme = urls.first().ok_or_else(|| unreadable("it is empty"))?.split_once("://").map(|(scheme, _)| scheme);
+
     let mut infos: Vec<ConnectionInfo> = Vec::new();
     let mut database = None;
     for url in urls {
@@ -85,16 +94,20 @@ fn servers(urls: &[String], parameters: &mut BTreeMap<String, String>) -> Result
             parameters.entry(name).or_insert(value);
         }
         let info = url.into_connection_info().map_err(|error| unreadable(&error.to_string()))?;
-        // The older protocol answers every command in one shape on every server.
+
+        // RESP2 gives each reply the same shape on every server.
         let mut settings = info.redis_settings().clone().set_protocol(ProtocolVersion::RESP2);
+        // In `redis://a:1,b:2/3`, the database follows the last host but applies to all.
         if is_bare && settings.db() != 0 {
             database = Some(settings.db());
         }
+        // An entry without a login inherits that of the first.
         if let (Some(first), None, None) = (infos.first(), settings.username(), settings.password()) {
             settings = with_login(settings, first.redis_settings().username(), first.redis_settings().password());
         }
         infos.push(info.set_redis_settings(settings));
     }
+
     let select = |info: ConnectionInfo| {
         let settings = info.redis_settings().clone().set_db(database.unwrap_or(info.redis_settings().db()));
         info.set_redis_settings(settings)

@@ -5,7 +5,7 @@ use leasehold_core::error::EngineError;
 use leasehold_core::partition::Partition;
 use redis::ServerError;
 
-/// A stored value that cannot be read, with its key.
+/// Returns the error for a stored value that cannot be read.
 pub(crate) fn corrupt(key: &str, row: impl std::fmt::Display, field: &str, why: impl std::fmt::Display) -> StoreError {
     StoreError::Corrupt(EngineError::corruption(&format!("{key}[{row}]"), field, &why.to_string()))
 }
@@ -15,7 +15,7 @@ pub(crate) fn corrupt(key: &str, row: impl std::fmt::Display, field: &str, why: 
 pub(crate) enum Remedy {
     /// Load the library.
     Load,
-    /// Look again who serves which slot.
+    /// Find out again which primary serves which slot.
     Refresh,
     /// Connect again: the server has become a replica, or the login has expired.
     Reconnect,
@@ -35,7 +35,7 @@ pub(crate) fn remedy(error: &ServerError) -> Option<Remedy> {
 pub(crate) fn of_server(error: &ServerError) -> StoreError {
     let text = text(error);
     match error.code() {
-        // Not begun; the server or the slot is on its way somewhere.
+        // The command has not run, because the server or the slot is temporarily unavailable.
         "MOVED" | "READONLY" | "ASK" | "TRYAGAIN" | "CLUSTERDOWN" | "MASTERDOWN" | "LOADING" | "BUSY" | "MISCONF"
         | "NOREPLICAS" | "NOAUTH" => StoreError::busy(text),
         "ERR" if remedy(error) == Some(Remedy::Load) => StoreError::busy(text),
@@ -46,7 +46,7 @@ pub(crate) fn of_server(error: &ServerError) -> StoreError {
     }
 }
 
-/// An error for people.
+/// Formats an error reply as its code and details.
 pub(crate) fn text(error: &ServerError) -> String {
     match error.details() {
         Some(details) => format!("{} {details}", error.code()),
@@ -54,7 +54,7 @@ pub(crate) fn text(error: &ServerError) -> String {
     }
 }
 
-/// A partition that was left half written.
+/// Returns the error for a partition in which a commit failed after its first write.
 pub(crate) fn half_written(partition: Partition, why: &str) -> StoreError {
     corrupt("partition", partition, "head", quarantine(why))
 }
@@ -62,6 +62,6 @@ pub(crate) fn half_written(partition: Partition, why: &str) -> StoreError {
 fn quarantine(why: &str) -> String {
     format!(
         "the partition was left half written and is out of service ({why}); restore a backup, or follow \
-         \"Repairing a broken partition\" in docs/stores/redis.md"
+         \"Repairing a broken partition\" in docs/backup.md"
     )
 }

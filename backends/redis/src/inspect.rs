@@ -1,8 +1,8 @@
 //! Inspects the servers and the store on them.
 //!
-//! The parts are what [`prepare`](crate::prepare) judges by; [`inspect`] puts
-//! them together for people. It only reads, and calls no function, so that
-//! none is loaded either.
+//! [`prepare`](crate::prepare) uses these checks to decide whether a node may start, and [`inspect`] combines them into
+//! a [`Report`] for operators. They only read, and call no Lua function, so they never load the library. An *obstacle*
+//! is a problem together with its remedy.
 
 use crate::connection::{Call, Channel, Primary, Role, SendOptions, error_of};
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
@@ -23,7 +23,7 @@ use uuid::Uuid;
 /// The version of the key layout.
 pub const SCHEMA_VERSION: u32 = 7;
 
-/// The fields of the store's description.
+/// The fields of `{s}:meta`, the store's metadata.
 pub(crate) const FIELDS: [&str; 5] = ["schema", "store_id", "flow_partitions", "budget_partitions", "quota_partitions"];
 
 /// The field with the oldest version that a program must know. Without it, that is the store's version.
@@ -32,11 +32,11 @@ const OLDEST_PROGRAM: &str = "oldest_program";
 /// The state of this program's function library on a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Own {
-    /// It is not there yet, or was flushed.
+    /// It has not been loaded yet, or was flushed.
     Missing,
-    /// It is there.
+    /// It is loaded.
     Loaded,
-    /// Something else is there under its name.
+    /// A library with the same name has different code.
     Altered,
 }
 
@@ -47,14 +47,14 @@ pub struct Functions {
     pub address: String,
     /// The library of this program.
     pub own: Own,
-    /// The versions of others, which are left alone.
+    /// The versions of other releases' libraries, which are left alone.
     pub others: Vec<u32>,
-    /// The version of this program's.
+    /// The version of this program's library.
     pub known_version: u32,
 }
 
 impl Functions {
-    /// Why the engine must not run on this server, if it must not.
+    /// Returns the reason why the engine must not run on this server, if there is one.
     pub fn obstacle(&self) -> Option<Obstacle> {
         let name = library::name();
         (self.own == Own::Altered).then(|| {
@@ -75,7 +75,7 @@ impl Functions {
 pub enum Contents {
     /// Nothing.
     Empty,
-    /// Something of another program, and why it is taken for that.
+    /// Keys of another program, with the evidence for that.
     Foreign(String),
     /// A store of a newer version that does not admit this program.
     Newer(u32),
@@ -91,8 +91,7 @@ pub enum Contents {
 }
 
 impl Contents {
-    /// Why the engine must not run on it with these partition counts, if it
-    /// must not.
+    /// Returns the reason why the engine must not use these keys with these partition counts, if there is one.
     pub fn obstacle(&self, prefix: &str, config: &PartitionConfig) -> Option<Obstacle> {
         let origin = format!("The store under `{prefix}:`");
         match self {
@@ -122,25 +121,24 @@ pub struct Report {
     pub durability: Durability,
     /// The servers that take writes.
     pub servers: Vec<Server>,
-    /// Their function libraries; of those too old to have any there is none.
+    /// The function libraries of each server that is new enough to support functions.
     pub functions: Vec<Functions>,
     /// The contents found under the prefix.
     pub contents: Contents,
-    /// The clock of the server that keeps the nodes, beside this machine's.
+    /// The time of the server that stores the nodes, compared with this machine's.
     pub clock: ClockReading,
-    /// Nodes and partitions; none where there is no store.
+    /// The nodes and their partitions, or `None` if there is no store.
     pub holdings: Option<Holdings>,
     /// The mark of a store that takes part in a move.
     pub mark: Option<Mark>,
     /// The remaining work, if the store has an older format.
     pub upgrade: Option<Remaining>,
-    /// The keys, where they were asked for.
+    /// The key counts, if they were requested.
     pub keys: Option<Keyspace>,
 }
 
 impl Report {
-    /// Why the engine must not run here with these partition counts, if it
-    /// must not.
+    /// Returns the first reason why the engine must not run here with these partition counts, if there is one.
     pub fn obstacle(&self, config: &PartitionConfig) -> Option<Obstacle> {
         let of_servers = self.servers.iter().find_map(|server| server.obstacle(self.durability));
         of_servers
@@ -161,14 +159,13 @@ impl Report {
     }
 }
 
-/// Looks at the servers and at the store on them; with `keys` also at every key
-/// of the store, up to a bound. Nothing is made, changed or loaded.
+/// Inspects the servers and the store, without changing anything. With `keys`, it also counts the store's keys.
 ///
 /// # Errors
 ///
 /// Those of [`RedisBackend::open`].
 pub async fn inspect(options: RedisOptions, config: &PartitionConfig, keys: bool) -> StoreResult<Report> {
-    // A replica is described where it is the only address. In a list the primary is meant.
+    // A single address is described even if it is a replica. From a list, the primary is chosen.
     let role = if options.urls.len() == 1 { Role::Any } else { Role::Primary };
     let store = RedisBackend::open_as(role, options).await?;
     let report = report(&store, config, keys).await;
@@ -190,25 +187,30 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
         }
         servers.push(server);
     }
+
     let clock = SystemClock::default();
     let before = clock.now();
-    let told = store.now().await?;
-    let clock = ClockReading { before, store: told, after: clock.now() };
+    let store_time = store.now().await?;
+    let clock = ClockReading { before, store: store_time, after: clock.now() };
+
     let mut contents = contents(store, config).await?;
-    let (mut holdings, mut upgrade) = (None, None);
+    let mut holdings = None;
+    let mut upgrade = None;
     if let Contents::Store { mut version, partitions, .. } = contents {
         let mut found = nodes::holdings(store, version, partitions).await;
-        // An upgrade may have moved the nodes meanwhile.
+        // A concurrent upgrade moves the nodes to another key, which fails the read. Retry with the newer version.
         while found.is_err() {
-            contents = description(store).await?;
+            contents = read_metadata(store).await?;
             match contents {
                 Contents::Store { version: newer, .. } if newer > version => version = newer,
                 _ => break,
             }
             found = nodes::holdings(store, version, partitions).await;
         }
+
+        // An upgrade must wait for the live nodes that have not also registered for the newest format.
         let mut nodes = holdings.insert(found?).nodes.clone();
-        nodes.retain(|row| version < SCHEMA_VERSION && row.lives_at(told));
+        nodes.retain(|row| version < SCHEMA_VERSION && row.lives_at(store_time));
         if (FORMAT_BEFORE_SWITCH..SCHEMA_VERSION).contains(&version) {
             let newer = nodes::of_format(store, SCHEMA_VERSION).await?;
             nodes.retain(|row| newer.iter().all(|other| other.node != row.node));
@@ -216,6 +218,7 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
         let partitions = crate::upgrade::unconverted(store, &partitions).await?.len();
         upgrade = (version < SCHEMA_VERSION || partitions > 0).then_some(Remaining { partitions, nodes });
     }
+
     let mark = if matches!(contents, Contents::Store { .. }) { store.mark().await? } else { None };
     let keys = if keys { Some(keyspace::count(store, &mut servers).await?) } else { None };
     Ok(Report {
@@ -234,7 +237,7 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
     })
 }
 
-/// The engine's function libraries on a server.
+/// Lists Leasehold's function libraries on a server, and compares this program's with the loaded one.
 pub(crate) async fn functions(primary: &Primary) -> StoreResult<Functions> {
     let pattern = format!("{}*", library::STEM);
     let list = redis::cmd("FUNCTION").arg("LIST").arg("LIBRARYNAME").arg(pattern).arg("WITHCODE").clone();
@@ -242,6 +245,7 @@ pub(crate) async fn functions(primary: &Primary) -> StoreResult<Functions> {
     if let Some(error) = answers.iter().find_map(error_of) {
         return Err(server::refusal(&primary.address, error));
     }
+
     let mut functions = Functions {
         address: primary.address.clone(),
         own: Own::Missing,
@@ -264,8 +268,7 @@ pub(crate) async fn functions(primary: &Primary) -> StoreResult<Functions> {
     Ok(functions)
 }
 
-/// A field of a library in the answer to `FUNCTION LIST`, which is a list of
-/// names and values.
+/// Returns a field of a library from `FUNCTION LIST`, whose reply alternates names and values.
 fn field_of(library: &Value, name: &str) -> Option<String> {
     let Value::Array(pairs) = library else { return None };
     let pair = pairs.chunks(2).find(|pair| values::text(&pair[0]).as_deref() == Some(name))?;
@@ -274,34 +277,37 @@ fn field_of(library: &Value, name: &str) -> Option<String> {
 
 /// Inspects the contents under the prefix.
 pub(crate) async fn contents(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Contents> {
-    let found = description(store).await?;
+    let found = read_metadata(store).await?;
     if found != Contents::Empty {
         return Ok(found);
     }
-    let Some(key) = stray(store, config).await? else { return Ok(Contents::Empty) };
+    let Some(key) = find_key_without_store(store, config).await? else { return Ok(Contents::Empty) };
     // Another node may have set the store up meanwhile.
-    Ok(match description(store).await? {
+    Ok(match read_metadata(store).await? {
         Contents::Empty => Contents::Foreign(format!("{key} exists, but Leasehold's metadata key does not")),
         found => found,
     })
 }
 
-/// Reads the store's description.
-async fn description(store: &RedisBackend) -> StoreResult<Contents> {
+/// Reads `{s}:meta`, and determines from it whether the prefix holds a store.
+async fn read_metadata(store: &RedisBackend) -> StoreResult<Contents> {
     let key = store.keys.meta();
     let get = redis::cmd("HMGET").arg(&key).arg(&FIELDS).arg(OLDEST_PROGRAM).clone();
     let exists = redis::cmd("EXISTS").arg(&key).clone();
     let values = match store.connections.call(&SendOptions::READ, Call::new(SYSTEM_TAG, vec![get, exists])).await.read()
     {
         Ok(values) => values,
+        // The key has another type.
         Err(StoreError::Corrupt(error)) => return Ok(Contents::Foreign(error.to_string())),
         Err(other) => return Err(other),
     };
+
     let origin = Origin::new("meta", &store.options.prefix);
     let [values, exists] = <[Value; 2]>::try_from(values)
         .map_err(|values| origin.corrupt("meta", format!("expected 2 replies, but got {}", values.len())))?;
     let [schema, store_id, flow, budget, quota, oldest] = <[Value; 6]>::try_from(origin.list(values)?)
         .map_err(|values| origin.corrupt("meta", format!("expected 6 fields, but got {}", values.len())))?;
+
     let Some(version) = origin.maybe_number::<u32>("schema", &schema)? else {
         return Ok(match origin.int(&exists)? {
             0 => Contents::Empty,
@@ -311,6 +317,7 @@ async fn description(store: &RedisBackend) -> StoreResult<Contents> {
     if version > SCHEMA_VERSION && origin.maybe_number(OLDEST_PROGRAM, &oldest)?.unwrap_or(version) > SCHEMA_VERSION {
         return Ok(Contents::Newer(version));
     }
+
     let count =
         |field, value| origin.maybe_number::<u16>(field, value)?.ok_or_else(|| origin.corrupt(field, "it is missing"));
     Ok(Contents::Store {
@@ -326,8 +333,8 @@ async fn description(store: &RedisBackend) -> StoreResult<Contents> {
     })
 }
 
-/// A key that a store would use, where there is no store.
-async fn stray(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Option<String>> {
+/// Returns an existing key that a new store would use, and so overwrite.
+async fn find_key_without_store(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Option<String>> {
     let nodes = (
         SYSTEM_TAG.to_owned(),
         [store.keys.nodes(), store.keys.cards(), store.keys.settings()]
@@ -340,6 +347,7 @@ async fn stray(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Op
         (tag_of(partition), names)
     });
     let places: Vec<(String, Vec<Vec<u8>>)> = std::iter::once(nodes).chain(partitions).collect();
+
     let calls = places.iter().map(|(tag, names)| {
         let commands = names.iter().map(|name| redis::cmd("EXISTS").arg(name).clone()).collect();
         Call::new(tag, commands)

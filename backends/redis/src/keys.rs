@@ -1,10 +1,11 @@
-//! Names of keys, fields and members.
+//! Encodes the names of keys, the fields of hashes and the members of sorted sets.
 //!
-//! Everything of a partition carries the same hash tag, so that a Cluster
-//! keeps it on one primary. Members of sorted sets have the score 0 and are
-//! ordered as bytes: numbers are 8 bytes, most significant first, with the
-//! sign turned, which orders every `i64` exactly; a score is a double and
-//! does not.
+//! All keys of a partition have the same hash tag, so a Cluster keeps them on one primary. All members of sorted sets
+//! have the score 0, and are ordered by their bytes, because a score is a double and cannot hold every `i64`. A number
+//! in a member is 8 big-endian bytes with the sign bit flipped, which preserves its order.
+//!
+//! Ready executions form a queue for each *group*: a lane with a set of required capabilities. Their *rank* is their
+//! order in that queue.
 //!
 //! The first letter of a member of `{pN}:index` gives its type:
 //!
@@ -35,7 +36,7 @@ use uuid::Uuid;
 /// A kind of key within a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Kind {
-    /// Hash: owner, epoch, nonce, seq, time and what was before.
+    /// Hash: the owner, epoch, nonce, commit count and time, and the previous head.
     Head,
     /// Hash: executions by id.
     Execution,
@@ -47,7 +48,7 @@ pub(crate) enum Kind {
     Blob,
     /// Stream: events.
     Event,
-    /// Hash: attempts that others followed.
+    /// Hash: earlier attempts.
     Attempt,
     /// Sorted set: their ids.
     Attempts,
@@ -57,10 +58,9 @@ pub(crate) enum Kind {
     Lane,
     /// Sorted set: their names.
     Lanes,
-    /// Hash: records of suspension and of flows, by the names the core gives
-    /// them.
+    /// Hash: all other records, under the names that the core gives them.
     Kept,
-    /// Sorted set: the names of those kinds that are listed.
+    /// Sorted set: the names of the kept records that can be scanned.
     Listed,
     /// Sorted set: ended executions by time of completion.
     Ended,
@@ -123,19 +123,19 @@ impl Keys {
 
     /// A key of a partition.
     pub(crate) fn of(&self, partition: Partition, kind: Kind) -> Vec<u8> {
-        // A commit names up to nine keys, and `format!` took a tenth of a small one's time.
+        // This avoids `format!`, which is noticeably slow for the many keys of a commit.
         let mut index = itoa::Buffer::new();
         [&self.prefix, ":{", letter(partition), index.format(partition.index), "}:", kind.as_str()]
             .concat()
             .into_bytes()
     }
 
-    /// Returns the key of the store's description.
+    /// Returns the key of the store's metadata.
     pub(crate) fn meta(&self) -> Vec<u8> {
         format!("{}:{{s}}:meta", self.prefix).into_bytes()
     }
 
-    /// The nodes of format 7.
+    /// Returns the key that lists the nodes in format 7.
     pub(crate) fn nodes(&self) -> Vec<u8> {
         format!("{}:{{s}}:leases7", self.prefix).into_bytes()
     }
@@ -150,14 +150,14 @@ impl Keys {
         format!("{}:{{s}}:settings", self.prefix).into_bytes()
     }
 
-    /// The nodes of formats 1 to 6.
+    /// Returns the keys that list the nodes in formats 1 to 6.
     pub(crate) fn older_nodes(&self) -> [Vec<u8>; 6] {
         ["nodes", "roster", "members", "leases", "leases5", "leases6"]
             .map(|name| format!("{}:{{s}}:{name}", self.prefix).into_bytes())
     }
 }
 
-/// The text a Cluster places a partition's keys by.
+/// Returns a partition's hash tag, without braces.
 pub(crate) fn tag_of(partition: Partition) -> String {
     [letter(partition), itoa::Buffer::new().format(partition.index)].concat()
 }
@@ -169,7 +169,7 @@ const fn letter(partition: Partition) -> &'static str {
     }
 }
 
-/// The text a Cluster places the store's own keys by.
+/// The hash tag of the keys that belong to no partition.
 pub(crate) const SYSTEM_TAG: &str = "s";
 
 const READY: u8 = b'r';
@@ -177,30 +177,31 @@ const ACTIVE: u8 = b'a';
 const DUE: u8 = b'd';
 const WAITING: u8 = b'w';
 
-/// Opens the member of a blanked entry. Its bytes follow after a colon.
+/// Returns the start of a blanked entry's member. A colon and the entry's bytes follow it.
 pub(crate) fn blanked_name(last: EventId) -> String {
     format!("{:020}-{:020}", last.epoch, last.number)
 }
 
 /// Returns the bound that lies between the blanked entry of this id and all later ones.
+///
+/// It ends in `;`, which is the character after `:`.
 pub(crate) fn behind_blanked(last: EventId) -> String {
     format!("({};", blanked_name(last))
 }
 
-/// Eight bytes in the order of the numbers.
+/// Encodes a number as eight bytes that sort like the numbers.
 pub(crate) const fn ordered(number: i64) -> [u8; 8] {
     (number.cast_unsigned() ^ (1 << 63)).to_be_bytes()
 }
 
-/// The number behind eight ordered bytes.
+/// Decodes the result of [`ordered`].
 pub(crate) fn number(bytes: &[u8]) -> Option<i64> {
     let bytes: [u8; 8] = bytes.try_into().ok()?;
     Some((u64::from_be_bytes(bytes) ^ (1 << 63)).cast_signed())
 }
 
-/// The name of a group in the index. Names are ordered as groups are: lane,
-/// then token by token. No token or lane holds a character as small as the
-/// marks between them.
+/// Returns the start of the index members of a group. The separators, 0 and 1, sort before every character of a lane or
+/// capability, so the names sort like the groups.
 pub(crate) fn group_name(lane: &LaneId, requirements: &CapabilitySet) -> Vec<u8> {
     let mut name = lane_prefix(lane);
     for (at, token) in requirements.iter().enumerate() {
@@ -221,7 +222,7 @@ pub(crate) fn lane_prefix(lane: &LaneId) -> Vec<u8> {
     name
 }
 
-/// The group behind a name.
+/// Decodes the result of [`group_name`].
 pub(crate) fn group_of(name: &[u8]) -> Option<ReadyGroup> {
     let text = std::str::from_utf8(name.strip_prefix(&[READY])?).ok()?;
     let (lane, tokens) = text.split_once('\0')?;
@@ -291,11 +292,14 @@ pub(crate) fn entry(member: &[u8]) -> Option<Entry> {
     }
 }
 
-/// The members of the index that an execution has: where it stands, its timer, and its creation if its rank hides that.
+/// Returns an execution's members of the index: one for its state, one for its timer, and one for its creation time if
+/// its rank is based on another time.
 pub(crate) fn members(execution: &Execution, id: Uuid) -> [Option<Vec<u8>>; 3] {
-    let (queue, created_at) = (index::queue(execution), execution.spec.created_at);
+    let queue = index::queue(execution);
+    let created_at = execution.spec.created_at;
     let created = || [&[WAITING][..], &ordered(created_at.0), id.as_bytes()].concat();
     let hides_creation = matches!(queue, Queue::Ready { .. }) && execution.ranked_at() != created_at;
+
     let place = match queue {
         Queue::Ready { rank } => {
             Some(ready_member(&group_name(&execution.lane_id, &execution.spec.requirements), rank, id))
@@ -308,22 +312,21 @@ pub(crate) fn members(execution: &Execution, id: Uuid) -> [Option<Vec<u8>>; 3] {
     [place, index::stored_due(execution).map(|at| due_member(at, id)), hides_creation.then(created)]
 }
 
-/// A part of the index to be read.
+/// A range of a sorted set, as the arguments of `ZRANGEBYLEX`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Window {
-    /// Lower bound, with its bracket.
+    /// The lower bound. It starts with `[` if it is inclusive and `(` if not, or is `-`.
     pub(crate) from: Vec<u8>,
-    /// Upper bound, with its bracket.
+    /// The upper bound, in the same form, or `+`.
     pub(crate) to: Vec<u8>,
 }
 
 impl Window {
-    /// The members that begin with `prefix`, after one of them.
+    /// Covers the members that start with `prefix`, after the member `after`.
     pub(crate) fn after(prefix: &[u8], after: Option<Vec<u8>>) -> Self {
         let from = after.map_or_else(|| bounded(b'[', prefix), |after| bounded(b'(', &after));
         let mut end = prefix.to_vec();
-        // The last byte of a prefix is one of the marks above, never the
-        // greatest byte there is.
+        // A prefix ends in a type letter or a separator, so this cannot overflow.
         match end.last_mut() {
             Some(last) => *last += 1,
             None => return Self { from, to: b"+".to_vec() },
@@ -354,6 +357,7 @@ impl Window {
     pub(crate) fn groups(after: Option<&ReadyGroup>) -> Self {
         let mut window = Self::after(&[READY], None);
         if let Some(after) = after {
+            // The group's own members continue with the byte 0, so appending 1 skips them all.
             window.from = bounded(b'[', &group_name(&after.lane_id, &after.requirements));
             window.from.push(1);
         }
@@ -409,8 +413,7 @@ pub(crate) fn idempotency_field(key: &IdempotencyKey) -> Vec<u8> {
     field
 }
 
-/// The kind of a kept record, and its name, which is its field and, where the
-/// kind is listed, its member. A name may end in text of any length.
+/// Returns the kind and the name of a kept record. The name is its field, and also its member if the kind is listed.
 pub(crate) fn kept(key: &RecordKey) -> StoreResult<(RecordKind, Vec<u8>)> {
     key.kept().ok_or_else(|| StoreError::permanent(format!("{key:?} is not the key of a named record")))
 }
@@ -452,7 +455,8 @@ mod tests {
         assert!(names.is_sorted());
         for (name, group) in names.iter().zip(&groups) {
             assert_eq!(group_of(name).as_ref(), Some(group));
-            let (rank, id) = (-5, Uuid::from_u128(7));
+            let rank = -5;
+            let id = Uuid::from_u128(7);
             let expected = Entry::Ready { group: group.clone(), rank, id };
             assert_eq!(entry(&ready_member(name, rank, id)), Some(expected));
             // Everything of a group comes before everything of the next one.

@@ -1,9 +1,8 @@
 //! Counts the keys of a store by kind and describes their contents.
 //!
-//! The servers are walked with `SCAN`, which holds nobody up for long, and at
-//! most [`STEPS_MAX`] steps each, whatever else they keep. The lengths are read
-//! beside it, so that on a store in use the numbers are those of one moment
-//! per key.
+//! This is `leasehold doctor --keys`. It walks each primary with `SCAN`, which never blocks the server for long, for at
+//! most [`STEPS_MAX`] steps. Each key's length is read when the key is found, so the totals are not a snapshot. A
+//! *stray* is a key that has the store's prefix, but an unknown name or the wrong type.
 
 use crate::RedisBackend;
 use crate::connection::{Channel, Primary, error_of};
@@ -53,7 +52,7 @@ impl Name {
         }
     }
 
-    /// The type, and the command that tells its length.
+    /// Returns the key's type, and the command that returns its length.
     const fn shape(self) -> (&'static str, &'static str) {
         match self {
             Self::Meta
@@ -95,7 +94,7 @@ impl Name {
         }
     }
 
-    /// The name of what follows the prefix of a key.
+    /// Recognises a key by what follows its prefix.
     fn read(rest: &[u8]) -> Option<Self> {
         let rest = std::str::from_utf8(rest).ok()?;
         let (tag, end) = rest.strip_prefix('{')?.split_once("}:")?;
@@ -105,7 +104,7 @@ impl Name {
                 .find(|name| name.shown() == rest);
         }
         let number = tag.strip_prefix(['p', 'b', 'q', 's'])?;
-        // As it is written, without zeros in front.
+        // The store never writes leading zeros.
         number.parse::<u16>().ok().filter(|parsed| parsed.to_string() == number)?;
         Kind::ALL.into_iter().find(|kind| kind.as_str() == end).map(Self::Of)
     }
@@ -139,11 +138,19 @@ pub struct Keyspace {
     pub complete: bool,
 }
 
+/// The totals for one kind of key.
+struct Totals {
+    keys: u64,
+    entries: u64,
+}
+
+const NONE: Totals = Totals { keys: 0, entries: 0 };
+
 /// The results of the scan so far.
 struct Walk {
-    /// A server that moves its keys about may name one twice.
+    /// The keys found so far, because `SCAN` can return a key twice.
     seen: HashSet<Vec<u8>>,
-    found: BTreeMap<Name, (u64, u64)>,
+    found: BTreeMap<Name, Totals>,
     /// Name and bytes of the largest key of the current server.
     largest: Option<(String, u64)>,
     strays: u64,
@@ -162,6 +169,7 @@ pub(crate) async fn count(store: &RedisBackend, servers: &mut [Server]) -> Store
         stray_names: Vec::new(),
         complete: true,
     };
+
     for primary in &store.connections.topology().primaries {
         walk.over(primary, prefix).await?;
         let largest = walk.largest.take();
@@ -169,9 +177,10 @@ pub(crate) async fn count(store: &RedisBackend, servers: &mut [Server]) -> Store
             server.largest_key = largest;
         }
     }
+
     let counts = names().map(|name| {
         let (shape, _) = name.shape();
-        let (keys, entries) = walk.found.get(&name).copied().unwrap_or_default();
+        let &Totals { keys, entries } = walk.found.get(&name).unwrap_or(&NONE);
         KeyCount { name: format!("{prefix}:{}", name.shown()), shape, content: name.content(), keys, entries }
     });
     let counts = counts.collect();
@@ -179,16 +188,17 @@ pub(crate) async fn count(store: &RedisBackend, servers: &mut [Server]) -> Store
 }
 
 impl Walk {
+    /// Scans one primary.
     async fn over(&mut self, primary: &Primary, prefix: &str) -> StoreResult<()> {
         let pattern = format!("{}:*", escaped(prefix));
         let mut cursor = "0".to_owned();
         for _ in 0..STEPS_MAX {
             let scan = redis::cmd("SCAN").arg(&cursor).arg("MATCH").arg(&pattern).arg("COUNT").arg(STEP_KEYS).clone();
             let origin = Origin::new("SCAN", &primary.address);
-            let page = origin.list(sent(primary, &[scan]).await?.pop().unwrap_or(Value::Nil))?;
+            let page = origin.list(send_reads(primary, &[scan]).await?.pop().unwrap_or(Value::Nil))?;
             let [next, keys] = <[Value; 2]>::try_from(page)
                 .map_err(|page| origin.corrupt("answer", format!("{} parts", page.len())))?;
-            self.see(primary, prefix, origin.bytes_list(keys)?).await?;
+            self.count_page(primary, prefix, origin.bytes_list(keys)?).await?;
             cursor = values::text(&next).ok_or_else(|| origin.unexpected(&next))?;
             if cursor == "0" {
                 return Ok(());
@@ -198,7 +208,8 @@ impl Walk {
         Ok(())
     }
 
-    async fn see(&mut self, primary: &Primary, prefix: &str, keys: Vec<Vec<u8>>) -> StoreResult<()> {
+    /// Counts the keys of one page of the scan.
+    async fn count_page(&mut self, primary: &Primary, prefix: &str, keys: Vec<Vec<u8>>) -> StoreResult<()> {
         let mut known = Vec::new();
         for key in keys {
             if !self.seen.insert(key.clone()) {
@@ -206,17 +217,18 @@ impl Walk {
             }
             match key.get(prefix.len() + 1..).and_then(Name::read) {
                 Some(name) => known.push((name, key)),
-                // Holds the nodes of an older format, or the mark that shuts them out.
+                // It lists the nodes of an older format, or is the placeholder that locks them out.
                 None if Keys::new(prefix).older_nodes().contains(&key) => {}
                 None => self.stray(&key),
             }
         }
+
         let lengths: Vec<Cmd> = known.iter().map(|(name, key)| redis::cmd(name.shape().1).arg(key).clone()).collect();
-        let answers = if lengths.is_empty() { Vec::new() } else { sent(primary, &lengths).await? };
+        let answers = if lengths.is_empty() { Vec::new() } else { send_reads(primary, &lengths).await? };
         for ((name, key), answer) in known.iter().zip(answers) {
             match answer {
                 Value::Int(length) => {
-                    let (keys, entries) = self.found.entry(*name).or_default();
+                    let Totals { keys, entries } = self.found.entry(*name).or_insert(NONE);
                     *keys += 1;
                     *entries += length.unsigned_abs();
                 }
@@ -227,7 +239,7 @@ impl Walk {
         self.measure(primary, &known).await
     }
 
-    /// Leaves the size unknown on a server that refuses `MEMORY USAGE`.
+    /// Updates the largest key. The size stays unknown if the server refuses `MEMORY USAGE`.
     async fn measure(&mut self, primary: &Primary, keys: &[(Name, Vec<u8>)]) -> StoreResult<()> {
         let usage =
             |(_, key): &(Name, Vec<u8>)| redis::cmd("MEMORY").arg("USAGE").arg(key).arg("SAMPLES").arg(SAMPLES).clone();
@@ -251,9 +263,8 @@ impl Walk {
     }
 }
 
-/// Sends commands that only read; an answer that is an error is left to the
-/// caller only where it tells the type of a key.
-async fn sent(primary: &Primary, commands: &[Cmd]) -> StoreResult<Vec<Value>> {
+/// Sends reads. Any error reply fails the call, except `WRONGTYPE`, which is returned as a value.
+async fn send_reads(primary: &Primary, commands: &[Cmd]) -> StoreResult<Vec<Value>> {
     let answers = primary.send(Channel::Reads, commands).await.map_err(|error| server::of_pipeline_error(&error))?;
     let refused = answers.iter().filter_map(error_of).find(|error| error.code() != "WRONGTYPE");
     match refused {
@@ -262,7 +273,7 @@ async fn sent(primary: &Primary, commands: &[Cmd]) -> StoreResult<Vec<Value>> {
     }
 }
 
-/// A text that a pattern takes literally.
+/// Escapes text for a glob pattern.
 fn escaped(text: &str) -> String {
     text.chars().fold(String::with_capacity(text.len()), |mut pattern, character| {
         if matches!(character, '*' | '?' | '[' | ']' | '\\' | '^') {

@@ -22,10 +22,10 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// The longest time to live: what stays exact in the server's arithmetic.
+/// The longest lease. Lua computes with doubles, which keep larger expiry times inexactly.
 pub(crate) const TTL_MS_MAX: u64 = 1 << 52;
 
-/// Returns the call that buries a node.
+/// Returns the call that *buries* a node: marks it as dead, which frees its partitions.
 pub(crate) fn burial(store: &RedisBackend, node: NodeId, proven_gone: bool) -> Cmd {
     let mut call = Function::Bury.about_nodes(&store.keys);
     call.arg(node.to_string()).arg(store.given_time()).arg(u8::from(proven_gone));
@@ -36,19 +36,22 @@ pub(crate) fn burial(store: &RedisBackend, node: NodeId, proven_gone: bool) -> C
 pub(crate) async fn send(store: &RedisBackend, mut call: Cmd, node: NodeId, ttl_ms: u64) -> StoreResult<Option<Value>> {
     let lease = Duration::from_millis(ttl_ms.min(TTL_MS_MAX));
     call.arg(node.to_string()).arg(store.given_time()).arg(ttl_ms.min(TTL_MS_MAX));
-    let answer = within(store, lease, call, None).await;
+
+    let answer = send_within_lease(store, lease, call, None).await;
     let checks = start_checks(store);
     let answer = answer?;
     if answer == Value::Nil {
         return Ok(None);
     }
+
     if let Some(checks) = checks.filter(|_| !store.is_cluster()) {
         // Silent Sentinels must not cost the lease.
         _ = timeout(lease / 6, checks).await;
     }
+
     if store.connections.runs().have_changed() {
         tracing::warn!(%node, "the store may have lost commits in a restart or failover; restarting the node's engine");
-        within(store, lease, burial(store, node, true), store.wait()).await?;
+        send_within_lease(store, lease, burial(store, node, true), store.wait()).await?;
         return Ok(None);
     }
     Ok(Some(answer))
@@ -56,17 +59,25 @@ pub(crate) async fn send(store: &RedisBackend, mut call: Cmd, node: NodeId, ttl_
 
 /// Sends a command on the heartbeats' connection, and replaces that connection if it stays silent.
 ///
-/// The first try runs in a task, so that a slow login still ends and a failure still starts a survey.
-async fn within(store: &RedisBackend, lease: Duration, command: Cmd, wait: Option<Wait>) -> StoreResult<Value> {
+/// The first try runs in a task, so that a slow login can finish, and a failure still starts a search for the primary.
+async fn send_within_lease(
+    store: &RedisBackend,
+    lease: Duration,
+    command: Cmd,
+    wait: Option<Wait>,
+) -> StoreResult<Value> {
     let call = Call::new(SYSTEM_TAG, vec![command.clone()]);
     let slot = call.slot;
     let must_be_durable = wait.is_some();
+
     let first = async {
         let connections = Arc::clone(&store.connections);
         let how = SendOptions { channel: Channel::Heartbeats, repeatable: true, wait };
         let answer = tokio::spawn(async move { connections.call(&how, call).await }).await;
         answer.map_err(|error| StoreError::unknown(error.to_string()))?.write()
     };
+
+    // If the first try is slow, further tries run beside it. Once one succeeds, the slow connection is dropped.
     let abandon = || store.connections.topology().of(slot).into_iter().for_each(|primary| primary.abandon_heartbeats());
     let further = || async {
         if must_be_durable {
@@ -74,6 +85,7 @@ async fn within(store: &RedisBackend, lease: Duration, command: Cmd, wait: Optio
         }
         Box::pin(store.connections.call_on_new_connection(slot, &command)).await.inspect(|_| abandon())
     };
+
     let Some(answer) = store.connections.heartbeats().send(lease, Box::pin(first), further).await else {
         abandon();
         return Err(StoreError::unknown(format!("no response to a heartbeat within {} ms", lease.as_millis())));
@@ -87,7 +99,8 @@ fn start_checks(store: &RedisBackend) -> Option<JoinHandle<()>> {
         return None;
     }
     let running = Arc::clone(&store.checks).try_lock_owned().ok()?;
-    let (connections, memory) = (Arc::clone(&store.connections), Arc::clone(&store.memory));
+    let connections = Arc::clone(&store.connections);
+    let memory = Arc::clone(&store.memory);
     Some(store.connections.home().spawn(async move {
         connections.check_primaries().await;
         memory::recheck(&connections, &memory).await;

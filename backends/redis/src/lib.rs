@@ -4,49 +4,41 @@
 //!
 //! # Model
 //!
-//! A partition is a handful of keys with one hash tag. One function call
-//! applies a partition's change set behind its head; several partitions are
-//! pipelined, one pipeline per primary. The server knows no rule of the
-//! engine: what is written is derived here from the change set and from
-//! `core::index`, and the function verifies and writes it.
+//! A partition is a fixed set of keys with one hash tag. One call of a Lua function checks the partition's *head* (its
+//! epoch, nonce and commit count) and applies its changes. The calls for one primary share a pipeline. The server knows
+//! no rules of the engine: this crate derives all writes, including index entries, and the function only checks and
+//! applies them.
 //!
-//! `docs/stores/redis.md` lists the keys.
+//! `docs/internals/stores/redis.md` lists the keys.
 //!
 //! # Round trips
 //!
-//! One per commit and per page, to all primaries concerned at the same time;
-//! `take_partitions` four (nodes, heads, takeover, nodes), `stored_index` two,
-//! `list_expired_leases` one per thousand active executions of the fullest
-//! partition. `take_given` takes three. A heartbeat is one command. The checks
-//! that follow it send one per primary of a Cluster, two with Sentinels, and
-//! one per primary while memory is full.
+//! A commit or a page takes one round trip, to all affected primaries at once. `take_partitions` takes four (nodes,
+//! heads, takeover, nodes), `take_given` three and `stored_index` two. `list_expired_leases` takes one per thousand
+//! active executions of the fullest partition.
+//!
+//! A heartbeat is one command. The checks that follow it send one command per primary of a Cluster, two with Sentinels,
+//! and one per primary while memory is full.
 //!
 //! # Durability
 //!
-//! [`Durability`] says what an acknowledged commit survives. The wait for the
-//! disk or for replicas travels behind the commits in the same pipeline on a
-//! connection of its own, so that nobody else waits; too few acknowledgements
-//! make the outcome unknown. A takeover waits in the same way, and what it
-//! waits for includes all that was written before, so that a commit found to
-//! have landed afterwards is as durable as any other.
+//! [`Durability`] says which failures an acknowledged commit survives. The command that waits for the disk or for
+//! replicas ends the pipeline of commits. Commits have their own connection, so the wait delays no other call. If too
+//! few acknowledgements arrive, the outcome is unknown. A takeover waits in the same way, which covers all earlier
+//! writes, so a commit that is found afterwards is as durable as any other.
 //!
 //! # Failures
 //!
-//! The functions verify everything before their first write. If a write
-//! fails all the same, the partition's head is marked and everything about
-//! the partition is refused from then on, loudly. A pipeline without an
-//! answer leaves a commit's outcome unknown and is never sent again by
-//! itself; a read is sent once more. Calls that a server refused to begin
-//! (the slot moved, the functions are gone) are sent again once that is
-//! mended.
+//! The functions check everything before their first write. If a write still fails, the partition's head is marked
+//! `broken`, and all later calls for that partition fail. If a pipeline gets no response, a commit has an unknown
+//! outcome and is never resent, while a read is sent once more. A call that the server did not start, because the slot
+//! has moved or the functions are missing, is resent after the cause is fixed.
 //!
-//! A server that was started again, or one that took the place of another,
-//! may have less than what was written. The next heartbeat then ends the
-//! node's incarnation, and the next incarnation reads everything afresh.
+//! A server that was restarted or replaced may have lost commits. The next heartbeat then ends the node's lease, so
+//! that the node rejoins and reloads everything.
 //!
-//! When memory is full, change sets that add executions, payloads or flows are
-//! refused; all others go through a function that the server runs all the
-//! same, so that what runs can end, suspend and be signalled.
+//! When memory is full, parts that add executions, payloads or flows are rejected. All others use a function that may
+//! run without free memory, so running work can still finish, suspend and receive signals.
 
 mod address;
 mod commit;
@@ -105,6 +97,7 @@ pub struct RedisBackend {
 #[derive(Clone)]
 struct Prepared {
     config: PartitionConfig,
+    /// The command that makes a write as durable as configured, if one is needed.
     wait: Option<Wait>,
 }
 
@@ -134,6 +127,7 @@ impl RedisBackend {
                 options.prefix
             )));
         }
+
         let reads = Timeouts { connect: options.connect_timeout, response: options.response_timeout };
         let writes = Timeouts { response: options.response_timeout + options.durability_timeout, ..reads };
         let topology_builder = TopologyBuilder {
@@ -145,6 +139,7 @@ impl RedisBackend {
             runs: Arc::<Runs>::default(),
             heartbeats: Arc::default(),
         };
+
         let connections = Arc::new(Connections::new(topology_builder));
         connections.discover().await.map_err(|error| server::of_pipeline_error(&error))?;
         Ok(Self {
@@ -189,7 +184,7 @@ impl RedisBackend {
         self.prepared().and_then(|prepared| prepared.wait)
     }
 
-    /// The time to be sent along; empty where the server's own counts.
+    /// Returns the time of [`RedisOptions::clock`] as an argument, or an empty string to use the server's clock.
     fn given_time(&self) -> String {
         self.options.clock.as_ref().map(|clock| clock.now().0.to_string()).unwrap_or_default()
     }

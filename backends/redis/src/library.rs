@@ -1,10 +1,8 @@
-//! The function library: the files of `lua/`, bundled.
+//! Bundles the files of `lua/` into one function library, and builds calls to its functions.
 //!
-//! The library and all its functions carry a version in their names, and a
-//! library with a name never changes: whatever changes in `lua/` takes the
-//! next number. Nodes of several versions therefore find each their own on
-//! one server, and none can replace another's. It is loaded where it is
-//! missing, and never with `REPLACE`.
+//! The names of the library and its functions contain a version, and any change in `lua/` needs the next version. Nodes
+//! of different releases can therefore share a server. A node loads the library if it is missing, and never uses
+//! `REPLACE`.
 //!
 //! A node can restart while Redis is out of memory, as long as the library of the node's version is already loaded.
 //!
@@ -24,7 +22,7 @@ pub(crate) const VERSION: u32 = 9;
 pub(crate) enum Function {
     /// Applies a change set; refused when memory is full.
     Commit,
-    /// Applies a change set that adds no work.
+    /// Applies a change set that adds no work, even when memory is full.
     CommitFinishing,
     /// Takes a partition.
     Take,
@@ -48,7 +46,7 @@ pub(crate) enum Function {
     SwapMark,
     /// Reads records and blobs.
     Load,
-    /// Reads a window with its records.
+    /// Reads a range of a sorted set, with the records of its members.
     Scan,
     /// Reads a page of events.
     Events,
@@ -58,13 +56,13 @@ pub(crate) enum Function {
     Groups,
     /// Finds the index entries of one execution.
     Find,
-    /// Notes what the store is set up for.
+    /// Writes the metadata of a new store.
     Setup,
     /// Bars older programs from the store.
     ShutOut,
     /// Switches to the newest format.
     Switch,
-    /// Applies a turn of the upgrade.
+    /// Applies one batch of an upgrade's writes.
     Upgrade,
     /// Finds the youngest executions that have not ended.
     Unended,
@@ -103,7 +101,7 @@ impl Function {
         }
     }
 
-    /// A call, without keys and arguments.
+    /// Returns a call with these keys. The caller appends the arguments.
     pub(crate) fn call(self, keys: &[&[u8]]) -> redis::Cmd {
         let mut command = redis::Cmd::new();
         self.begin(&mut command, keys.len());

@@ -1,4 +1,5 @@
-//! Implements the calls of a cluster.
+//! Implements the calls that a cluster needs: the list of nodes (the *roster*), the description that each node
+//! publishes (its *card*), partition handovers and shared settings. `wishes` are the operators' placement overrides.
 
 use crate::connection::SendOptions;
 use crate::library::Function;
@@ -16,8 +17,8 @@ impl Membership for RedisBackend {
     async fn publish_card(&self, node: NodeId, card: &[u8]) -> StoreResult<()> {
         let mut call = Function::PublishCard.about_nodes(&self.keys);
         call.arg(node.to_string()).arg(card);
-        // A server that loses the node info also ends the node's incarnation.
-        nodes::system(self, false, call).await.map(drop)
+        // This need not be durable: if the server loses it in a restart, the node rejoins and publishes again.
+        nodes::system(self, None, call).await.map(drop)
     }
 
     async fn heartbeat_member(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<Roster>> {
@@ -45,6 +46,8 @@ impl Membership for RedisBackend {
             .map(|given| Seen { partition: given.partition, owner: Some(given.node), epoch: Some(given.epoch) })
             .collect();
         heads.sort_by_key(|head| head.partition);
+
+        // A dead node must get nothing. It can be buried at any moment, so check before and after the takeover.
         if !nodes::living(self).await?.contains(&node) {
             return Ok(Vec::new());
         }
@@ -67,7 +70,7 @@ impl Membership for RedisBackend {
         if let Some(expected) = expected {
             call.arg(expected);
         }
-        let value = nodes::system(self, true, call).await?;
+        let value = nodes::system(self, self.wait(), call).await?;
         Origin::new("settings", &setting.name()).maybe_bytes(value)
     }
 

@@ -5,10 +5,10 @@ use crate::values::field;
 use leasehold_backend::{Capacity, StoreError, StoreResult};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-/// Creates are taken again when this share of the memory is free.
+/// Creates are accepted again once this percentage of the memory is free.
 const FREE_PERCENT: u64 = 3;
 
-/// Remembers that a server refused to grow.
+/// Remembers that a server has rejected a commit because its memory is full.
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
     full: AtomicBool,
@@ -32,9 +32,7 @@ impl Memory {
     }
 }
 
-/// Looks whether there is room again, where there was none. A server that
-/// does not answer is asked again with the next heartbeat, which must not fail
-/// for it.
+/// Checks whether full memory has been freed. A failure is only logged, and the next heartbeat checks again.
 pub(crate) async fn recheck(connections: &Connections, memory: &Memory) {
     if !memory.is_full() {
         return;
@@ -52,7 +50,8 @@ pub(crate) async fn recheck(connections: &Connections, memory: &Memory) {
 
 /// Reads the memory of each primary that has a limit.
 pub(crate) async fn capacities(connections: &Connections) -> StoreResult<Vec<Capacity>> {
-    let (info, mut found) = (redis::cmd("INFO").arg("memory").clone(), Vec::new());
+    let info = redis::cmd("INFO").arg("memory").clone();
+    let mut found = Vec::new();
     for primary in &connections.topology().primaries {
         let failed = |cause: &str| StoreError::busy(format!("{}: {cause}", primary.address));
         let values = primary.send(Channel::Ownership, [&info]).await.map_err(|error| failed(error.text()))?;

@@ -1,12 +1,9 @@
-//! Nodes, their leases, and who owns which partition.
+//! Registers and lists nodes, and assigns partitions to them. To *bury* a node is to mark it as dead.
 //!
-//! In a Cluster the nodes and a partition's head are kept by different
-//! servers, so a takeover is no single step: the nodes are read first, then
-//! each partition is taken by compare-and-set on the owner that was seen.
-//! Death is permanent, so an owner that was dead when it was looked up is
-//! still dead when its partition is taken. The taker itself is looked up
-//! again afterwards: one that was buried meanwhile gets nothing, and what it
-//! took belongs to a dead node, from which anybody may take it.
+//! In a Cluster, the nodes and a partition's head are on different servers, so a takeover is not atomic. It reads the
+//! nodes first, and then takes each partition by compare-and-set on the owner that it saw. A dead node never returns,
+//! so that owner is still dead by then. Afterwards the taker checks its own entry again. If it was buried meanwhile, it
+//! returns nothing, and any node may take those partitions from it.
 //!
 //! Each format lists its nodes in a different hash: `{s}:members` for format 3, `{s}:leases` for 4, and `{s}:leases5`
 //! to `{s}:leases7` for 5 to 7. A node also leaves a marker in the hash of each later format that it supports.
@@ -15,7 +12,7 @@
 //! `{s}:leases7`, and replaces the older hashes with sorted sets, so that an older server's commands fail. The `format`
 //! field in each partition's head stays at 3.
 
-use crate::connection::{Call, Channel, SendOptions};
+use crate::connection::{Call, Channel, SendOptions, Wait};
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::library::Function;
 use crate::values::{self, Origin};
@@ -30,14 +27,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr as _;
 use uuid::Uuid;
 
-/// A dead node is forgotten after a week, which is longer than anybody asks
-/// for it. One that nobody knows counts as dead.
+/// A dead node's entry is deleted after a week. A node without an entry counts as dead.
 const FORGET_AFTER_MS: u64 = 7 * 86_400_000;
 
 /// Maximum tries of a takeover that races with another node.
 const TRIES: usize = 3;
 
-/// Reads on the connection that takes, so the answer is not older than its earlier writes.
+/// Reads on the connection of takeovers, so that the reply reflects all earlier writes on it.
 const AFTER_WRITES: SendOptions = SendOptions { channel: Channel::Writes, repeatable: true, wait: None };
 
 /// Sends one read to the server that keeps the nodes.
@@ -51,8 +47,8 @@ pub(crate) async fn read(store: &RedisBackend, command: Cmd) -> StoreResult<Valu
         .unwrap_or(Value::Nil))
 }
 
-pub(crate) async fn system(store: &RedisBackend, durable: bool, command: Cmd) -> StoreResult<Value> {
-    let wait = if durable { store.wait() } else { None };
+/// Sends one idempotent command to the server that stores the nodes, followed by `wait` if it must be durable.
+pub(crate) async fn system(store: &RedisBackend, wait: Option<Wait>, command: Cmd) -> StoreResult<Value> {
     let how = SendOptions { channel: Channel::Ownership, repeatable: true, wait };
     let mut values = store.connections.call(&how, Call::new(SYSTEM_TAG, vec![command])).await.write()?;
     Ok(values.pop().unwrap_or(Value::Nil))
@@ -63,7 +59,7 @@ pub(crate) async fn system(store: &RedisBackend, durable: bool, command: Cmd) ->
 /// It precedes each write that needs no existing key. Without the store's metadata, no node could open such keys again.
 pub(crate) async fn require_same_store(store: &RedisBackend) -> StoreResult<()> {
     let Some((key, store_id)) = store.connections.identity() else { return Ok(()) };
-    let stored = system(store, false, redis::cmd("HGET").arg(key).arg("store_id").clone()).await?;
+    let stored = system(store, None, redis::cmd("HGET").arg(key).arg("store_id").clone()).await?;
     if values::text(&stored).as_ref() == Some(store_id) {
         return Ok(());
     }
@@ -92,14 +88,13 @@ pub(crate) async fn now(store: &RedisBackend) -> StoreResult<TimestampMs> {
 #[async_impl]
 impl Ownership for RedisBackend {
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
-        // What is read from here on is of the servers that run now, or of later
-        // ones, which will show.
+        // The new node has read nothing yet, so only a restart or failover from now on can affect it.
         self.connections.runs().begin();
         self.connections.set_home();
         require_same_store(self).await?;
         let mut call = Function::Register.about_nodes(&self.keys);
         call.arg(node.to_string()).arg(self.given_time()).arg(ttl_ms.min(lease::TTL_MS_MAX)).arg(FORGET_AFTER_MS);
-        system(self, true, call).await.map(drop)
+        system(self, self.wait(), call).await.map(drop)
     }
 
     async fn heartbeat_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
@@ -108,7 +103,7 @@ impl Ownership for RedisBackend {
     }
 
     async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
-        let value = system(self, true, lease::burial(self, node, proven_gone)).await?;
+        let value = system(self, self.wait(), lease::burial(self, node, proven_gone)).await?;
         Origin::new("nodes", &node).int(&value).map(|dead| dead == 1)
     }
 
@@ -127,16 +122,20 @@ impl Ownership for RedisBackend {
         let mut wanted: BTreeSet<Partition> =
             partitions.iter().copied().filter(|partition| config.contains(*partition)).collect();
         let mut taken = BTreeMap::new();
+
+        // A partition that another node changes between the read and the compare-and-set is tried again.
         for _ in 0..TRIES {
             let living = living(self).await?;
             if !living.contains(&node) {
-                // Also one that was buried while it took.
+                // This includes a node that was buried during an earlier round.
                 return Ok(Vec::new());
             }
+
             wanted.retain(|partition| !taken.contains_key(partition));
             if wanted.is_empty() {
                 break;
             }
+
             let mut free = owners(self, &AFTER_WRITES, &wanted).await?;
             free.retain(|head| head.owner.is_none_or(|owner| owner == node || !living.contains(&owner)));
             wanted = free.iter().map(|head| head.partition).collect();
@@ -144,6 +143,7 @@ impl Ownership for RedisBackend {
                 taken.insert(one.partition, one);
             }
         }
+
         if !taken.is_empty() && !living(self).await?.contains(&node) {
             return Ok(Vec::new());
         }
@@ -155,7 +155,7 @@ impl Ownership for RedisBackend {
     }
 }
 
-/// Reads the nodes of a format without a function.
+/// Reads the nodes that are registered for a format. It uses a plain command, so it needs no library.
 pub(crate) async fn of_format(store: &RedisBackend, format: u32) -> StoreResult<Vec<NodeRow>> {
     let [first, second, third, fourth, fifth, sixth] = store.keys.older_nodes();
     let key = match format {
@@ -178,10 +178,11 @@ pub(crate) fn node_rows(value: Value) -> StoreResult<Vec<NodeRow>> {
     Ok(rows)
 }
 
-/// Decodes a node and its entry.
+/// Decodes a node's id and its entry, which is the lease's expiry, a space, and 1 if the node is dead or else 0.
 pub(crate) fn node_row(pair: &[Vec<u8>]) -> StoreResult<NodeRow> {
     let text = |at: usize| String::from_utf8_lossy(pair.get(at).map(Vec::as_slice).unwrap_or_default()).into_owned();
-    let (name, entry) = (text(0), text(1));
+    let name = text(0);
+    let entry = text(1);
     let origin = Origin::new("nodes", &name);
     let node = Uuid::from_str(&name).map_err(|error| origin.corrupt("node", error))?;
     let (expires_at, dead) = entry.split_once(' ').ok_or_else(|| origin.corrupt("entry", &entry))?;
@@ -196,7 +197,7 @@ pub(crate) fn node_row(pair: &[Vec<u8>]) -> StoreResult<NodeRow> {
     })
 }
 
-/// Nodes and partitions, of a store with so many partitions.
+/// Reads the nodes, and counts the partitions that each owns.
 pub(crate) async fn holdings(store: &RedisBackend, version: u32, partitions: PartitionConfig) -> StoreResult<Holdings> {
     let mut holdings = Holdings { nodes: of_format(store, version).await?, ..Holdings::default() };
     for seen in owners(store, &AFTER_WRITES, &partitions.all().collect()).await? {
@@ -213,7 +214,7 @@ pub(crate) async fn living(store: &RedisBackend) -> StoreResult<BTreeSet<NodeId>
     Ok(store.nodes().await?.into_iter().filter(|row| !row.dead).map(|row| row.node).collect())
 }
 
-/// A partition's owner as it was seen.
+/// A partition's owner and epoch at the time of a read. Both are `None` if it has never had an owner.
 pub(crate) struct Seen {
     pub(crate) partition: Partition,
     pub(crate) owner: Option<NodeId>,
@@ -272,12 +273,13 @@ pub(crate) async fn take_free(
         calls.push(Call::new(&tag_of(seen.partition), vec![call]));
         epochs.push(epoch);
     }
+
     let how = SendOptions { channel: Channel::Writes, repeatable: false, wait: store.wait() };
     let answers = store.connections.calls(&how, calls).await;
     let mut taken = Vec::with_capacity(free.len());
     for ((seen, epoch), answer) in free.iter().zip(epochs).zip(answers) {
         let value = answer.write()?.pop().unwrap_or(Value::Nil);
-        // Nothing: somebody changed the owner meanwhile.
+        // The reply is nil if the owner has changed meanwhile.
         let Some(time) = Origin::new("head", &seen.partition).maybe_number("time", &value)? else { continue };
         taken.push(Taken { partition: seen.partition, epoch, time: TimestampMs(time), previous_owner: seen.owner });
     }

@@ -9,22 +9,17 @@ use std::time::Duration;
 /// The failures that an acknowledged commit survives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
-    /// It is in the memory of the primary, and in its append-only file as
-    /// that file is configured. With `appendfsync everysec` it survives the
-    /// end of the server's process as a rule, but a server whose disk is still
-    /// busy with the last synchronisation answers before it writes to the
-    /// file, for up to two seconds: so much may be gone with the process, and
-    /// after a loss of power or of the primary.
+    /// The commit is in the primary's memory, and in its append-only file as far as that is configured. With
+    /// `appendfsync everysec` it usually survives a crash of the server's process. But while the disk is busy with the
+    /// last sync, the server responds before it writes to the file. So a crash, a power failure or the loss of the
+    /// primary can lose up to two seconds of commits.
     #[default]
     Acknowledged,
-    /// It is on the primary's disk, for which the server has to sync its
-    /// append-only file (`appendfsync` not `no`): it survives a loss of power, and the loss
-    /// of the primary once that one comes back. A failover to a replica that
-    /// had not received it loses it.
+    /// The commit is on the primary's disk, so it survives a power failure. The server must sync its append-only file
+    /// (`appendfsync` is not `no`). A failover to a replica that has not received the commit still loses it.
     Fsynced,
-    /// So many replicas have it in memory too: it survives the loss of the
-    /// primary when one of them is promoted. Servers promote the replica that
-    /// has received most, without a guarantee in a divided network.
+    /// This many replicas also have the commit in memory, so it survives if one of them is promoted. Servers promote
+    /// the replica that has received the most, but cannot guarantee that during a network partition.
     Replicated(u32),
 }
 
@@ -33,13 +28,23 @@ pub enum Durability {
 /// All payloads in a partition are stored under one key. That matters when you resize an `ElastiCache` cluster, which
 /// does not move a slot that has a key larger than 256 MB. `leasehold doctor --keys` estimates the largest key on each
 /// primary, and warns at 192 MB.
+///
+/// A node runs at most two commits at a time on a primary, and the server runs them on one thread. For more throughput,
+/// use Valkey Cluster and add primaries.
 #[derive(Clone)]
 pub struct RedisOptions {
-    /// Addresses, `redis://[user:password@]host:port`, or `rediss://` for TLS.
-    /// They name nodes of a Cluster, Sentinels, or a primary and its replicas.
-    /// User and password of the first are used for every node.
-    /// `docs/stores.md` describes the parameters. They can name files and a
-    /// command, so addresses must come from a trusted source.
+    /// Addresses, as `redis://[user:password@]host:port`, or `rediss://` for TLS. They name the nodes of a Cluster,
+    /// Sentinels, or a primary and its replicas. The login of the first is the default for the others, and each
+    /// parameter applies to all of them. Parameters can name files and a command, so addresses must come from a trusted
+    /// source. `docs/stores.md` describes changing passwords. The other parameters are:
+    ///
+    /// * `cacert` is a PEM file with a private CA, which replaces the system's CAs. Without it, a slim container image
+    ///   needs `ca-certificates`.
+    /// * `cert` and `key` are a client certificate and its unencrypted key, as PEM files.
+    /// * `sentinel` is the primary's name. The hosts are then Sentinels, but the URL's login and database are still
+    ///   those of the primary.
+    /// * `sentinel_user` and `sentinel_password` are the login for the Sentinels. By default, the node first tries
+    ///   without a login, and then with the primary's login.
     ///
     /// With TLS, certificates must cover the addresses that a Cluster or a Sentinel announces. Without the parameter
     /// `cacert`, the node trusts the system's CAs, and skips any CA file that it cannot read.
@@ -47,8 +52,8 @@ pub struct RedisOptions {
     /// If TLS connections keep failing, check `maxclients`. A server that has reached this limit closes new TLS
     /// connections without an error message.
     ///
-    /// A node never reads data from a replica. After a failover, it asks the Sentinels for the new primary, or looks
-    /// among the hosts in the URL for a primary that has the same store.
+    /// A node never reads data from a replica, and never promotes one. After a failover, it asks the Sentinels for the
+    /// new primary, or looks among the hosts in the URL for a primary that has the same store.
     pub urls: Vec<String>,
     /// The prefix of every key, so that several stores can share a server. It must not contain braces, which
     /// a Cluster reads as a hash tag.
@@ -63,8 +68,7 @@ pub struct RedisOptions {
     pub response_timeout: Duration,
     /// Time that a commit waits for the disk or for replicas, in addition to [`Self::response_timeout`].
     pub durability_timeout: Duration,
-    /// The store's clock instead of the server's own. Tests and simulations
-    /// only: all nodes must be given the same one.
+    /// A clock to use instead of the server's, for tests and simulations. All nodes must have the same one.
     pub clock: Option<Arc<dyn Clock>>,
     /// True if the caller guarantees that no other node uses the store.
     pub exclusive: bool,
@@ -104,8 +108,7 @@ impl fmt::Debug for RedisOptions {
     }
 }
 
-/// Host and port of an address. Nothing else of it is shown: where a password
-/// begins and ends is only known of an address that can be read.
+/// Returns only the host and port. Nothing is shown of an invalid address, because its password could be anywhere.
 fn without_password(url: &str) -> String {
     match url.into_connection_info() {
         Ok(info) => info.addr().to_string(),

@@ -7,12 +7,11 @@ use crate::{errors, memory, values};
 use leasehold_backend::{Obstacle, StoreError, StoreResult};
 use redis::Value;
 
-/// The least versions, as (major, minor).
+/// The oldest supported versions, as (major, minor).
 const REDIS_MIN: (u32, u32) = (7, 0);
 const VALKEY_MIN: (u32, u32) = (7, 2);
 
-/// Redis has the wait for the append-only file from this version on; every
-/// Valkey that is accepted has it.
+/// The first Redis with `WAITAOF`. Every supported Valkey has it.
 const REDIS_WAITAOF: (u32, u32) = (7, 2);
 
 /// The properties that a server reports.
@@ -28,11 +27,11 @@ pub struct Server {
     pub policy: String,
     /// The memory in use, in bytes.
     pub used_bytes: u64,
-    /// The memory it may use; 0 when nothing bounds it.
+    /// Its `maxmemory`, or 0 if it has no limit.
     pub max_bytes: u64,
     /// True if the server keeps an append-only file.
     pub aof: bool,
-    /// When that file is on the disk; none where the server does not tell.
+    /// Its `appendfsync` setting, or `None` if it refuses `CONFIG GET`.
     pub appendfsync: Option<String>,
     /// Number of replicas that follow the server.
     pub replicas: u32,
@@ -80,11 +79,11 @@ impl Server {
         self.major_minor < self.least()
     }
 
-    /// Why the engine must not run on it with this durability class, if it
-    /// must not.
+    /// Returns all reasons why the engine must not run on this server with this durability.
     pub fn obstacles(&self, durability: Durability) -> Vec<Obstacle> {
         let Self { address, product, version, .. } = self;
         let mut obstacles = Vec::new();
+
         if self.is_too_old() {
             let (major, minor) = self.least();
             obstacles.push(Obstacle::new(
@@ -95,12 +94,14 @@ impl Server {
                 "Upgrade the server (Redis 7.0, Valkey 7.2), or use another one",
             ));
         }
+
         if self.is_replica {
             obstacles.push(Obstacle::new(
                 format!("{address} is a replica and does not accept writes"),
                 "Point the store's address at the primary",
             ));
         }
+
         // The `volatile-*` policies evict only keys that expire, and no key of the store does.
         if self.policy != "noeviction" && !self.policy.starts_with("volatile-") {
             obstacles.push(Obstacle::new(
@@ -109,6 +110,7 @@ impl Server {
                  or the service's parameter group",
             ));
         }
+
         match durability {
             Durability::Acknowledged => {}
             Durability::Fsynced => obstacles.extend(self.fsync_obstacle()),
@@ -127,7 +129,7 @@ impl Server {
         !memory::has_room(self.used_bytes, self.max_bytes)
     }
 
-    /// No commit would ever be confirmed.
+    /// Reports too few replicas, with which no commit would ever be confirmed.
     fn replica_obstacle(&self, wanted: u32) -> Option<Obstacle> {
         let Self { address, replicas, .. } = self;
         (*replicas < wanted).then(|| {
@@ -138,6 +140,7 @@ impl Server {
         })
     }
 
+    /// Checks that a commit can wait for the disk, through either `appendfsync always` or `WAITAOF`.
     fn fsync_obstacle(&self) -> Option<Obstacle> {
         let Self { address, product, version, .. } = self;
         if !self.aof {
@@ -146,12 +149,13 @@ impl Server {
                 "Set `appendonly yes`, or choose the class `acknowledged`",
             ));
         }
+
         if self.appendfsync.as_deref() == Some("always") {
             return None;
         }
+
         if self.has_waitaof() {
-            // A server that leaves the disk to the operating system never
-            // learns what is on it, and no wait for it ends well.
+            // With `appendfsync no`, the server never learns what is on disk, so `WAITAOF` would always time out.
             let never = self.appendfsync.as_deref() == Some("no");
             return never.then(|| {
                 Obstacle::new(
@@ -163,6 +167,7 @@ impl Server {
                 )
             });
         }
+
         let found =
             self.appendfsync.as_deref().unwrap_or("unknown, because the server does not report its configuration");
         Some(Obstacle::new(
@@ -175,18 +180,18 @@ impl Server {
     }
 }
 
-/// Looks at a server.
+/// Reads a server's properties.
 ///
 /// # Errors
 ///
-/// `Refused` in one paragraph when it cannot be asked, and `Busy` while it loads its data.
+/// `Refused` if the server rejects the commands, and `Busy` if it is unreachable or still loading its data.
 pub(crate) async fn ask(primary: &Primary) -> StoreResult<Server> {
     let sections = ["server", "memory", "persistence", "replication"];
     let mut commands = sections.map(|section| redis::cmd("INFO").arg(section).clone()).to_vec();
     commands.push(redis::cmd("CONFIG").arg("GET").arg("appendfsync").clone());
     let mut answers = primary.send(Channel::Ownership, &commands).await.map_err(|error| of_pipeline_error(&error))?;
-    // Some servers tell nobody how they are configured, and that is no reason
-    // to refuse them.
+
+    // Some services forbid `CONFIG GET`, which is no reason to refuse them.
     let appendfsync = match answers.pop() {
         Some(Value::Array(pair)) => pair.get(1).and_then(values::text),
         _ => None,
@@ -194,6 +199,7 @@ pub(crate) async fn ask(primary: &Primary) -> StoreResult<Server> {
     if let Some(error) = answers.iter().find_map(error_of) {
         return Err(refusal(&primary.address, error));
     }
+
     let info: String = answers.iter().filter_map(values::text).collect::<Vec<_>>().join("\n");
     // A server that loads reports `aof_enabled:0` and no replicas, whatever it is set to.
     if field(&info, "loading") == Some("1") {
@@ -225,7 +231,7 @@ pub(crate) fn of_pipeline_error(error: &PipelineError) -> StoreError {
     }
 }
 
-/// An error of the server before anything was written.
+/// Converts an error reply during the startup checks.
 pub(crate) fn refusal(address: &str, error: &redis::ServerError) -> StoreError {
     let text = errors::text(error);
     match error.code() {
@@ -263,7 +269,7 @@ pub(crate) async fn try_wait(primary: &Primary, server: &Server, durability: Dur
     })
 }
 
-/// The command that waits until a commit is as durable as it was asked to be.
+/// Returns the command that waits until a commit has the configured durability, if one is needed.
 pub(crate) fn wait_for(durability: Durability, server: &Server, timeout_ms: u128) -> Option<crate::connection::Wait> {
     match durability {
         Durability::Fsynced if server.has_waitaof() => Some(crate::connection::Wait {

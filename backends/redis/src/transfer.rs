@@ -1,6 +1,6 @@
 //! Provides the steps of a move on Redis and Valkey.
 //!
-//! The mark is a field of the store's description, where `register.lua` checks it.
+//! The *mark* records the stage of the move. It is a field of the store's metadata, where `register.lua` checks it.
 
 use crate::connection::{Call, Channel, SendOptions, slot_of};
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
@@ -35,7 +35,7 @@ impl Transfer for RedisBackend {
         for mark in [expected, new] {
             call.arg(mark.map(Mark::to_string).unwrap_or_default());
         }
-        let swapped = nodes::system(self, true, call).await?;
+        let swapped = nodes::system(self, self.wait(), call).await?;
 
         // Nodes may change the other shards once the mark is gone, so a failover must not bring it back.
         if new.is_none()

@@ -1,7 +1,8 @@
 //! Provides the steps of an upgrade on Redis and Valkey.
 //!
-//! The field `format` of a head marks its partition as converted. It is written last and on the same server
-//! as the records. A failover that loses a turn therefore loses the mark too, and the partition is converted again.
+//! A partition is converted in *turns*, each of which writes one batch of records. The field `format` of its head is
+//! written last, and on the same server as the records. A failover that loses a turn therefore loses that field too,
+//! and the partition is converted again.
 
 use crate::commit::groups::{Groups, Verb};
 use crate::connection::{Call, Channel, SendOptions};
@@ -33,6 +34,7 @@ pub(crate) async fn unconverted(store: &RedisBackend, config: &PartitionConfig) 
     let mut found = Vec::new();
     for (partition, answer) in config.flows().zip(answers) {
         let head = Origin::new("head", &partition).list(answer.read()?.pop().unwrap_or(Value::Nil))?;
+        // The head has an epoch, is not broken, and lacks the format that `finish_partition` writes.
         if let [Value::BulkString(_), format, Value::Nil] = &head[..]
             && !matches!(format, Value::BulkString(text) if text == b"3")
         {
@@ -42,12 +44,13 @@ pub(crate) async fn unconverted(store: &RedisBackend, config: &PartitionConfig) 
     Ok(found)
 }
 
-/// Completes and sends the call of a function that bars older programs. Returns the nodes that hold it back.
+/// Sends a call that locks out older releases, and returns the nodes that prevent this. `gone` lists the nodes that the
+/// caller knows to have stopped.
 pub(crate) async fn bar(store: &RedisBackend, mut call: Cmd, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
     for row in gone {
         call.arg(row.node.to_string()).arg(row.expires_at.0);
     }
-    nodes::node_rows(nodes::system(store, true, call).await?)
+    nodes::node_rows(nodes::system(store, store.wait(), call).await?)
 }
 
 /// Reads the store's format. A store without a description has the newest, as in `nodes_key` of the library.
@@ -66,7 +69,7 @@ impl Upgrade for RedisBackend {
 
     async fn unconverted(&self, config: &PartitionConfig) -> StoreResult<Vec<Partition>> {
         let partitions = unconverted(self, config).await?;
-        // A commit checks only its head, so a buried node that thaws must find another nonce there.
+        // A commit checks only its head. Changing the nonce fences off a frozen node that resumes during the upgrade.
         self.write_turn(&partitions, &head_field(b"nonce", b"0")).await?;
         Ok(partitions)
     }
@@ -100,8 +103,10 @@ impl Upgrade for RedisBackend {
     }
 
     async fn finish_partition(&self, partition: Partition) -> StoreResult<()> {
+        // Build the sorted sets that older formats lacked, and only then mark the partition as converted.
         let suspend_keys = [RecordKind::SuspendDedup.byte(), b'*'];
         self.fill_set(partition, Kind::Kept, &suspend_keys, |(name, _)| Some((Kind::Listed, name))).await?;
+
         let place = |(_, bytes): Row| match codec::decode::<Execution>(&bytes) {
             Ok(execution) => {
                 let [queued, ..] = keys::members(&execution, execution.id.uuid());
@@ -119,6 +124,7 @@ impl Upgrade for RedisBackend {
             }
         };
         self.fill_set(partition, Kind::Execution, b"*", place).await?;
+
         self.write_turn(&[partition], &head_field(b"format", b"3")).await
     }
 
@@ -152,11 +158,12 @@ impl RedisBackend {
         }
     }
 
+    /// Applies the same writes to each of the partitions.
     async fn write_turn(&self, partitions: &[Partition], groups: &Groups) -> StoreResult<()> {
         if groups.kinds().next().is_none() {
             return Ok(());
         }
-        // Another run of a server has other cursors, and may lack earlier turns.
+        // On a restarted or replaced server, scan cursors are invalid and earlier turns may be lost.
         if self.connections.runs().have_changed() {
             return Err(StoreError::busy(
                 "a server was restarted or replaced during the upgrade; run the upgrade again",

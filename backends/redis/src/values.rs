@@ -76,7 +76,7 @@ impl<'a> Origin<'a> {
         self.list(value)?.into_iter().map(|value| self.bytes(value)).collect()
     }
 
-    /// A number in decimal text, or nothing.
+    /// Parses a text reply, such as a decimal number or a UUID. Nil gives `None`.
     pub(crate) fn maybe_number<T>(&self, field: &str, value: &Value) -> StoreResult<Option<T>>
     where
         T: std::str::FromStr<Err: Display>,
@@ -90,7 +90,7 @@ impl<'a> Origin<'a> {
         }
     }
 
-    /// A whole number as the server counts.
+    /// Expects an integer reply.
     pub(crate) fn int(&self, value: &Value) -> StoreResult<i64> {
         match value {
             Value::Int(number) => Ok(*number),
@@ -104,7 +104,7 @@ impl<'a> Origin<'a> {
     }
 }
 
-/// The execution of an id, which must be the one its record is about.
+/// Decodes an execution, and checks that it has the expected id.
 pub(crate) fn execution(partition: Partition, id: Uuid, bytes: &[u8]) -> StoreResult<Arc<Execution>> {
     let id = ExecutionId::from_parts(partition.index, id);
     let origin = Origin::new("execution", &id);
@@ -115,7 +115,7 @@ pub(crate) fn execution(partition: Partition, id: Uuid, bytes: &[u8]) -> StoreRe
     Ok(Arc::new(execution))
 }
 
-/// The kept record of a name, which must be its own.
+/// Decodes a kept record, and checks that it belongs under this name.
 pub(crate) fn kept(partition: Partition, kind: RecordKind, name: &[u8], bytes: &[u8]) -> StoreResult<Record> {
     Record::from_kept(kind, name, bytes).map_err(|error| {
         let row = format!("{partition}/{kind:?}/{}", name.escape_ascii());
@@ -123,7 +123,7 @@ pub(crate) fn kept(partition: Partition, kind: RecordKind, name: &[u8], bytes: &
     })
 }
 
-/// The value of a line `name:value`.
+/// Returns the value of the line `name:value` in a reply to `INFO`.
 pub(crate) fn field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
     info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).map(str::trim)
 }

@@ -1,8 +1,11 @@
 //! Copies an open store.
 //!
-//! `VACUUM INTO` writes one compact snapshot while commits go on. It runs every `CREATE` again, so it fails if an
-//! application's table needs the application's collation or function. Such a file is copied by [`pages`].
-//! The connection and the files are opened with the store, so that a file that was deleted since can still be read.
+//! `VACUUM INTO` writes one compact snapshot while commits continue. It runs every `CREATE` again, so it fails if an
+//! application's table needs the application's collation or function. Such a file is copied by [`pages`] instead. That
+//! table is then not verified, and the backup also includes SQLite's unused pages, which can contain deleted records.
+//!
+//! The connection and the files are opened with the store, so that a file that was deleted since can still be read. But
+//! if the file was overwritten in place, as with `cp`, the data is destroyed, and the server may not notice.
 //!
 //! During a backup, the write-ahead log can exceed `store.wal_limit_mib`.
 
@@ -20,7 +23,7 @@ use std::sync::Arc;
 use tempfile::NamedTempFile;
 use tokio::sync::Mutex;
 
-/// Ends the name of a copy that is being written.
+/// The suffix of a copy that is still being written.
 const PARTIAL: &str = ".backup-partial";
 
 const USED_BYTES: &str = "SELECT (page_count - freelist_count) * page_size \
@@ -38,7 +41,7 @@ pub(crate) struct Files {
     pub(crate) log: File,
 }
 
-/// The two ways to read a store.
+/// The connection for `VACUUM INTO`, and the files for a copy by pages.
 type Source = (SqliteConnection, Arc<Files>);
 
 /// Makes one copy at a time.
@@ -71,12 +74,12 @@ impl Backups {
         self.connection.try_lock().is_err()
     }
 
-    /// Returns a verified copy in a file without a name.
+    /// Returns a verified copy in an unlinked temporary file.
     pub(crate) async fn snapshot(&self) -> StoreResult<File> {
         Ok(self.copy(None).await?.into_file())
     }
 
-    /// Writes a verified copy, which appears under its name only when it is whole.
+    /// Writes a verified copy, which appears under its name only when it is complete.
     pub(crate) async fn save(&self, target: &Path) -> StoreResult<()> {
         let log = beside(target, "-wal");
         if target.symlink_metadata().is_ok() {
@@ -88,6 +91,7 @@ impl Backups {
                 log.display()
             )));
         }
+
         let copy = self.copy(Some(folder_of(target).to_owned())).await?;
         let path = target.to_owned();
         let saved = tokio::task::spawn_blocking(move || {
@@ -98,16 +102,19 @@ impl Backups {
         saved.await.map_err(failed)?.map_err(|error| failed(format!("{}: {error}", target.display())))
     }
 
+    /// Writes and verifies a temporary copy in `folder`, or in any folder with enough space.
     async fn copy(&self, folder: Option<PathBuf>) -> StoreResult<NamedTempFile> {
         let mut slot = Arc::clone(&self.connection).lock_owned().await;
         let database = self.database.clone();
-        // SQLite goes on writing when the caller leaves. The task cleans up after it.
+
+        // SQLite keeps writing even if the caller is cancelled, so a task owns the file and removes it afterwards.
         let task = tokio::spawn(async move {
             let (connection, files) = slot.as_mut().ok_or_else(|| StoreError::permanent("the store is closed"))?;
             let partial = |bytes: Result<u64, sqlx::Error>| match (&folder, bytes.map_err(errors::of_read)?) {
                 (Some(folder), bytes) => partial_in(folder, bytes, None).map_err(failed),
                 (None, bytes) => scratch(&database, bytes),
             };
+
             let mut copy = partial(sqlx::query_scalar(USED_BYTES).fetch_one(&mut *connection).await)?;
             match sqlx::query("VACUUM INTO ?").bind(paths::uri(copy.path())).execute(&mut *connection).await {
                 Ok(_) => {}
@@ -119,13 +126,14 @@ impl Backups {
                 }
                 Err(error) => return Err(failed(error)),
             }
+
             verify(copy.path()).await?;
             Ok(copy)
         });
         task.await.map_err(failed)?
     }
 
-    /// Closes the connection, after a copy that is under way.
+    /// Waits for a running copy, and closes the connection.
     pub(crate) async fn close(&self) {
         if let Some((connection, _)) = self.connection.lock().await.take()
             && let Err(error) = connection.close().await
@@ -148,12 +156,15 @@ fn scratch(database: &Path, bytes: u64) -> StoreResult<NamedTempFile> {
 
 /// Creates a file that only its owner can read, if the folder has room for it.
 fn partial_in(folder: &Path, bytes: u64, named_after: Option<&Path>) -> Result<NamedTempFile, String> {
-    // The log grows meanwhile, perhaps on the same disk.
+    // Leave a margin, because the log keeps growing, perhaps on the same disk.
     let needed = bytes + bytes / 4 + disk_space::FULL_BYTES;
     if let Some(free) = disk_space::free_bytes(folder).filter(|free| *free < needed) {
-        let (free, needed) = (free >> 20, needed.div_ceil(1 << 20));
+        let free = free >> 20;
+        let needed = needed.div_ceil(1 << 20);
         return Err(format!("{} has {free} MiB free, but the copy needs {needed} MiB", folder.display()));
     }
+
+    // A name derived from the database lets the next start remove the file after a crash.
     let random = || tempfile::Builder::new().prefix("leasehold-").suffix(PARTIAL).tempfile_in(folder);
     let named = |name| tempfile::Builder::new().prefix(name).rand_bytes(0).suffix(PARTIAL).tempfile_in(folder);
     let made = match named_after.and_then(Path::file_name).map(named) {
@@ -164,6 +175,7 @@ fn partial_in(folder: &Path, bytes: u64, named_after: Option<&Path>) -> Result<N
     made.map_err(|error| format!("cannot create a file in {}: {}", folder.display(), error.kind()))
 }
 
+/// Copies the raw pages, while holding the read transaction that [`pages`] requires.
 async fn copy_pages(
     connection: &mut SqliteConnection,
     files: Arc<Files>,

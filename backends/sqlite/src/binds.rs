@@ -1,4 +1,4 @@
-//! The values bound to a statement.
+//! Collects the values that are bound to a statement.
 
 use leasehold_core::partition::Partition;
 use sqlx::Arguments;
@@ -22,7 +22,7 @@ pub(crate) struct Binds {
 }
 
 impl Binds {
-    /// For about so many values.
+    /// Reserves space for this many values.
     pub(crate) fn with_capacity(values: usize) -> Self {
         Self { values: Vec::with_capacity(values), bytes: 0 }
     }
@@ -55,7 +55,7 @@ impl Binds {
         self.add(Value::Text(value.into()), value.len());
     }
 
-    /// Text that is shared already.
+    /// Binds text without copying it.
     pub(crate) fn shared(&mut self, value: &Arc<str>) {
         self.add(Value::Text(Arc::clone(value)), value.len());
     }
@@ -76,7 +76,7 @@ impl Binds {
         self.bytes(value.as_bytes().to_vec());
     }
 
-    /// Fills up with nothing.
+    /// Binds this many `NULL`s, for the unused rows of a multi-row statement.
     pub(crate) fn pad(&mut self, values: usize) {
         for _ in 0..values {
             self.null();
@@ -93,11 +93,11 @@ impl Binds {
         self.bytes as u64
     }
 
-    /// The values as sqlx takes them.
+    /// Returns the arguments for sqlx.
     ///
     /// # Errors
     ///
-    /// When a value cannot be encoded, which would shift all others.
+    /// Fails if a value cannot be encoded, because all later values would then have the wrong position.
     pub(crate) fn finish(self) -> Result<SqliteArguments, sqlx::Error> {
         let mut args = SqliteArguments::default();
         args.reserve(self.values.len(), 0);

@@ -1,4 +1,4 @@
-//! Descriptors of database files, beside SQLite's own.
+//! Keeps this crate's own file descriptors of databases open, because closing one is unsafe.
 //!
 //! Closing any descriptor of a file drops every POSIX lock that the process
 //! holds on it. SQLite does not notice, and the next other process that closes
@@ -12,36 +12,47 @@ use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+/// All descriptors that this process has opened.
 static KEPT: Mutex<Vec<Arc<Descriptor>>> = Mutex::new(Vec::new());
 
 /// The permissions that SQLite gives a new database.
 const MODE: u32 = 0o644;
 
+enum Access {
+    Read,
+    Write,
+}
+
 /// An open database file, shared by the whole process.
 #[derive(Debug)]
 pub(crate) struct Descriptor {
     file: File,
+    /// The device and the inode.
     identity: (u64, u64),
     writable: bool,
-    /// `flock` does not keep two users of one descriptor apart.
+    /// True while this process holds the `flock`, which does not exclude two users of the same descriptor.
     locked: Mutex<bool>,
 }
 
 impl Descriptor {
     /// Returns a descriptor for reading.
     pub(crate) fn reading(path: &Path) -> io::Result<Arc<Self>> {
-        Self::of(path, false)
+        Self::of(path, Access::Read)
     }
 
     /// Returns a descriptor for writing, and creates a missing file.
     pub(crate) fn writing(path: &Path) -> io::Result<Arc<Self>> {
-        Self::of(path, true)
+        Self::of(path, Access::Write)
     }
 
-    fn of(path: &Path, write: bool) -> io::Result<Arc<Self>> {
+    /// Returns a suitable descriptor that is open already, or opens one.
+    fn of(path: &Path, access: Access) -> io::Result<Arc<Self>> {
+        let write = matches!(access, Access::Write);
         let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
-        // Nobody can open a deleted file, and its descriptor holds disk space.
+
+        // Close the unused descriptors of deleted files. They hold disk space, and nobody can open those files again.
         kept.retain(|one| Arc::strong_count(one) > 1 || !one.file.metadata().is_ok_and(|found| found.nlink() == 0));
+
         if let Ok(found) = path.metadata() {
             if !found.is_file() {
                 return Err(io::Error::new(ErrorKind::InvalidInput, "it is not a regular file"));
@@ -50,6 +61,7 @@ impl Descriptor {
                 return Ok(Arc::clone(one));
             }
         }
+
         // A reader asks for write access too, so that one descriptor serves both.
         let opened = OpenOptions::new().read(true).write(true).create(write).truncate(false).mode(MODE).open(path);
         let (file, writable) = match opened {
@@ -60,10 +72,12 @@ impl Descriptor {
         let identity = match file.metadata() {
             Ok(found) => identity(&found),
             Err(error) => {
+                // Closing it would drop SQLite's locks.
                 std::mem::forget(file);
                 return Err(error);
             }
         };
+
         let one = Arc::new(Self { file, identity, writable, locked: Mutex::new(false) });
         kept.push(Arc::clone(&one));
         Ok(one)
@@ -116,7 +130,7 @@ fn identity(found: &Metadata) -> (u64, u64) {
     (found.dev(), found.ino())
 }
 
-/// Separates a lock that is taken from a call that failed.
+/// Returns true if a lock was acquired, and false if somebody else holds it.
 pub(crate) fn granted(tried: Result<(), TryLockError>) -> io::Result<bool> {
     match tried {
         Ok(()) => Ok(true),

@@ -1,4 +1,4 @@
-//! Finds out why a write found no room.
+//! Finds out whether a write failed for lack of space, and explains the cause.
 //!
 //! SQLite reports only `ENOSPC` as "full". A quota or a limit on file sizes
 //! arrives as an I/O error without its number.
@@ -23,7 +23,8 @@ pub(crate) fn free_bytes(folder: &Path) -> Option<u64> {
     Some(found.f_bavail.saturating_mul(found.f_frsize))
 }
 
-/// Gives a failed write its cause and the free space, if it lacked room.
+/// Returns a more specific error if the write lacked space, and otherwise `error`. `rolled_back` says whether the
+/// transaction was rolled back successfully.
 pub(crate) fn explain(database: &Path, source: &sqlx::Error, error: StoreError, rolled_back: bool) -> StoreError {
     let lack = match errors::classify(source) {
         errors::Failure::Full => Some(ErrorKind::StorageFull),
@@ -32,13 +33,14 @@ pub(crate) fn explain(database: &Path, source: &sqlx::Error, error: StoreError, 
     };
     let Some(text) = lack.and_then(|lack| describe(lack, free_bytes(folder_of(database)))) else { return error };
     match error {
-        // A failed sync, or a failure to grow the log's index, follows the last frame.
+        // A failed sync, or a failure to grow the log's index, comes after the commit's last frame is written. So only
+        // a failed `write` proves that the commit did not happen.
         StoreError::Unknown { .. } if !(rolled_back && errors::is_failed_write(source)) => StoreError::unknown(text),
         _ => StoreError::full(text),
     }
 }
 
-/// Repeats the system's refusal with a file of our own.
+/// Tries to reproduce the failure with a temporary file, to learn its error number.
 fn probe(database: &Path) -> io::Result<()> {
     if let Some(limit) = getrlimit(Resource::Fsize).current
         && beside(database, "-wal").metadata().is_ok_and(|log| log.len() >= limit)

@@ -54,9 +54,9 @@ pub(crate) enum Failure {
     Corrupt,
     /// There is no room on the disk.
     Full,
-    /// The statement itself: a constraint, a mistake.
+    /// The statement is at fault, as with a violated constraint.
     Permanent,
-    /// The connection's thread is gone; what it did last is not known.
+    /// The connection's thread has ended, so the outcome of its last statement is unknown.
     Gone,
 }
 
@@ -67,13 +67,13 @@ pub(crate) fn primary_code(error: &sqlx::Error) -> Option<i32> {
     Some(code & 0xff)
 }
 
-/// Returns true if a check in a commit program failed. No other trigger rolls back a transaction.
+/// Returns true if a check in a [program](crate::programs) failed. No other trigger rolls back a transaction.
 pub(crate) fn is_unexpected(error: &sqlx::Error) -> bool {
     let code = error.as_database_error().and_then(sqlx::error::DatabaseError::code);
     code.is_some_and(|code| code == code::CONSTRAINT_TRIGGER)
 }
 
-/// Sorts an error.
+/// Classifies an error by its result code.
 pub(crate) fn classify(error: &sqlx::Error) -> Failure {
     match primary_code(error) {
         Some(code::BUSY | code::LOCKED | code::NOMEM | code::INTERRUPT | code::SCHEMA) => Failure::Busy,
@@ -90,7 +90,7 @@ pub(crate) fn classify(error: &sqlx::Error) -> Failure {
     }
 }
 
-/// The damage of the file as an error of the engine.
+/// Returns the error for a corrupt file.
 pub(crate) fn damaged(error: &sqlx::Error) -> StoreError {
     StoreError::Corrupt(EngineError::corruption("database", "file", &error.to_string()))
 }
@@ -107,15 +107,13 @@ pub(crate) fn of_read(error: sqlx::Error) -> StoreError {
 
 /// Classifies a failed write, after its transaction has ended.
 ///
-/// `committing` tells that the `COMMIT` itself failed; `rolled_back` that the
-/// connection took the rollback.
+/// `committing` is true if the `COMMIT` itself failed, and `rolled_back` if the rollback afterwards succeeded.
 pub(crate) fn of_write(error: &sqlx::Error, committing: bool, rolled_back: bool) -> StoreError {
     let text = text(error);
     match classify(error) {
         Failure::Corrupt => damaged(error),
         _ if !rolled_back => StoreError::unknown(text),
-        // A commit that was refused for a lock or for want of space has not
-        // written its last frame, without which the others count for nothing.
+        // A commit that failed on a lock or for lack of space has not written its last frame, so it has no effect.
         Failure::Busy => StoreError::busy(text),
         Failure::Full => StoreError::full(text),
         Failure::Permanent => StoreError::permanent(text),

@@ -10,9 +10,9 @@ const USE_A_LOCAL_DISK: &str = "Put the file on a local disk or a block volume, 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FileSystem {
     Local,
-    /// Locks can lapse, and hosts share no memory for the log's index.
+    /// A network file system, with its name. Locks can lapse, and hosts cannot share the log's index in memory.
     Network(&'static str),
-    /// May be either.
+    /// FUSE, which can be local or remote.
     Fuse,
 }
 
@@ -39,8 +39,7 @@ impl FileSystem {
         }
     }
 
-    /// Returns true where `flock` and POSIX locks do not meet. Elsewhere an
-    /// `flock` on the database would block SQLite itself.
+    /// Returns true if `flock` is independent of POSIX locks. Otherwise an `flock` on the database would block SQLite.
     pub(crate) fn has_separate_flock(self) -> bool {
         cfg!(target_os = "linux") && !matches!(self, Self::Network(_))
     }
@@ -55,7 +54,8 @@ impl FileSystem {
         Some(Obstacle::new(what, USE_A_LOCAL_DISK))
     }
 
-    /// Refuses only a new store: an existing one has work that must go on.
+    /// Refuses a new store on a network file system. An existing one only gets a warning, so that its work can
+    /// continue.
     pub(crate) fn obstacle(self, path: &Path) -> Option<Obstacle> {
         let is_new = !path.metadata().is_ok_and(|found| found.len() > 0);
         self.risk(path).filter(|_| is_new && matches!(self, Self::Network(_)))

@@ -1,14 +1,10 @@
-//! Writing the database file out in pieces.
+//! Syncs the database file in pieces, so that a checkpoint does not stall commits.
 //!
-//! Pages that a copying of the log has changed lie all over the file. Synced
-//! in one go they form a queue at the disk, and the sync of a commit that
-//! comes meanwhile waits behind all of it. Synced piece by piece, with
-//! a pause after each, they let it through.
+//! A checkpoint changes pages all over the file. Syncing them at once would fill the disk's queue, and a commit's own
+//! sync would wait behind all of it. A pause after each piece lets commits through.
 //!
-//! Nothing rests on this for safety. SQLite syncs the file itself before the
-//! log may start over, and finds little left to do then. An error the disk
-//! reports here is reported to SQLite as well, whose descriptors stand for
-//! themselves.
+//! Durability does not depend on this. SQLite syncs the file itself before it restarts the log, and then finds little
+//! left to write. It has its own descriptors, so it also sees any disk error that is reported here.
 
 use crate::descriptor::Descriptor;
 use memmap2::MmapOptions;
@@ -16,17 +12,17 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A piece is no smaller: each costs the disk a flush of its cache.
+/// The smallest piece, because each one makes the disk flush its cache.
 const PIECE_BYTES_MIN: usize = 256 << 10;
 
 /// Pause after a piece, as a multiple of its duration, up to [`PAUSE_MAX`]. It leaves the disk to commits.
 const PAUSE: u32 = 2;
 const PAUSE_MAX: Duration = Duration::from_millis(5);
 
-/// The database file, beside SQLite's own descriptors.
+/// Syncs the database file through this crate's own descriptor.
 #[derive(Debug)]
 pub(crate) struct Flusher {
-    /// Open for writing: a mapping of any other is private and has nothing to write out.
+    /// It must be open for writing. Otherwise the mapping would be private, and have nothing to sync.
     database: Arc<Descriptor>,
 }
 
@@ -35,12 +31,11 @@ impl Flusher {
         Self { database }
     }
 
-    /// Writes out what has changed, in about so many pieces. Blocks, for three
-    /// times as long as the disk needs.
+    /// Syncs the file in about `pieces` pieces. It blocks for up to three times as long as the disk needs.
     ///
     /// # Errors
     ///
-    /// A file that cannot be mapped, and what the disk reports.
+    /// Fails if the file cannot be mapped, or if the disk reports an error.
     #[expect(clippy::disallowed_methods, reason = "the disk sets the pace, on a thread that may block")]
     pub(crate) fn flush(&self, pieces: usize) -> io::Result<()> {
         let file = self.database.file();
@@ -48,7 +43,8 @@ impl Flusher {
         if bytes == 0 {
             return Ok(());
         }
-        // Only the system looks at the mapping; it takes the range from it.
+
+        // The mapping is never read. It only provides a way to sync a range of the file.
         let map = MmapOptions::new().len(bytes).map_raw_read_only(file)?;
         let piece = (bytes / pieces.max(1)).next_multiple_of(PIECE_BYTES_MIN);
         for start in (0..bytes).step_by(piece) {

@@ -1,6 +1,6 @@
-//! Copies the log into the database while there is little to do, so that the
-//! database file alone is seconds old. A commit wakes the task; an idle store
-//! has no timer.
+//! Runs a checkpoint when the store becomes quiet, so that the database file alone is at most seconds out of date.
+//!
+//! A commit wakes the task, so an idle store has no timer.
 
 use crate::wal::Wal;
 use crate::writer::Writer;
@@ -10,11 +10,11 @@ use std::time::Duration;
 use tokio::sync::{Mutex, Notify};
 use tokio::task::AbortHandle;
 
-/// A store is quiet after a period with at most so many commits.
+/// A store is quiet after a period with at most [`COMMITS_MAX`] commits.
 const PERIOD: Duration = Duration::from_secs(1);
 const COMMITS_MAX: u64 = 20;
 
-/// The task, which ends with this value.
+/// Owns the task, and aborts it when dropped.
 pub(crate) struct IdleCheckpointer {
     commits: Arc<Commits>,
     task: AbortHandle,
@@ -22,7 +22,9 @@ pub(crate) struct IdleCheckpointer {
 
 #[derive(Default)]
 struct Commits {
+    /// The number of commits in the current period.
     in_period: AtomicU64,
+    /// Wakes the task at the first of them.
     first: Notify,
 }
 

@@ -1,4 +1,4 @@
-//! Transactional create: the application's side of the inbox.
+//! Creates executions inside an application's own transaction, by inserting them into the store's *inbox* table.
 //!
 //! ```no_run
 //! # async fn example(create: &leasehold_core::command::CreateExecution) -> Result<(), Box<dyn std::error::Error>> {
@@ -12,10 +12,9 @@
 //! # }
 //! ```
 //!
-//! The application's tables lie in the store's file, which a node has prepared
-//! before. A transaction of SQLite keeps every other writer of the file
-//! waiting, the engine included: keep it short, begin it with
-//! `BEGIN IMMEDIATE`, and give the connection a busy timeout.
+//! The application's tables must be in the store's file, which a node must have prepared. A SQLite transaction blocks
+//! every other writer of the file, including the engine. So keep it short, begin it with `BEGIN IMMEDIATE`, and give
+//! the connection a busy timeout.
 
 use crate::errors::{self, Failure};
 use leasehold_core::command::CreateExecution;
@@ -37,27 +36,27 @@ const HAS_FORMAT_5: &str = "SELECT 1 FROM pragma_user_version WHERE user_version
 /// Reads the number of partitions.
 const PARTITIONS: &str = "SELECT flow_partitions FROM meta";
 
-/// Creates an execution with the application's transaction: it exists exactly
-/// if that transaction commits. Nothing but one row is inserted.
+/// Creates an execution in the application's transaction, so that it exists only if that transaction commits. This
+/// inserts one row.
 ///
-/// Once it has committed, a node finds it by itself, and at once when it is
-/// told by `announce`. It is then decided as any create: with an idempotency
-/// key that stands for another execution by then, nothing comes of this id.
+/// After the commit, a node finds the row by itself, or immediately after its `announce` is called. The node then
+/// handles it like any other create. If the idempotency key already belongs to another execution, the returned id is
+/// never used.
 ///
 /// # Errors
 ///
-/// The same refusals as `create_execution`, before anything
-/// is inserted; `transport` and `resource_exhausted` for what the database
-/// refuses. Whether the transaction is still usable then is as after any
-/// failed statement.
+/// Rejects the same input as `create_execution`, before anything is inserted. Database errors become `transport` or
+/// `resource_exhausted`, and affect the transaction like any other failed statement.
 pub async fn create(connection: &mut SqliteConnection, create: &CreateExecution) -> Result<ExecutionId, EngineError> {
     let bytes = inbox::encode(create)?;
     // An older node would ignore the newer members of the policy, or drop the entry after its commit.
     if create.first_format() >= Format::FIVE
         && sqlx::query(HAS_FORMAT_5).fetch_optional(&mut *connection).await.map_err(|error| failed(&error))?.is_none()
     {
+        // This always fails, with the usual error for a feature that needs a newer format.
         Format::FOUR.require(Format::FIVE, "inbox::create")?;
     }
+
     let id = create.execution_id;
     let insert = sqlx::query(INSERT)
         .bind(i64::from(id.partition()))
@@ -67,6 +66,7 @@ pub async fn create(connection: &mut SqliteConnection, create: &CreateExecution)
     if insert.await.map_err(|error| failed(&error))?.rows_affected() == 1 {
         return Ok(id);
     }
+
     let row = sqlx::query(PARTITIONS).fetch_optional(&mut *connection).await.map_err(|error| failed(&error))?;
     let count: i64 = row.map(|row| row.try_get(0)).transpose().map_err(|error| failed(&error))?.unwrap_or(0);
     Err(EngineError::invalid_input(format!(

@@ -1,8 +1,8 @@
 //! Inspects a store's file without changing it, for diagnosis and before opening it for writing.
 //!
-//! The first bytes of the file say whether it is a store at all. What is still
-//! in the log is seen by a reading connection; where the log is empty, that
-//! connection takes the file as it stands, so that it leaves nothing beside it.
+//! The file's header shows whether it is a store. A read-only connection then reads the details, including changes that
+//! are still in the write-ahead log. If the log is empty, it opens the file as immutable, so that it creates no `-wal`
+//! or `-shm` file.
 
 use crate::descriptor::Descriptor;
 use crate::lock::Owner;
@@ -31,21 +31,21 @@ const VERSION_AT: usize = 60;
 /// Offset of the application id in the database header.
 const APPLICATION_AT: usize = 68;
 
-/// Offset of the schema's page header. An empty schema has a table leaf's mark here, then the first free
-/// block and the cell count.
+/// The offset of the page header of the schema table.
 const SCHEMA_AT: usize = 100;
+/// The start of that header if the schema is empty: a table leaf, with no free block and no cells.
 const EMPTY_SCHEMA: [u8; 5] = [0x0d, 0, 0, 0, 0];
 
 /// The kind of file found at the store's path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileKind {
-    /// There is none.
+    /// There is no file.
     Missing,
-    /// Nothing is in it yet.
+    /// The file has no contents yet.
     Empty,
     /// It is a store of this schema version.
     Store(u32),
-    /// It is something else.
+    /// The file belongs to another program.
     Foreign,
 }
 
@@ -69,9 +69,8 @@ pub struct FileReport {
 }
 
 impl FileReport {
-    /// Why the engine must not run on this file with these partition counts,
-    /// if it must not. A file that another process has open is none: that
-    /// passes.
+    /// Returns the reason why the engine must not run on this file with these partition counts, if there is one.
+    /// Another process that has the file open does not count, because that is temporary.
     pub fn obstacle(&self, config: &PartitionConfig) -> Option<Obstacle> {
         let shown = self.path.display();
         match (self.kind, self.partitions) {
@@ -89,19 +88,17 @@ impl FileReport {
     }
 }
 
-/// A file that is no store.
+/// Describes a file that is not a store.
 pub(crate) fn foreign(path: &Path) -> Obstacle {
     let what = format!("{} is not a Leasehold store: another program created it", path.display());
     Obstacle::new(what, "Give Leasehold its own file")
 }
 
-/// Looks at a store's file. Nothing is made or changed, so that it may be done
-/// while a node works on the file.
+/// Inspects a store's file without creating or changing anything. It is safe while a node uses the file.
 ///
 /// # Errors
 ///
-/// `Refused` for what the operating system refuses; what a file that is
-/// damaged or locked answers with.
+/// `Refused` if the file cannot be read, and SQLite's error if it is damaged or locked.
 pub async fn inspect(path: &Path) -> StoreResult<FileReport> {
     let known_version = MIGRATIONS.len() as u32;
     let report = |kind| FileReport {
@@ -122,7 +119,8 @@ pub async fn inspect(path: &Path) -> StoreResult<FileReport> {
             path.display()
         ))
     };
-    // A connection would join the new file with the log of the served one.
+
+    // If a running server's file was replaced, a connection would combine the new file with the old one's log.
     if let Some(obstacle) = location::replaced(path) {
         return Err(obstacle.into());
     }
@@ -131,6 +129,7 @@ pub async fn inspect(path: &Path) -> StoreResult<FileReport> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(report(FileKind::Missing)),
         Err(error) => return Err(cannot(error)),
     };
+
     let mut report = report(header(&resolved).map_err(cannot)?);
     report.path.clone_from(&resolved);
     report.owner = Owner::of(&resolved).map_err(cannot)?.map(|owner| owner.text);
@@ -145,9 +144,9 @@ pub(crate) fn header(path: &Path) -> io::Result<FileKind> {
     Descriptor::reading(path)?.head(&mut [0; SCHEMA_AT + EMPTY_SCHEMA.len()]).map(kind)
 }
 
-/// Returns true for a backup that has not been opened as a store. A file that cannot be read is none.
+/// Returns true for a backup that has never been opened as a store, and false if the file cannot be read.
 ///
-/// The header of a backup names the rollback journal. Opening it changes that to the write-ahead log for good.
+/// A backup's header specifies the rollback journal. Opening it as a store changes that to the write-ahead log.
 pub fn is_backup(path: &Path) -> bool {
     let is_marked = |header: &[u8]| matches!(kind(header), FileKind::Store(_)) && header[JOURNAL_AT] == 1;
     Descriptor::reading(path).and_then(|file| file.head(&mut [0; SCHEMA_AT]).map(is_marked)).unwrap_or(false)
@@ -174,34 +173,36 @@ async fn read_contents(path: &Path, report: &mut FileReport) -> StoreResult<()> 
     let log_is_empty = log.metadata().map_or(true, |found| found.len() == 0);
     let options = if log_is_empty { paths::immutable(path) } else { paths::connecting(path).read_only(true) };
     let mut connection = options.connect().await.map_err(errors::of_read)?;
-    let found = contents_of(&mut connection).await;
+    // The errors wait until the connection is closed.
+    let found = read_schema(&mut connection, report).await;
     let mark = mark::read_mark(&mut connection).await;
     connection.close().await.map_err(errors::of_read)?;
 
-    (report.kind, report.partitions, report.upgrade) = found?;
+    found?;
     report.mark = mark?;
     Ok(())
 }
 
-async fn contents_of(
-    connection: &mut SqliteConnection,
-) -> StoreResult<(FileKind, Option<PartitionConfig>, Option<Remaining>)> {
+/// Sets the report's kind. For a store of a known version, also sets its partition counts and remaining upgrade.
+async fn read_schema(connection: &mut SqliteConnection, report: &mut FileReport) -> StoreResult<()> {
     let row = row_of(connection, schema::KIND).await?;
-    let version = match schema::version_of(&Column::of(&row, "pragma", &"kind"))? {
-        None => return Ok((FileKind::Foreign, None, None)),
-        Some(0) => return Ok((FileKind::Empty, None, None)),
-        Some(version) => version as u32,
+    report.kind = match schema::version_of(&Column::of(&row, "pragma", &"kind"))? {
+        None => FileKind::Foreign,
+        Some(0) => FileKind::Empty,
+        Some(version) => FileKind::Store(version as u32),
     };
+    let FileKind::Store(version) = report.kind else { return Ok(()) };
     if version as usize > MIGRATIONS.len() {
-        return Ok((FileKind::Store(version), None, None));
+        return Ok(());
     }
+
     let row = row_of(connection, schema::META).await?;
-    let stored = schema::counts_of(&Column::of(&row, "meta", &"store"))?;
-    let mut upgrade = ((version as usize) < MIGRATIONS.len()).then(Remaining::default);
-    if let Some(upgrade) = upgrade.as_mut().filter(|_| version >= schema::WITH_KEPT) {
+    report.partitions = Some(schema::counts_of(&Column::of(&row, "meta", &"store"))?);
+    report.upgrade = ((version as usize) < MIGRATIONS.len()).then(Remaining::default);
+    if let Some(upgrade) = report.upgrade.as_mut().filter(|_| version >= schema::WITH_KEPT) {
         upgrade.partitions = connection.fetch_all(schema::UNCONVERTED).await.map_err(errors::of_read)?.len();
     }
-    Ok((FileKind::Store(version), Some(stored), upgrade))
+    Ok(())
 }
 
 async fn row_of(connection: &mut SqliteConnection, sql: &'static str) -> StoreResult<Row> {

@@ -4,23 +4,20 @@
 //!
 //! # Model
 //!
-//! One connection writes, a few read. A batch is one transaction of few
-//! set-based statements; its head is the row of the node that commits, and
-//! the partitions' rows are compared inside the transaction. Reads are one
-//! statement each and see every acknowledged commit.
+//! One connection writes (`writer`), and a few read. A batch is one transaction of a few multi-row statements
+//! (`write`). It advances a counter in the committing node's row, called the *head*, and checks the partitions' rows.
+//! Each read is one statement, and sees every acknowledged commit. `wal` checkpoints the write-ahead log, which this
+//! crate calls the *log*. `docs/internals/stores/sqlite.md` lists the tables.
 //!
 //! # Authority
 //!
-//! Operating-system locks on the file and beside it keep a second process out.
-//! Each write first checks that the path still leads to the open file.
-//! Inside the file, (epoch, nonce) of a partition decides who may write to
-//! it, as for every other store.
+//! File locks keep a second process out (`lock`). Each write first checks that the path still leads to the open file
+//! (`served`). As in every store, a partition's epoch and nonce decide who may write to it.
 //!
 //! # Failures
 //!
-//! A failed transaction is rolled back before its error is returned; a
-//! connection that does not take the rollback is replaced. Only a failure
-//! that leaves open whether a commit counts is reported as unknown.
+//! A failed transaction is rolled back before its error is returned. If the rollback fails, the connection is replaced.
+//! An outcome is reported as unknown only if the commit may have taken effect.
 
 #[cfg(test)]
 extern crate self as leasehold_sqlite;
@@ -103,7 +100,7 @@ pub struct SqliteBackend {
     backups: Backups,
     wal: Arc<Wal>,
     served: Arc<Served>,
-    /// A file has lost its name, and emptying the log was tried.
+    /// True once emptying the log was tried because one of the files was deleted, moved or replaced.
     displaced: AtomicBool,
     clock: Arc<dyn Clock>,
     counters: Arc<Counters>,
@@ -119,8 +116,7 @@ impl std::fmt::Debug for SqliteBackend {
 }
 
 impl SqliteBackend {
-    /// Opens the file, making it when it is missing, and locks it for this
-    /// object.
+    /// Opens and locks the file, and creates it if it is missing.
     ///
     /// # Errors
     ///
@@ -135,12 +131,12 @@ impl SqliteBackend {
     fn of(opened: open::Opened, options: &SqliteOptions, clock: Arc<dyn Clock>, counters: Arc<Counters>) -> Self {
         let wal = Arc::new(Wal::of(&opened.path, opened.lock.database(), &opened.served, opened.copying, options));
         let writer = Arc::new(Mutex::new(opened.writer));
-        let patience = opened.readers.options().get_acquire_timeout();
+        let acquire_timeout = opened.readers.options().get_acquire_timeout();
         Self {
             idle_checkpointer: IdleCheckpointer::start(&wal, &writer),
             writer,
             readers: opened.readers,
-            gate: ReadGate::of_pool(options.readers as usize, patience, Arc::new(SystemClock::default())),
+            gate: ReadGate::of_pool(options.readers as usize, acquire_timeout, Arc::new(SystemClock::default())),
             backups: Backups::new(&opened.path, opened.for_backups, opened.files),
             wal,
             served: opened.served,
@@ -165,7 +161,7 @@ impl SqliteBackend {
         self.backups.save(target).await
     }
 
-    /// Returns the same copy as [`Self::backup`] in a file without a name.
+    /// Returns the same copy as [`Self::backup`], in an unlinked temporary file.
     ///
     /// # Errors
     ///
@@ -196,10 +192,12 @@ impl SqliteBackend {
     async fn writer(&self) -> StoreResult<MutexGuard<'_, Writer>> {
         let timeouts = self.counters.lock_timeouts.load(Relaxed);
         let mut writer = self.writer.lock().await;
-        // A call that queued behind a vain wait for another program's lock has waited too.
+
+        // If the previous writer timed out on another program's lock, this call has already waited as long.
         if self.counters.lock_timeouts.load(Relaxed) != timeouts {
             return Err(StoreError::busy(errors::LOCKED));
         }
+
         if !writer.is_closed() {
             self.check_files(&mut writer).await?;
         }
@@ -207,13 +205,16 @@ impl SqliteBackend {
         Ok(writer)
     }
 
+    /// Fails if the store's files were changed from outside. If one was deleted, moved or replaced, first moves the log
+    /// into the open database (see [`Wal::empty`]).
     async fn check_files(&self, writer: &mut Writer) -> Result<(), Changed> {
         let checked = self.served.check();
-        // Emptying would wait for a backup. A later write or the close does it then.
+        // That would have to wait for a running backup, so it is then left to a later write or to `close`.
         if matches!(checked, Err(Changed::Name(_))) && !self.backups.is_running() && !self.displaced.swap(true, Relaxed)
         {
             self.empty_log(writer).await;
         }
+
         self.wal.note_bytes(checked?);
         self.displaced.store(false, Relaxed);
         Ok(())
@@ -228,12 +229,13 @@ impl SqliteBackend {
         }
     }
 
+    /// Starts or continues a checkpoint if one is due.
     async fn after_commit(&self, writer: &mut Writer, rows: u64) {
         self.idle_checkpointer.note_commit();
         self.wal.check(self, writer, rows).await;
     }
 
-    /// Runs one reading statement.
+    /// Runs one reading statement. If it fails because the files were changed from outside, the error says so.
     async fn read(&self, sql: Arc<str>, binds: Binds) -> StoreResult<Vec<Row>> {
         Counters::add(&self.counters.reads, 1);
         let args = binds.finish().map_err(errors::of_read)?;
@@ -263,6 +265,7 @@ impl SqliteBackend {
         &self.path_text
     }
 
+    /// Writes the node's id to the lock file.
     fn note_node(&self, node: NodeId) -> StoreResult<()> {
         match self.lock.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
             Some(lock) => {
@@ -292,7 +295,7 @@ impl Lifecycle for SqliteBackend {
         Ok(identity)
     }
 
-    /// A file has one node at a time, so `prepare` has switched it.
+    /// Only one node can use a file, so `prepare` has always upgraded it to the newest format.
     async fn format(&self) -> StoreResult<u32> {
         Ok(leasehold_backend::upgrade::FORMAT)
     }
@@ -311,13 +314,15 @@ impl Lifecycle for SqliteBackend {
         self.readers.close().await;
         self.backups.close().await;
         self.wal.close().await;
+
         let mut writer = self.writer.lock().await;
         // SQLite leaves the log of a moved database as it is.
         if !writer.is_closed() && matches!(self.served.check(), Err(Changed::Name(_))) {
             self.empty_log(&mut writer).await;
         }
         writer.close().await;
-        // The lock goes last: whoever gets it finds a file nobody works on.
+
+        // Release the lock last, so that the next process finds the file unused.
         drop(self.lock.lock().unwrap_or_else(PoisonError::into_inner).take());
     }
 }

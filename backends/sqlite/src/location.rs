@@ -1,5 +1,6 @@
-//! Judges the place of a database: its folder, its permissions, its file
-//! system. Opening and inspecting share this judgement.
+//! Checks a database's folder, permissions and file system, both for opening and for inspecting it.
+//!
+//! An *obstacle* is a problem together with its remedy.
 
 use crate::disk_space;
 use crate::file_system::FileSystem;
@@ -22,6 +23,8 @@ pub(crate) fn obstacle(path: &Path) -> Option<Obstacle> {
         let what = format!("{} is a folder, not a SQLite database", path.display());
         return Some(Obstacle::new(what, "Use the path of a file inside it"));
     }
+
+    // Each of the store's files must be writable, or its folder if the file does not exist yet.
     let unwritable = ["", "-wal", "-shm", ".lock"].into_iter().find_map(|ending| {
         let file = beside(path, ending);
         if file.exists() { unwritable("file", &file) } else { unwritable("folder", folder) }
@@ -29,6 +32,7 @@ pub(crate) fn obstacle(path: &Path) -> Option<Obstacle> {
     unwritable.or_else(|| FileSystem::of(path).obstacle(path))
 }
 
+/// Reports a file or folder that this process may not write.
 fn unwritable(noun: &str, path: &Path) -> Option<Obstacle> {
     let error = accessat(CWD, path, Access::WRITE_OK, AtFlags::EACCESS).err()?;
     // Other errors come from sandboxes that do not know the call.

@@ -1,9 +1,8 @@
-//! The locks that keep a second store, in any process, away from the file.
+//! Locks a database, so that no second store can open it, in this process or another.
 //!
-//! One `flock` is on `<file>.lock`, whose text names the owner. It guards the
-//! name, and with it the log. Another is on the database itself and guards it
-//! under every name: a hard link, a mount into a container. The system drops
-//! both when the process ends, so a left-over lock file means nothing.
+//! One `flock` is on `<file>.lock`, whose text names the owner. It protects the path, and so the log that belongs to
+//! that path. Another is on the database itself, and protects it under other names, such as a hard link or a mount in a
+//! container. The system releases both when the process ends, so a leftover lock file is harmless.
 
 use crate::descriptor::{Descriptor, granted};
 use crate::file_system::FileSystem;
@@ -37,23 +36,26 @@ impl FileLock {
     ///
     /// `Refused` when a lock is taken, naming the owner, or a file cannot be opened.
     pub(crate) fn acquire(path: &Path) -> StoreResult<Self> {
-        let name = place(path);
+        let name = lock_path(path);
         let cannot = |path: &Path, error: io::Error| {
             StoreError::refused(format!("The file {} cannot be opened and locked: {error}.", path.display()))
         };
+
         let opened = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&name);
         let mut file = opened.map_err(|error| cannot(&name, error))?;
         if !granted(file.try_lock()).map_err(|error| cannot(&name, error))? {
-            return Err(taken(path, &Owner::read(&mut file).text));
+            return Err(in_use(path, &Owner::read(&mut file).text));
         }
+
         let database = Descriptor::writing(path).map_err(|error| cannot(path, error))?;
         let mut lock = Self { file, database, holds_database: false };
         if FileSystem::of(path).has_separate_flock() {
             lock.holds_database = lock.database.try_lock().map_err(|error| cannot(path, error))?;
             if !lock.holds_database {
-                return Err(taken(path, UNDER_ANOTHER_NAME));
+                return Err(in_use(path, UNDER_ANOTHER_NAME));
             }
         }
+
         lock.note("");
         Ok(lock)
     }
@@ -67,7 +69,7 @@ impl FileLock {
         self.note(&format!("node {node}\n"));
     }
 
-    /// Writes over the old text, which needs no room on a full disk.
+    /// Describes the owner in the lock file. It overwrites the old text in place, which also works on a full disk.
     fn note(&self, more: &str) {
         let text = format!("pid {}\n{more}{INODE}{}\n", std::process::id(), self.database.inode());
         let written = self.file.write_all_at(text.as_bytes(), 0).and_then(|()| self.file.set_len(text.len() as u64));
@@ -91,7 +93,7 @@ impl Drop for FileLock {
     }
 }
 
-fn place(database: &Path) -> PathBuf {
+fn lock_path(database: &Path) -> PathBuf {
     paths::beside(database, ".lock")
 }
 
@@ -104,15 +106,16 @@ pub(crate) struct Owner {
 }
 
 impl Owner {
-    /// Finds the owner. Tries shared locks, so that two who look do not take
-    /// each other for one.
+    /// Finds the owner. It probes with shared locks, so that two concurrent inspections do not mistake each other for
+    /// one.
     pub(crate) fn of(database: &Path) -> io::Result<Option<Self>> {
-        match File::open(place(database)) {
+        match File::open(lock_path(database)) {
             Ok(file) if granted(file.try_lock_shared())? => file.unlock()?,
             Ok(mut file) => return Ok(Some(Self::read(&mut file))),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }
+
         let locked = database.exists()
             && FileSystem::of(database).has_separate_flock()
             && Descriptor::reading(database)?.is_locked()?;
@@ -129,7 +132,7 @@ impl Owner {
     }
 }
 
-fn taken(database: &Path, owner: &str) -> StoreError {
+fn in_use(database: &Path, owner: &str) -> StoreError {
     StoreError::refused(format!(
         "The database {} is in use ({owner}). Only one process can use a SQLite store at a time: stop the other \
          process, or use another file.",

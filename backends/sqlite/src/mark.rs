@@ -1,4 +1,4 @@
-//! Reads and writes the mark of a move.
+//! Reads and writes the *mark*, which records the stage of a move to another store and blocks other writers.
 //!
 //! The mark is the only row of the table `leasehold_move`, which exists only while the store is marked. The file lock
 //! keeps other nodes and other runs of the command away, so only the inbox needs a trigger.

@@ -1,4 +1,4 @@
-//! Opening the file: the lock, the writing connection, the reading ones.
+//! Opens the file: checks its location, takes the locks, and creates the connections.
 
 use crate::backup::Files;
 use crate::inspect::{self, FileKind};
@@ -35,11 +35,11 @@ pub(crate) struct Opened {
     pub(crate) served: Arc<Served>,
     pub(crate) for_backups: SqliteConnection,
     pub(crate) files: Files,
-    /// None when the linked SQLite must not copy the log beside commits.
+    /// The options for the background checkpoint's connection, or `None` if the linked SQLite is too old for one.
     pub(crate) copying: Option<SqliteConnectOptions>,
 }
 
-/// Opens the file, making it when it is missing.
+/// Opens the file, and creates it if it is missing.
 pub(crate) async fn open(options: &SqliteOptions, counters: &Arc<Counters>) -> StoreResult<Opened> {
     let path = resolved(&options.path);
     if let Some(obstacle) = location::obstacle(path.as_ref().unwrap_or(&options.path)) {
@@ -47,31 +47,41 @@ pub(crate) async fn open(options: &SqliteOptions, counters: &Arc<Counters>) -> S
     }
     let path = path?;
     refuse_foreign(&path)?;
+
     let lock = FileLock::acquire(&path)?;
     for warning in location::warnings(&path) {
         tracing::warn!("{warning}");
     }
+
     let cannot = |error: sqlx::Error| {
         let text = format!("The database {} cannot be opened: {}.", path.display(), errors::text(&error));
         match errors::classify(&error) {
             errors::Failure::Busy => StoreError::busy(text),
-            _ => disk_space::explain(&path, &error, StoreError::refused(text), true),
+            _ => {
+                let rolled_back = true;
+                disk_space::explain(&path, &error, StoreError::refused(text), rolled_back)
+            }
         }
     };
     let writer = Writer::connect(&path, writing(options, &path), Arc::clone(counters));
     let mut writer = writer.await.map_err(cannot)?;
-    // This makes the log, and keeps other programs from writing to it meanwhile.
+
+    // The transaction creates the log, and keeps other programs from writing to it while it is preallocated.
     writer.run_plain("BEGIN IMMEDIATE").await?;
     reserve(options, &path).await;
     writer.roll_back().await;
+
+    // Open everything that a backup needs now, so that it still works after the file is deleted.
     let mut for_backups = reading(options, &path).connect().await.map_err(cannot)?;
     for_backups.execute(FIRST_READ).await.map_err(cannot)?;
     let served = Arc::new(Served::note(&path, Arc::clone(lock.database())).map_err(|error| cannot(error.into()))?);
     let log = std::fs::File::open(beside(&path, "-wal")).map_err(|error| cannot(error.into()))?;
     let files = Files { database: Arc::clone(lock.database()), log };
+
     let readers = pool(options, Arc::clone(&served)).connect_lazy_with(reading(options, &path));
     // All readers connect now: later the path may lead to another file.
     futures::future::try_join_all((0..options.readers.max(1)).map(|_| readers.acquire())).await.map_err(cannot)?;
+
     let version: String = sqlx::query_scalar("SELECT sqlite_version()").fetch_one(&readers).await.map_err(cannot)?;
     let copying = wal::may_copy_beside(&version).then(|| copying(options, &path));
     if copying.is_none() {
@@ -84,6 +94,7 @@ pub(crate) async fn open(options: &SqliteOptions, counters: &Arc<Counters>) -> S
     Ok(Opened { path, lock, writer, readers, served, for_backups, files, copying })
 }
 
+/// Returns the options of the readers' pool. A new connection is accepted only while the files are unchanged.
 fn pool(options: &SqliteOptions, served: Arc<Served>) -> SqlitePoolOptions {
     SqlitePoolOptions::new()
         .max_connections(options.readers.max(1))
@@ -103,7 +114,7 @@ fn pool(options: &SqliteOptions, served: Arc<Served>) -> SqlitePoolOptions {
         })
 }
 
-/// Gives the log's file its size. The store works without, only slower.
+/// Preallocates the log. A failure only makes commits slower.
 async fn reserve(options: &SqliteOptions, path: &Path) {
     let bytes = options.wal_reserve_bytes.min(options.wal_limit_bytes / 2);
     let database = path.to_owned();
@@ -121,16 +132,15 @@ async fn reserve(options: &SqliteOptions, path: &Path) {
     }
 }
 
-/// A connection that writes changes what is no store of ours, if only the way
-/// its log is kept; such a file is not even locked. Whatever is still in a
-/// log is judged once it is open.
+/// Refuses another program's file, or a newer store, before it is locked. Even opening it for writing would change its
+/// journal mode. This sees only the header, so `prepare` checks again with the log.
 fn refuse_foreign(path: &Path) -> StoreResult<()> {
     match inspect::header(path) {
         Ok(FileKind::Foreign) => Err(inspect::foreign(path).into()),
         Ok(FileKind::Store(version)) if version as usize > MIGRATIONS.len() => {
             Err(Obstacle::newer_schema(path.display(), version, MIGRATIONS.len() as u32).into())
         }
-        // One that cannot be read says so when it is opened.
+        // If the file cannot be read, opening it reports the error.
         Ok(_) | Err(_) => Ok(()),
     }
 }
@@ -138,7 +148,7 @@ fn refuse_foreign(path: &Path) -> StoreResult<()> {
 fn base(options: &SqliteOptions, path: &Path, cache_kib: u32) -> SqliteConnectOptions {
     connecting(path)
         .busy_timeout(options.busy_timeout)
-        // No table refers to another; the engine's rules stand above the store.
+        // The schema has no foreign keys.
         .foreign_keys(false)
         .pragma("cache_size", format!("-{cache_kib}"))
         .pragma("temp_store", "MEMORY")
@@ -155,9 +165,10 @@ fn writing(options: &SqliteOptions, path: &Path) -> SqliteConnectOptions {
         .synchronous(synchronous)
         .pragma("wal_autocheckpoint", options.checkpoint_pages.saturating_mul(COPY_LATE).to_string())
         .pragma("journal_size_limit", options.wal_limit_bytes.min(i64::MAX as u64).to_string())
-        // An erasure cannot reach the earlier versions of a row in free space, so every delete must overwrite its bytes.
+        // An erasure cannot reach the earlier versions of a row in free space, so every delete must overwrite its
+        // bytes.
         .pragma("secure_delete", "ON")
-        // Every statement of a batch in every size it is used in.
+        // Enough for each statement of a batch in each of its sizes.
         .statement_cache_capacity(256)
         .thread_name(|number| format!("sqlite-writer-{number}"))
 }

@@ -6,36 +6,33 @@ use std::time::Duration;
 /// When a commit is on the disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Synchronous {
-    /// Before it is acknowledged: it survives the loss of power.
+    /// Before it is acknowledged, so it survives a power failure.
     #[default]
     Full,
-    /// At the next checkpoint: it survives the end of the process, and the
-    /// last moments before a loss of power may be gone.
+    /// At the next checkpoint. It survives a crash of the process, but a power failure can lose the latest commits.
     Normal,
 }
 
 /// Options for opening a SQLite store.
 #[derive(Clone, Debug)]
 pub struct SqliteOptions {
-    /// The database file; made when it is missing, its folder is not.
+    /// The database file. It is created if it is missing, but its folder must exist.
     pub path: PathBuf,
     /// When a commit is on the disk.
     pub synchronous: Synchronous,
     /// Number of reading connections.
     pub readers: u32,
-    /// Page cache of the writing connection, in KiB. SQLite walks all of it at
-    /// the end of many commits, so that more than the pages in use is a loss.
+    /// The page cache of the writing connection, in KiB. SQLite scans all of it at the end of many commits, so a cache
+    /// larger than the working set slows them down.
     pub writer_cache_kib: u32,
     /// Page cache of each reading connection, in KiB.
     pub reader_cache_kib: u32,
-    /// After about how many pages the log is copied into the database file. A
-    /// longer log costs less in all; it takes as much room beside the database
-    /// and is read when the store is opened after a crash.
+    /// The approximate number of pages in the write-ahead log that starts a checkpoint. A longer log writes less in
+    /// total, but needs more disk space, and must be read when the store opens after a crash.
     pub checkpoint_pages: u32,
-    /// The size that the log's file is given when the store is opened. A commit
-    /// that writes over what is there takes about two thirds of the time of one
-    /// that makes the file longer. No more than half of `wal_limit_bytes` is
-    /// taken, and nothing where the disk has no room for it.
+    /// The size to which the log is preallocated when the store opens. A commit that overwrites existing space takes
+    /// about two thirds of the time of one that extends the file. At most half of `wal_limit_bytes` is used, and
+    /// nothing if the disk lacks the space.
     pub wal_reserve_bytes: u64,
     /// The size of the log beyond which the store tries to copy it into the
     /// database after a commit, and [`SqliteBackend::is_wal_over_limit`] tells

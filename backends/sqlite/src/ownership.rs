@@ -1,14 +1,13 @@
-//! Nodes, their leases, and who owns which partition.
+//! Registers and lists nodes, renews their leases, and assigns partitions. To *bury* a node is to mark it as dead.
 //!
-//! Every change runs on the writing connection in a transaction of its own,
-//! so it falls between two batches, never into one.
+//! Each change is its own transaction on the writing connection, so it never overlaps with a batch.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;
 use crate::row::Row;
 use crate::texts::{ROWS_MAX, Shape, size_for};
 use crate::write::number;
-use crate::writer::{Trip, Writer};
+use crate::writer::{RowCount, Trip, Writer};
 use leasehold_backend::sql::{Column, corrupt};
 use leasehold_backend::{NodeRow, Ownership, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
@@ -16,8 +15,8 @@ use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 
-/// Adds a node and forgets those long dead. An identity that was used before
-/// stays as it is, so that nobody comes back from the dead.
+/// Adds a node, and deletes nodes that have long been dead. An id that exists already is left unchanged, so a dead node
+/// cannot be revived.
 const REGISTER: &str = "BEGIN IMMEDIATE; \
     INSERT INTO nodes (node, expires_at, dead, commit_seq, time, format) VALUES (?, ?, 0, 0, 0, 3) \
     ON CONFLICT (node) DO NOTHING; \
@@ -26,9 +25,8 @@ const REGISTER: &str = "BEGIN IMMEDIATE; \
 /// Renews a lease, even a lapsed one: a heartbeat may wait behind long commits, and no other node can open the file.
 const HEARTBEAT: &str = "UPDATE nodes SET expires_at = ? WHERE node = ? AND dead = 0";
 
-/// Marks a node as dead whose lease has lapsed, or that is known to be gone,
-/// and looks whether it is alive all the same. One that nobody knows is as
-/// dead as can be.
+/// Marks a node as dead if its lease has expired or it is known to be gone. The third statement returns a row if the
+/// node is still alive. An unknown node counts as dead.
 const BURY: &str = "BEGIN IMMEDIATE; \
     UPDATE nodes SET dead = 1 WHERE node = ?1 AND (?2 OR expires_at <= ?3); \
     SELECT 1 FROM nodes WHERE node = ?1 AND dead = 0; COMMIT";
@@ -36,10 +34,11 @@ const BURY: &str = "BEGIN IMMEDIATE; \
 /// All nodes.
 const NODES: &str = "SELECT node, expires_at, dead FROM nodes ORDER BY node";
 
-/// Opens a takeover by a node that is alive.
+/// Begins a takeover. The second statement returns a row if the taking node is alive.
 const TAKER: &str = "BEGIN IMMEDIATE; SELECT 1 FROM nodes WHERE node = ? AND dead = 0";
 
-/// Partitions with their owners, those that exist.
+/// Reads the owners of partitions. A partition's number is its family times 65,536 plus its index. Indexes that the
+/// store does not have are skipped.
 static OWNERS: Shape = Shape {
     name: "owners",
     head: "SELECT v.column1, p.epoch, p.time, p.owner, n.dead, n.time FROM (VALUES ",
@@ -58,8 +57,7 @@ static TAKE: Shape = Shape {
     tail: ") WHERE column1 IS NOT NULL",
 };
 
-/// A dead node that owns nothing is forgotten after a week, which is longer
-/// than anybody asks for it.
+/// A dead node without partitions is deleted after a week.
 const FORGET_AFTER_MS: u64 = 7 * 86_400_000;
 
 #[async_impl]
@@ -126,10 +124,11 @@ impl Ownership for SqliteBackend {
         binds.uuid(node.as_uuid());
         let answers = writer.run(Trip::new(TAKER, binds)).await?;
         if answers.get(1).is_none_or(|alive| alive.rows.is_empty()) {
-            // A buried node that took something would own it unseen.
+            // A dead node must not own partitions, because they would count as free.
             writer.roll_back().await;
             return Ok(Vec::new());
         }
+
         let taken = match free_partitions(&mut writer, node, partitions, epoch_floor).await {
             Ok(taken) => taken,
             Err(error) => {
@@ -137,7 +136,8 @@ impl Ownership for SqliteBackend {
                 return Err(error);
             }
         };
-        let mut trips = writer.trips(&TAKE, taken.clone(), false, |taken, binds| {
+
+        let mut trips = writer.trips(&TAKE, taken.clone(), RowCount::Any, |taken, binds| {
             binds.partition(taken.partition);
             binds.int(taken.epoch.cast_signed());
             binds.int(nonce.cast_signed());
@@ -159,6 +159,7 @@ async fn free_partitions(
     partitions: &[Partition],
     epoch_floor: u64,
 ) -> StoreResult<Vec<Taken>> {
+    // The caller casts the epochs to `i64`, so check the range here.
     number("ownership epoch", epoch_floor)?;
     let mut taken = Vec::with_capacity(partitions.len());
     for chunk in partitions.chunks(ROWS_MAX) {
@@ -179,6 +180,7 @@ async fn free_partitions(
     Ok(taken)
 }
 
+/// Parses a row of [`OWNERS`]. Returns the takeover of that partition, or `None` if another live node owns it.
 fn free(row: &Row, node: NodeId, epoch_floor: u64) -> StoreResult<Option<Taken>> {
     let partition = Column::of(row, "partitions", &"?").partition(0, "partition")?;
     let column = Column::of(row, "partitions", &partition);
@@ -186,16 +188,18 @@ fn free(row: &Row, node: NodeId, epoch_floor: u64) -> StoreResult<Option<Taken>>
         let time = TimestampMs::default();
         return Ok(Some(Taken { partition, epoch: epoch_floor, time, previous_owner: None }));
     };
+
     let epoch = u64::try_from(epoch).map_err(|error| column.corrupt("epoch", error))?;
     let owner = column.maybe_uuid(3, "owner")?.map(NodeId::from_uuid);
-    // A forgotten owner was dead long before.
+    // An owner without a row in `nodes` has long been dead.
     let owner_is_alive = column.maybe_int(4, "dead")? == Some(0);
     if owner_is_alive && owner != Some(node) {
         return Ok(None);
     }
+
     let next = epoch.checked_add(1).filter(|next| i64::try_from(*next).is_ok());
     let next = next.ok_or_else(|| corrupt("partitions", partition, "epoch", "the counter would overflow"))?;
-    // Time is kept with the node that writes; every owner passes it on here.
+    // Commits store their time only in the node's row, so the partition inherits it from its previous owner.
     let written = column.maybe_int(5, "time")?.unwrap_or_default();
     Ok(Some(Taken {
         partition,

@@ -3,20 +3,24 @@
 //! SQLite's backup API needs unsafe code, so this reads the two files, as "The Write-Ahead Log" in SQLite's file
 //! format describes them. The caller holds a read transaction throughout. Then one of two things is true:
 //!
-//! * The reader uses the log. The log cannot start over, and holds each page that a checkpoint writes meanwhile.
-//! * The log was copied whole before. No checkpoint can write to the database, and the log starts over at most once.
+//! * The reader uses the log. The log then cannot restart, and has each page that a checkpoint writes meanwhile.
+//! * The log was fully checkpointed before. No checkpoint can then write to the database, and the log restarts at most
+//!   once.
 //!
-//! Either way the database file, with the committed frames of one log laid over it, is the state after a commit.
+//! In both cases, the database file with the committed frames of one log applied to it is the state after some commit.
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 
+/// The size of the log's header. It has the page size at offset 8, a salt at 16 and a checksum at 24.
 const LOG_HEADER: usize = 32;
+/// The size of a frame's header. It has the page number at offset 0, the log's salt at 8 and a checksum at 16. In the
+/// last frame of a commit, offset 4 has the database's size in pages.
 const FRAME_HEADER: usize = 24;
 
-/// Starting over may change the log's header twice: it is cut off, and then written.
+/// A restart of the log can change its header twice, by truncating and then rewriting it. Each change costs a try.
 const TRIES: usize = 3;
 
 /// Writes a database that needs no log into an empty file.
@@ -25,9 +29,10 @@ pub(crate) fn copy(database: &File, log: &File, target: &File) -> io::Result<()>
         let header = log_header(log)?;
         copy_file(database, target)?;
         let applied = header.map_or(Ok(()), |header| apply(log, &header, target));
+        // The copy is consistent only if the log has not restarted meanwhile.
         if log_header(log)? == header {
             applied?;
-            // These versions mean a rollback journal, as in a copy by `VACUUM INTO`.
+            // Set the header's format versions to the rollback journal, as in a copy by `VACUUM INTO`.
             return target.write_all_at(&[1, 1], 18);
         }
     }
@@ -48,7 +53,8 @@ fn log_header(log: &File) -> io::Result<Option<[u8; LOG_HEADER]>> {
 }
 
 fn copy_file(source: &File, target: &File) -> io::Result<()> {
-    let (mut buffer, mut at) = (vec![0; 1 << 20], 0);
+    let mut buffer = vec![0; 1 << 20];
+    let mut at = 0;
     loop {
         let length = source.read_at(&mut buffer, at)?;
         if length == 0 {
@@ -82,9 +88,13 @@ fn apply(log: &File, header: &[u8; LOG_HEADER], target: &File) -> io::Result<()>
         // SQLite ignores such a log too.
         return Ok(());
     }
+
+    // Find the offset of each page's last committed frame. The valid frames end at a wrong salt or checksum.
     let mut frame = vec![0; FRAME_HEADER + page_bytes as usize];
-    let (mut committed, mut open, mut pages) = (BTreeMap::new(), Vec::new(), None);
-    // Later commits need not be in the copy, and must not keep it from ending.
+    let mut committed = BTreeMap::new();
+    let mut uncommitted = Vec::new();
+    let mut pages = None;
+    // The length is read only once, so that later commits cannot keep the loop running.
     for at in (LOG_HEADER as u64..log.metadata()?.len()).step_by(frame.len()) {
         if !read(log, &mut frame, at)? || frame[8..16] != header[16..24] {
             break;
@@ -93,12 +103,13 @@ fn apply(log: &File, header: &[u8; LOG_HEADER], target: &File) -> io::Result<()>
         if sum != [number(&frame, 16), number(&frame, 20)] {
             break;
         }
-        open.push((u64::from(number(&frame, 0)), at));
+        uncommitted.push((u64::from(number(&frame, 0)), at));
         if let size @ 1.. = number(&frame, 4) {
-            committed.extend(open.drain(..));
+            committed.extend(uncommitted.drain(..));
             pages = Some(u64::from(size));
         }
     }
+
     let Some(pages) = pages else { return Ok(()) };
     for (page, at) in committed.range(1..=pages) {
         log.read_exact_at(&mut frame, *at)?;

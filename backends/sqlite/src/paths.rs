@@ -10,7 +10,7 @@ pub(crate) fn folder_of(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// One name per file, whatever links lead to it, so that there is one lock.
+/// Resolves symbolic links, even to a missing file, so that all paths to a database share one lock.
 pub(crate) fn resolved(path: &Path) -> StoreResult<PathBuf> {
     if let Ok(path) = path.canonicalize() {
         return Ok(path);
@@ -29,7 +29,7 @@ pub(crate) fn resolved(path: &Path) -> StoreResult<PathBuf> {
     Ok(folder.join(name))
 }
 
-/// A file that stands beside another under its name and an ending.
+/// Appends a suffix, such as `-wal`, to a path.
 pub(crate) fn beside(path: &Path, ending: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(ending);
@@ -48,7 +48,7 @@ pub(crate) fn connecting(path: &Path) -> SqliteConnectOptions {
     SqliteConnectOptions::new().filename(uri(path)).disable_statement_logging()
 }
 
-/// Reads the file as it stands: without locks, without the log.
+/// Returns options that read only the database file, without locks and without the log.
 pub(crate) fn immutable(path: &Path) -> SqliteConnectOptions {
     connecting(path).filename(uri(path) + "?immutable=1").read_only(true)
 }

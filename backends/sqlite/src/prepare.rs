@@ -12,7 +12,7 @@ use leasehold_core::partition::PartitionConfig;
 use std::path::Path;
 use uuid::Uuid;
 
-/// Notes once what the store was set up for.
+/// Stores the id and the partition counts of a new store.
 const SET_UP: &str = "INSERT INTO meta \
     (only_row, store_id, flow_partitions, budget_partitions, quota_partitions, created_at, born_format) \
     VALUES (1, ?, ?, ?, ?, ?, 7)";
@@ -22,29 +22,35 @@ const RANDOM: &str = "SELECT randomblob(16)";
 
 /// Brings the schema up to date and checks that the store belongs to this
 /// configuration.
+///
+/// `new` is given if the store is the target of a move, and is used only if the store does not exist yet.
 pub(crate) async fn prepare(
     store: &SqliteBackend,
     config: &PartitionConfig,
     new: Option<NewStore<'_>>,
 ) -> StoreResult<StoreIdentity> {
     config.validate().map_err(|error| StoreError::refused(format!("The partition counts are invalid: {error}.")))?;
+
     let mut writer = store.writer().await?;
     let prepared = prepare_in(store, &mut writer, config, new).await;
     if prepared.is_err() {
         writer.roll_back().await;
     }
     drop(writer);
+
+    // An upgrade takes the writer again for each of its steps.
     let (store_id, version) = prepared?;
     if version < MIGRATIONS.len() {
         upgrade::run(store, config, store.clock.as_ref()).await?;
     }
+
     let rows = store.read("SELECT born_format FROM meta".into(), Binds::default()).await?;
     let row = rows.first().ok_or_else(|| corrupt("meta", "store", "born_format", "it is missing"))?;
     let born_format = Column::of(row, "meta", &"store").index(0, "born_format")?.into();
     Ok(StoreIdentity { store_id, schema_version: MIGRATIONS.len() as u32, born_format })
 }
 
-/// Sets up an empty file. Returns the identity and the version of the store.
+/// Checks an existing store or creates a new one, in one transaction. Returns its id and schema version.
 async fn prepare_in(
     store: &SqliteBackend,
     writer: &mut Writer,
@@ -57,6 +63,7 @@ async fn prepare_in(
         0 => None,
         _ => meta(writer, config, store.path_text()).await?,
     };
+
     if version == 0 {
         version = MIGRATIONS.len();
         apply(writer, 0, version).await?;
@@ -69,6 +76,7 @@ async fn prepare_in(
         mark::adopt(writer, new).await?;
         store_id = new.identity.store_id;
     }
+
     writer.run_plain("COMMIT").await?;
     Ok((store_id, version))
 }
@@ -108,6 +116,7 @@ async fn schema_version(writer: &mut Writer, path: &str) -> StoreResult<usize> {
     Ok(version)
 }
 
+/// Checks the partition counts. Returns the store's id, or `None` if it has none yet.
 async fn meta(writer: &mut Writer, config: &PartitionConfig, path: &str) -> StoreResult<Option<Uuid>> {
     let answers = writer.run_plain(META).await?;
     let Some(row) = answers.first().and_then(|answer| answer.rows.first()) else { return Ok(None) };
@@ -119,6 +128,7 @@ async fn meta(writer: &mut Writer, config: &PartitionConfig, path: &str) -> Stor
     column.uuid(0, "store_id").map(Some)
 }
 
+/// Writes the `meta` row, and returns the new random id.
 async fn set_up(store: &SqliteBackend, writer: &mut Writer, config: &PartitionConfig) -> StoreResult<Uuid> {
     let answers = writer.run_plain(RANDOM).await?;
     let Some(row) = answers.first().and_then(|answer| answer.rows.first()) else {

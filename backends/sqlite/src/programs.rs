@@ -16,35 +16,39 @@ const COMMON: u32 = 3;
 /// The kind of a small commit: its number of parts, then the number of rows for each statement.
 pub(crate) type Kind = Vec<usize>;
 
-/// SQL for commits that repeat, prepared once per connection.
+/// The recent kinds of small commits, and their programs.
 #[derive(Debug, Default)]
 pub(crate) struct Programs {
-    kinds: HashMap<Kind, Whole>,
-    clock: u64,
-    /// Programs made so far, and those nobody needs any more.
-    made: u64,
-    left: Vec<u64>,
+    kinds: HashMap<Kind, KindState>,
+    /// The number of small commits so far.
+    commits: u64,
+    /// The number of programs created so far, which numbers their views.
+    created: u64,
+    /// The programs of forgotten kinds, which are dropped when the next one is created.
+    unused: Vec<u64>,
 }
 
 #[derive(Debug, Default)]
-struct Whole {
+struct KindState {
     /// The program's number, and the text that runs it.
     program: Option<(u64, Arc<str>)>,
+    /// The number of commits of this kind.
     times: u32,
-    used: u64,
+    /// The value of [`Programs::commits`] at its latest commit.
+    last_seen: u64,
 }
 
 impl Programs {
-    /// Notes that a commit of this kind has come; whether the kind is common.
+    /// Counts a commit of this kind. Returns true if the kind is common enough for a program.
     pub(crate) fn note(&mut self, kind: &Kind) -> bool {
-        self.clock += 1;
+        self.commits += 1;
         if !self.kinds.contains_key(kind) {
             self.make_room();
         }
-        let whole = self.kinds.entry(kind.clone()).or_default();
-        whole.used = self.clock;
-        whole.times = whole.times.saturating_add(1);
-        whole.times >= COMMON
+        let state = self.kinds.entry(kind.clone()).or_default();
+        state.last_seen = self.commits;
+        state.times = state.times.saturating_add(1);
+        state.times >= COMMON
     }
 
     /// Returns the SQL that runs the kind's program, if it has one.
@@ -55,39 +59,44 @@ impl Programs {
     /// Returns the SQL that creates a program from `statements`, and the SQL that runs it with the same
     /// parameters. The first also drops unused programs.
     pub(crate) fn program(&mut self, kind: Kind, statements: &str) -> (String, Arc<str>) {
-        self.made += 1;
-        let number = self.made;
+        self.created += 1;
+        let number = self.created;
         let mut text = String::new();
-        for left in self.left.drain(..) {
-            let _ = write!(text, "DROP VIEW IF EXISTS temp.whole_{left}; ");
+        for unused in self.unused.drain(..) {
+            let _ = write!(text, "DROP VIEW IF EXISTS temp.whole_{unused}; ");
         }
+
+        // In the trigger, each placeholder becomes a column of the inserted row.
         let mut pieces = statements.split('?');
         let mut body = pieces.next().unwrap_or_default().to_owned();
         let mut values = 0;
         for piece in pieces {
             values += 1;
-            // The sign keeps the column's name out of what is made of it.
+            // The unary plus keeps the column's name from becoming the name of a result column.
             let _ = write!(body, "+new.c{values}{piece}");
         }
+
         let list = |item: &dyn Fn(usize) -> String| (1..=values).map(item).collect::<Vec<_>>().join(",");
-        let (names, nothing) = (list(&|value| format!("c{value}")), list(&|_| "NULL".to_owned()));
+        let names = list(&|value| format!("c{value}"));
+        let nothing = list(&|_| "NULL".to_owned());
         let _ = write!(
             text,
             "CREATE TEMP VIEW whole_{number} ({names}) AS SELECT {nothing}; \
              CREATE TEMP TRIGGER run_whole_{number} INSTEAD OF INSERT ON whole_{number} BEGIN {body}; END"
         );
+
         let marks = list(&|_| "?".to_owned());
         let run: Arc<str> = format!("INSERT INTO temp.whole_{number} VALUES ({marks})").into();
         self.kinds.entry(kind).or_default().program = Some((number, Arc::clone(&run)));
         (text, run)
     }
 
-    /// Forgets the kind that has not come for the longest time.
+    /// Forgets the least recently seen kind if the limit is reached.
     fn make_room(&mut self) {
         if self.kinds.len() < KINDS_MAX {
             return;
         }
-        let oldest = self.kinds.iter().min_by_key(|(_, whole)| whole.used).map(|(kind, _)| kind.clone());
+        let oldest = self.kinds.iter().min_by_key(|(_, state)| state.last_seen).map(|(kind, _)| kind.clone());
         if let Some(oldest) = oldest {
             self.forget(&oldest);
         }
@@ -95,8 +104,8 @@ impl Programs {
 
     /// Forgets a kind and its program.
     pub(crate) fn forget(&mut self, kind: &Kind) {
-        let program = self.kinds.remove(kind).and_then(|whole| whole.program);
-        self.left.extend(program.map(|(number, _)| number));
+        let program = self.kinds.remove(kind).and_then(|state| state.program);
+        self.unused.extend(program.map(|(number, _)| number));
     }
 }
 

@@ -38,13 +38,12 @@ pub(crate) const KIND: &str = "SELECT a.application_id, v.user_version, (SELECT 
 /// Reads the store's id and partition counts.
 pub(crate) const META: &str = "SELECT store_id, flow_partitions, budget_partitions, quota_partitions FROM meta";
 
-/// The schema's version in the answer to [`KIND`]: 0 when nothing is there, none
-/// when something else is.
+/// Parses a row of [`KIND`]. Returns the schema's version, 0 for an empty file, or `None` for another program's file.
 pub(crate) fn version_of(column: &Column<'_>) -> StoreResult<Option<usize>> {
     let application = column.int(0, "application_id")?;
     let version = column.count(1, "user_version")? as usize;
-    let things = column.int(2, "count")?;
-    let foreign = application != APPLICATION_ID && (application != 0 || version != 0 || things != 0);
+    let objects = column.int(2, "count")?;
+    let foreign = application != APPLICATION_ID && (application != 0 || version != 0 || objects != 0);
     Ok((!foreign).then_some(version))
 }
 

@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// The reason why the store must not write.
 #[derive(Debug)]
 pub(crate) enum Changed {
-    /// The name of this file leads elsewhere. The open connections have all data.
+    /// This file was deleted, moved or replaced. The open connections still have all data.
     Name(&'static str),
     /// Another program has written over the database.
     Contents,
@@ -41,15 +41,16 @@ impl From<Changed> for StoreError {
     }
 }
 
-/// The files of an open store.
+/// The identities of an open store's files, against which the paths are checked.
 #[derive(Debug)]
 pub(crate) struct Served {
     database: Named,
     log: Named,
+    /// The log's index, which is the `-shm` file.
     index: Named,
     index_lost: AtomicBool,
     descriptor: Arc<Descriptor>,
-    /// The last [`progress`] of the header; none once it went back.
+    /// The last [`progress`] of the header, or `None` once the file was found to be overwritten.
     progress: Mutex<Option<(u32, u32)>>,
 }
 
@@ -88,12 +89,12 @@ impl Served {
         self.check().map(drop)
     }
 
-    /// Looks at the log's index on behalf of the next [`Self::check`].
+    /// Checks the log's index, and leaves a failure for the next [`Self::check`] to report.
     pub(crate) fn check_index(&self) {
         self.index_lost.store(self.index.check().is_err(), Relaxed);
     }
 
-    /// Notices `cp` onto the file, which keeps the inode.
+    /// Detects that the file was overwritten in place, as by `cp`, which keeps the inode.
     pub(crate) fn check_contents(&self) -> Result<(), Changed> {
         let mut last = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
         let before = last.ok_or(Changed::Contents)?;
@@ -107,24 +108,32 @@ impl Served {
     }
 }
 
-/// Returns the schema cookie and the page count of a database in WAL mode.
-/// SQLite never lowers this pair: `VACUUM` raises the cookie. Auto-vacuum does
-/// not, so the pages do not count there.
+/// Returns the schema cookie and the page count from a header, or `None` if it is not in WAL mode.
+///
+/// SQLite never lowers this pair: `VACUUM` can lower the page count, but raises the cookie. Auto-vacuum does not raise
+/// the cookie, so the page count is ignored in that mode.
 fn progress(header: &[u8]) -> Option<(u32, u32)> {
     let number = |at: usize| Some(u32::from_be_bytes(header.get(at..at + 4)?.try_into().ok()?));
-    let (pages, cookie, auto_vacuum) = (number(28)?, number(40)?, number(52)? != 0);
-    (header[18..20] == [2, 2]).then_some((cookie, if auto_vacuum { 0 } else { pages }))
+    // The offsets are those of "The Database Header" in SQLite's file format.
+    let pages = number(28)?;
+    let cookie = number(40)?;
+    let auto_vacuum = number(52)? != 0;
+    let is_wal = header[18..20] == [2, 2];
+    is_wal.then_some((cookie, if auto_vacuum { 0 } else { pages }))
 }
 
+/// A path, and the file that it led to when the store opened.
 #[derive(Debug)]
 struct Named {
     path: PathBuf,
+    /// The file's description in error messages.
     called: &'static str,
+    /// The device and the inode.
     identity: (u64, u64),
 }
 
 impl Named {
-    /// Returns the file's size.
+    /// Fails unless the path still leads to the same file. Returns the file's size.
     fn check(&self) -> Result<u64, Changed> {
         match look(&self.path) {
             Ok((identity, bytes)) if identity == self.identity => Ok(bytes),

@@ -1,4 +1,4 @@
-//! Builds and caches the SQL of multi-row statements and of recurring small commits.
+//! Builds and caches the SQL of multi-row statements.
 //!
 //! Each multi-row statement exists in only a few sizes, so that prepared statements are reused. The row count
 //! is rounded up to the next size. Surplus rows are bound to `NULL`, and the statement skips them.
@@ -23,7 +23,7 @@ pub(crate) struct Shape {
     pub(crate) tail: &'static str,
 }
 
-/// The size that takes `rows` rows: exact while small, then within an eighth.
+/// Rounds a row count up to the next standard size. Counts up to 16 are exact.
 pub(crate) fn size_for(rows: usize) -> usize {
     match rows {
         0..=16 => rows.max(1),
@@ -33,7 +33,7 @@ pub(crate) fn size_for(rows: usize) -> usize {
 }
 
 impl Shape {
-    /// The text for exactly so many rows, followed by `suffix`.
+    /// Builds the SQL for exactly this many rows, followed by `suffix`.
     pub(crate) fn text(&self, rows: usize, suffix: &str) -> Arc<str> {
         let row = format!("({})", vec!["?"; self.columns].join(","));
         let mut text = String::with_capacity(self.head.len() + self.tail.len() + rows * (row.len() + 1) + suffix.len());
@@ -50,12 +50,12 @@ impl Shape {
     }
 }
 
-/// Texts made so far.
+/// The cached texts, by shape, size and suffix.
 #[derive(Debug, Default)]
 pub(crate) struct Texts(HashMap<(&'static str, usize, &'static str), Arc<str>>);
 
 impl Texts {
-    /// The text of a shape for so many rows, followed by `suffix`.
+    /// Returns the cached SQL of a shape for this many rows, followed by `suffix`.
     pub(crate) fn get(&mut self, shape: &Shape, rows: usize, suffix: &'static str) -> Arc<str> {
         let text = self.0.entry((shape.name, rows, suffix)).or_insert_with(|| shape.text(rows, suffix));
         Arc::clone(text)

@@ -4,6 +4,7 @@ use crate::binds::Binds;
 use crate::mark::{UNMARK, read_mark, write_mark};
 use crate::texts::Shape;
 use crate::write::number;
+use crate::writer::RowCount;
 use crate::{SqliteBackend, errors, prepare};
 use leasehold_backend::sql::{page, parse};
 use leasehold_backend::transfer::{Mark, NewStore, Replica, Transfer};
@@ -72,7 +73,7 @@ impl Transfer for SqliteBackend {
         }
 
         let mut writer = self.writer().await?;
-        let trips = writer.trips(&SET_EPOCHS, rows, false, |(partition, old, new), binds| {
+        let trips = writer.trips(&SET_EPOCHS, rows, RowCount::Any, |(partition, old, new), binds| {
             binds.partition(partition);
             binds.uuid(node.as_uuid());
             binds.int(old);

@@ -1,10 +1,12 @@
-//! Provides the steps of an upgrade on SQLite.
+//! Implements the steps of an [`Upgrade`]: locks out older releases, converts the records of format 1, and applies the
+//! remaining migrations.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;
 use crate::prepare::migrate_to;
 use crate::schema::{MIGRATIONS, UNCONVERTED, UPGRADING};
 use crate::texts::Shape;
+use crate::writer::RowCount;
 use leasehold_backend::sql::Column;
 use leasehold_backend::upgrade::{Move, TURN_RECORDS, Upgrade, UpgradeBatch};
 use leasehold_backend::{NodeRow, StoreResult};
@@ -56,7 +58,7 @@ impl Upgrade for SqliteBackend {
 
     async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()> {
         let mut writer = self.writer().await?;
-        let mut trips = writer.trips(&PUT, moves.iter().collect(), false, |one: &Move, binds| {
+        let mut trips = writer.trips(&PUT, moves.iter().collect(), RowCount::Any, |one: &Move, binds| {
             binds.partition(partition);
             for bytes in [&one.from, &one.to.0, &one.to.1] {
                 binds.bytes(bytes.clone());
@@ -65,6 +67,7 @@ impl Upgrade for SqliteBackend {
         let old = moves.iter().map(|one| (partition, one.from.clone())).collect();
         trips.extend(crate::write::kept::delete(&mut writer, old));
         writer.append_commit(&mut trips);
+
         writer.run_plain("BEGIN IMMEDIATE").await?;
         for trip in trips {
             writer.run(trip).await?;
@@ -73,7 +76,7 @@ impl Upgrade for SqliteBackend {
         Ok(())
     }
 
-    /// All indexes span partitions.
+    /// Does nothing, because no index is built per partition.
     async fn finish_partition(&self, _: Partition) -> StoreResult<()> {
         Ok(())
     }

@@ -1,21 +1,20 @@
 //! Checkpoints the write-ahead log and bounds its size.
 //!
-//! A commit that copied the log on its way would keep everything behind it
-//! waiting. So once the log is long a connection of its own copies it beside
-//! the commits. What it writes lies all over the database file, and the syncs
-//! of commits wait at the disk behind it; so the file is written out piece by
-//! piece, too, before the next pass copies what has come meanwhile. Each pass
-//! finds less. The last rest is copied between two commits, so that the next
-//! one finds the log copied whole and starts it over. SQLite's own copying
-//! inside a commit stays on, far behind, for the case that all of this fails.
+//! A *checkpoint* copies the log into the database file. Inside a commit, it would stall all later commits. So once the
+//! log is long, a checkpoint runs in two stages:
 //!
-//! A page that many commits change is written to the database once per
-//! copying: the longer the log, the less is written in all.
+//! 1. The [`Copier`] runs it on a separate connection while commits continue. After each pass it syncs the file in
+//!    pieces (`flush`), and the next pass copies what has arrived meanwhile. Each pass finds less.
+//! 2. The writer copies the small remainder between two commits. The next commit then finds the log fully copied, and
+//!    restarts it from the beginning.
 //!
-//! A reader that stays keeps the log from starting over, and it grows. Beyond
-//! the limit the store tries after a commit, at most once a second, to copy
-//! what can be copied without waiting for anybody; while something is left it
-//! says that the log is over its limit. A backup is exempt: it ends by itself.
+//! SQLite's automatic checkpoint stays enabled with a higher threshold, as a fallback.
+//!
+//! A checkpoint writes each page once, however many commits have changed it. So a longer log writes less in total.
+//!
+//! A long read transaction keeps the log from restarting, so it grows. Above the size limit, the store tries a
+//! checkpoint after a commit, at most once a second. Until one copies everything, the store reports that it is full. A
+//! running backup is exempt, because it ends by itself.
 
 use crate::SqliteBackend;
 use crate::descriptor::Descriptor;
@@ -45,55 +44,55 @@ const EMPTY: &str = "PRAGMA wal_checkpoint(TRUNCATE)";
 /// Counts the frames and copies none.
 const COUNT: &str = "PRAGMA wal_checkpoint(NOOP)";
 
-/// A quiet store copies up to so many pages between two commits.
+/// The most pages that the writer of a quiet store copies itself. For more, the [`Copier`] runs first.
 const QUIET_PAGES: i64 = 4000;
 
-/// Between two attempts to copy a log over its limit.
+/// The time between checkpoints while the log is over its limit.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Pages that may be left for the checkpoint that runs between two commits.
 const REST_PAGES: i64 = 200;
 
-/// In about how many pieces the file is written out after each pass. More of
-/// them hold a commit up less and take longer, so that more is left to the next
-/// pass; the later ones have little to write.
+/// The number of pieces in which the file is synced after each pass. More pieces delay commits less, but take longer
+/// and leave more for the next pass. The later passes have little to write.
 const PIECES: [usize; 3] = [64, 16, 4];
 
-/// Pages a written row costs, about: its own and its share of the indexes.
+/// The estimated pages that a written row adds to the log: its own, and its share of the indexes.
 const PAGES_PER_ROW: u64 = 2;
 
-/// Pages a commit costs beside those of its rows, about: the head, and the
-/// first page of each index.
+/// The estimated pages that each commit adds regardless of its rows: the node's row, and a page of each index.
 const PAGES_PER_COMMIT: u64 = 4;
 
-/// Nobody copies.
+/// The stage in which no checkpoint is running.
 const IDLE: u8 = 0;
-/// The copying beside the commits is under way.
-const BESIDE: u8 = 1;
-/// It is over; the rest is to be copied between two commits.
-const REST: u8 = 2;
+/// The stage in which the [`Copier`] is running.
+const IN_BACKGROUND: u8 = 1;
+/// The stage in which the writer must copy the remainder, after its next commit.
+const REMAINDER_DUE: u8 = 2;
 
 /// The tracked state of the write-ahead log.
 #[derive(Debug)]
 pub(crate) struct Wal {
     path: PathBuf,
     limit_bytes: u64,
-    /// Pages of a log that is to be copied, and to start over.
+    /// The number of pages that starts a checkpoint.
     long_pages: u64,
-    /// Pages written since it was copied last, about.
+    /// The estimated pages written since the last checkpoint began.
     pages: AtomicU64,
     stage: Arc<AtomicU8>,
+    /// `None` if SQLite is too old for a background checkpoint (see [`may_copy_beside`]).
     copier: Option<Arc<Copier>>,
     served: Arc<Served>,
     /// The size before the last write.
     seen_bytes: AtomicU64,
-    /// The last copying failed, which is logged once.
+    /// True if the last checkpoint failed, so that repeated failures are logged once.
     failing: AtomicBool,
     retry_at: Mutex<Option<Duration>>,
+    /// True while the log is over its limit and cannot be copied completely.
     over: AtomicBool,
 }
 
-/// The connection that copies beside the commits.
+/// Runs checkpoints in the background, on its own connection.
 #[derive(Debug)]
 struct Copier {
     options: SqliteConnectOptions,
@@ -145,17 +144,18 @@ impl Wal {
         self.over.load(Relaxed)
     }
 
-    /// Looks after the log once a commit of so many rows is over. Failing to
-    /// empty it is no failure of the commit.
+    /// Advances the checkpoint's stage after a commit of `rows` rows. A failed checkpoint does not fail the commit.
     pub(crate) async fn check(&self, store: &SqliteBackend, writer: &mut Writer, rows: u64) {
         let pages = rows * PAGES_PER_ROW + PAGES_PER_COMMIT;
         let pages = self.pages.fetch_add(pages, Relaxed) + pages;
+
         match self.stage.load(Relaxed) {
             IDLE if pages >= self.long_pages => {
                 self.pages.store(0, Relaxed);
                 if let Some(copier) = &self.copier {
-                    self.stage.store(BESIDE, Relaxed);
-                    let (copier, stage) = (Arc::clone(copier), Arc::clone(&self.stage));
+                    self.stage.store(IN_BACKGROUND, Relaxed);
+                    let copier = Arc::clone(copier);
+                    let stage = Arc::clone(&self.stage);
                     tokio::spawn(async move {
                         if let Err(error) = copier.run().await {
                             tracing::warn!(
@@ -164,28 +164,32 @@ impl Wal {
                                  retried. If this repeats, check the disk"
                             );
                         }
-                        stage.store(REST, Relaxed);
+                        stage.store(REMAINDER_DUE, Relaxed);
                     });
                 } else {
                     self.copy(writer, COPY).await;
                 }
             }
-            REST => {
+            REMAINDER_DUE => {
                 self.copy(writer, COPY).await;
                 self.stage.store(IDLE, Relaxed);
             }
             _ => {}
         }
+
         self.check_size(store, writer).await;
     }
 
+    /// Tries a checkpoint if the log is over its limit, and records whether it still is.
     async fn check_size(&self, store: &SqliteBackend, writer: &mut Writer) {
+        // The size from before the write usually saves a system call.
         let is_short = self.seen_bytes.load(Relaxed) <= self.limit_bytes / 2;
         if is_short || self.bytes() <= self.limit_bytes || store.backups.is_running() {
             self.over.store(false, Relaxed);
             return;
         }
-        if !self.is_time(store.monotonic()) {
+
+        if !self.may_retry(store.monotonic()) {
             return;
         }
         let copied = self.copy(writer, COPY).await;
@@ -202,9 +206,10 @@ impl Wal {
 
     /// Copies the log of a quiet store. Returns true when nothing is left.
     pub(crate) async fn copy_all(&self, writer: &tokio::sync::Mutex<Writer>) -> bool {
-        if self.stage.load(Relaxed) == BESIDE || self.served.check_contents().is_err() {
+        if self.stage.load(Relaxed) == IN_BACKGROUND || self.served.check_contents().is_err() {
             return false;
         }
+
         if let Some(copier) = &self.copier {
             let counted = writer.lock().await.checkpoint(COUNT).await.map(|row| progress(&row));
             if counted.is_ok_and(|(frames, copied)| frames - copied > QUIET_PAGES)
@@ -213,6 +218,7 @@ impl Wal {
                 tracing::debug!(%error, "a background WAL checkpoint failed; the writer runs it instead");
             }
         }
+
         let mut writer = writer.lock().await;
         let copied = self.copy(&mut writer, COPY).await;
         if copied {
@@ -222,15 +228,15 @@ impl Wal {
         copied
     }
 
-    /// Moves the whole log into the open database, after one of them lost its
-    /// name. A moved database is then complete, and the next start applies no
-    /// old frames to a file that took its place. Returns true on success.
+    /// Moves the whole log into the open database and truncates it, after one of the two was deleted, moved or
+    /// replaced. A moved database is then complete, and the next start cannot apply old frames to a replacement.
+    /// Returns true on success.
     pub(crate) async fn empty(&self, writer: &mut Writer) -> bool {
         self.close().await;
         self.copy(writer, EMPTY).await
     }
 
-    /// Copies between two commits. Returns true when nothing is left.
+    /// Runs a checkpoint on the writing connection. Returns true if it has copied everything.
     async fn copy(&self, writer: &mut Writer, sql: &'static str) -> bool {
         let answer = writer.checkpoint(sql).await;
         if let (false, Err(error)) = (self.failing.swap(answer.is_err(), Relaxed), &answer) {
@@ -243,7 +249,8 @@ impl Wal {
         answer.is_ok_and(|row| copied_all(&row))
     }
 
-    fn is_time(&self, now: Duration) -> bool {
+    /// Returns true at most once every [`RETRY_AFTER`].
+    fn may_retry(&self, now: Duration) -> bool {
         let mut retry_at = self.retry_at.lock().unwrap_or_else(PoisonError::into_inner);
         if retry_at.is_some_and(|at| now < at) {
             return false;
@@ -252,7 +259,7 @@ impl Wal {
         true
     }
 
-    /// Closes the connection that copies, once it has nothing under way.
+    /// Waits for a background checkpoint, and closes its connection.
     pub(crate) async fn close(&self) {
         if let Some(copier) = &self.copier
             && let Some(connection) = copier.connection.lock().await.take()
@@ -266,9 +273,8 @@ impl Wal {
     }
 }
 
-/// Makes the log's file at least so long, with zeros behind what is there. They
-/// are no frames, so whoever reads the log stops before them. Nobody may be
-/// writing to it.
+/// Extends the log to at least `bytes` with zeros. They are not valid frames, so readers stop before them. The caller
+/// must keep all writers out.
 ///
 /// # Errors
 ///
@@ -296,7 +302,7 @@ fn log_of(database: &Path) -> PathBuf {
 }
 
 impl Copier {
-    /// Copies beside the commits until little is left.
+    /// Runs passes until little is left to copy.
     async fn run(&self) -> StoreResult<()> {
         let mut slot = self.connection.lock().await;
         let mut connection = match slot.take() {
@@ -306,10 +312,12 @@ impl Copier {
                 self.options.connect().await.map_err(errors::of_read)?
             }
         };
+
         let mut before = 0;
         for pieces in PIECES {
             let row = connection.fetch_one(COPY).await.map(Row).map_err(errors::of_read)?;
             let (_, copied) = progress(&row);
+
             let flusher = Arc::clone(&self.flusher);
             match tokio::task::spawn_blocking(move || flusher.flush(pieces)).await {
                 Ok(Ok(())) => {}
@@ -324,12 +332,14 @@ impl Copier {
                      the file itself, so no action is needed"
                 ),
             }
-            // How much has come during a pass is seen by what the next one finds.
+
+            // The count is cumulative, so the difference is what this pass has copied.
             if copied - before <= REST_PAGES {
                 break;
             }
             before = copied;
         }
+
         *slot = Some(connection);
         Ok(())
     }
@@ -342,7 +352,7 @@ pub(crate) fn may_copy_beside(version: &str) -> bool {
     version.split('.').map_while(|part| part.parse::<u32>().ok()).ge([3, 51, 3])
 }
 
-/// Frames in the log and frames copied.
+/// Returns the number of frames in the log, and the number of those that have been copied.
 fn progress(row: &Row) -> (i64, i64) {
     let column = Column::of(row, "pragma", &"wal_checkpoint");
     let number = |index| column.int(index, "frames").unwrap_or(-1);

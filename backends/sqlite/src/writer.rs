@@ -2,8 +2,8 @@
 //!
 //! # Model
 //!
-//! sqlx runs each connection on its own thread. A round trip to it costs as much as ten rows. A trip
-//! therefore may carry several statements, and the last trip includes the `COMMIT`.
+//! sqlx runs each connection on its own thread. A round trip to that thread, a [`Trip`], costs as much as ten rows. So
+//! a trip can carry several statements, and the last one of a transaction includes the `COMMIT`.
 //!
 //! # Failures
 //!
@@ -43,15 +43,22 @@ pub(crate) struct Trip {
 }
 
 impl Trip {
-    /// A step whose text is no shape.
+    /// Creates a trip from plain SQL.
     pub(crate) fn new(sql: impl Into<Arc<str>>, binds: Binds) -> Self {
         Self { sql: sql.into(), binds, expect_changes: None, shape: None }
     }
 
-    /// Returns the step's name for error messages.
+    /// Returns the trip's name for error messages.
     pub(crate) fn name(&self) -> &'static str {
         self.shape.map_or("statement", |(shape, _)| shape.name)
     }
+}
+
+/// The number of rows that a multi-row statement must change.
+pub(crate) enum RowCount {
+    Any,
+    /// One for each input row. Anything else means that the store is damaged.
+    Exact,
 }
 
 /// The result of one statement of a trip.
@@ -68,8 +75,8 @@ pub(crate) struct Writer {
     path: PathBuf,
     options: SqliteConnectOptions,
     connection: Option<SqliteConnection>,
-    /// A transaction may be open.
-    open: bool,
+    /// True if a transaction may be open.
+    in_transaction: bool,
     closed: bool,
     pub(crate) texts: Texts,
     pub(crate) programs: Programs,
@@ -88,7 +95,7 @@ impl Writer {
             path: path.to_owned(),
             options,
             connection: Some(connection),
-            open: false,
+            in_transaction: false,
             closed: false,
             texts: Texts::default(),
             programs: Programs::default(),
@@ -105,11 +112,12 @@ impl Writer {
         if self.closed {
             return Err(StoreError::permanent("the store is closed"));
         }
-        if self.open {
+        if self.in_transaction {
             self.roll_back().await;
         }
         if self.connection.is_none() {
             self.connection = Some(self.options.connect().await.map_err(errors::of_read)?);
+            // The programs were temporary objects of the old connection.
             self.programs = Programs::default();
         }
         Ok(())
@@ -120,7 +128,7 @@ impl Writer {
     ///
     /// # Errors
     ///
-    /// As [`errors::of_write`] sorts them.
+    /// See [`errors::of_write`].
     pub(crate) async fn run(&mut self, trip: Trip) -> StoreResult<Vec<Answer>> {
         let commits = trip.sql.ends_with(AND_COMMIT) || &*trip.sql == "COMMIT";
         self.run_trip(trip, commits).await
@@ -130,12 +138,12 @@ impl Writer {
     ///
     /// # Errors
     ///
-    /// As [`errors::of_write`] sorts them.
+    /// See [`errors::of_write`].
     pub(crate) async fn run_alone(&mut self, trip: Trip) -> StoreResult<Answer> {
         Ok(self.run_trip(trip, true).await?.pop().unwrap_or_default())
     }
 
-    /// Makes the program of a kind of commit; what runs it.
+    /// Creates the [program](crate::programs) for a kind of commit, and returns the SQL that runs it.
     pub(crate) async fn create_program(&mut self, kind: Kind, statements: &str) -> StoreResult<Arc<str>> {
         let (program, run) = self.programs.program(kind.clone(), statements);
         if let Err(error) = self.run_outside(program).await {
@@ -145,12 +153,11 @@ impl Writer {
         Ok(run)
     }
 
-    /// Runs a program, whose statements say what they expect to find; whether
-    /// they found it. Where they did not, nothing has happened.
+    /// Runs a program. Returns false if one of its checks failed, in which case nothing was written.
     ///
     /// # Errors
     ///
-    /// As [`errors::of_write`] sorts them.
+    /// See [`errors::of_write`].
     pub(crate) async fn run_program(&mut self, trip: Trip) -> StoreResult<bool> {
         match self.try_trip(trip, true).await {
             Ok(_) => Ok(true),
@@ -163,33 +170,34 @@ impl Writer {
         self.try_trip(trip, commits).await.map_err(|failed| failed.error)
     }
 
+    /// Sends a trip, and rolls back if it fails. `commits` is true if the trip ends its transaction.
     async fn try_trip(&mut self, trip: Trip, commits: bool) -> Result<Vec<Answer>, Failed> {
-        self.open = true;
+        self.in_transaction = true;
         let (answers, failure) = self.send(trip).await;
         let Some(error) = failure else {
             if commits {
-                self.open = false;
+                self.in_transaction = false;
             }
             return Ok(answers);
         };
-        // Only the last statement of such a trip is the commit.
+
+        // The commit itself has failed only if all earlier statements of the trip were answered.
         let committing = commits && answers.len() + 1 == statements_of(&error.sql);
         let rolled_back = self.roll_back().await;
         let unexpected = errors::is_unexpected(&error.source);
         if errors::is_locked(&error.source) {
             Counters::add(&self.counters.lock_timeouts, 1);
         }
-        let sorted = errors::of_write(&error.source, committing, rolled_back);
-        Err(Failed { error: disk_space::explain(&self.path, &error.source, sorted, rolled_back), unexpected })
+        let classified = errors::of_write(&error.source, committing, rolled_back);
+        Err(Failed { error: disk_space::explain(&self.path, &error.source, classified, rolled_back), unexpected })
     }
 
-    /// Runs one trip and reads no more than whether it worked.
+    /// Runs a trip without bound values.
     pub(crate) async fn run_plain(&mut self, sql: &'static str) -> StoreResult<Vec<Answer>> {
         self.run(Trip::new(sql, Binds::default())).await
     }
 
-    /// Runs a statement that must stand outside a transaction and writes no
-    /// record.
+    /// Runs SQL that writes no records, outside a transaction.
     pub(crate) async fn run_outside(&mut self, sql: impl Into<Arc<str>>) -> StoreResult<Vec<Answer>> {
         let (answers, failure) = self.send(Trip::new(sql, Binds::default())).await;
         match failure {
@@ -200,7 +208,7 @@ impl Writer {
 
     /// Runs a checkpoint on the connection that is open. The statistics do not count it.
     pub(crate) async fn checkpoint(&mut self, sql: &'static str) -> StoreResult<Row> {
-        if self.open {
+        if self.in_transaction {
             self.roll_back().await;
         }
         let connection = self.connection.as_mut().ok_or_else(|| StoreError::busy("the writer is not connected"))?;
@@ -211,16 +219,19 @@ impl Writer {
         self.closed
     }
 
+    /// Sends a trip. Returns an answer for each statement that finished, and the error that stopped the others.
     async fn send(&mut self, trip: Trip) -> (Vec<Answer>, Option<SentError>) {
         let Some(connection) = self.connection.as_mut() else {
             return (Vec::new(), Some(SentError { sql: trip.sql, source: sqlx::Error::WorkerCrashed }));
         };
+
         Counters::add(&self.counters.bytes_bound, trip.binds.bytes_bound());
         Counters::add(&self.counters.round_trips, 1);
         let args = match trip.binds.finish() {
             Ok(args) => args,
             Err(source) => return (Vec::new(), Some(SentError { sql: trip.sql, source })),
         };
+
         let query = sqlx::query_with(AssertSqlSafe(Arc::clone(&trip.sql)), args);
         let mut stream = connection.fetch_many(query);
         let mut answers = Vec::with_capacity(4);
@@ -240,22 +251,21 @@ impl Writer {
         (answers, failure)
     }
 
-    /// Ends an open transaction without effect. False when the connection did
-    /// not take it and was replaced.
+    /// Rolls back an open transaction. Returns false if that failed, in which case the connection is closed.
     pub(crate) async fn roll_back(&mut self) -> bool {
         let Some(connection) = self.connection.as_mut() else {
-            self.open = false;
+            self.in_transaction = false;
             return false;
         };
         Counters::add(&self.counters.statements, 1);
         Counters::add(&self.counters.round_trips, 1);
         let clean = match connection.execute("ROLLBACK").await {
             Ok(_) => true,
-            // SQLite ends a transaction by itself on some errors and then
-            // answers that none is active.
+            // After some errors SQLite has rolled back already. It then returns `SQLITE_ERROR`, as no transaction is
+            // active.
             Err(error) => errors::primary_code(&error) == Some(1),
         };
-        self.open = false;
+        self.in_transaction = false;
         if !clean && let Some(connection) = self.connection.take() {
             // Closing a connection ends its transaction, whatever state it is in.
             drop(connection.close().await);
@@ -263,12 +273,12 @@ impl Writer {
         clean
     }
 
-    /// Cuts rows into statements of a shape.
+    /// Divides rows among trips of up to [`ROWS_MAX`] rows, each padded to a standard size.
     pub(crate) fn trips<R>(
         &mut self,
         shape: &'static Shape,
         rows: Vec<R>,
-        exact: bool,
+        row_count: RowCount,
         bind: impl Fn(R, &mut Binds),
     ) -> Vec<Trip> {
         let mut trips = Vec::with_capacity(rows.len().div_ceil(ROWS_MAX));
@@ -284,15 +294,14 @@ impl Writer {
             trips.push(Trip {
                 sql: self.texts.get(shape, size, ""),
                 binds,
-                expect_changes: exact.then_some(count as u64),
+                expect_changes: matches!(row_count, RowCount::Exact).then_some(count as u64),
                 shape: Some((shape, size)),
             });
         }
         trips
     }
 
-    /// Lets the `COMMIT` ride on the last statement, unless that one's count
-    /// is looked at before it may become durable.
+    /// Appends the `COMMIT` to the last trip. If that trip's row count must be checked first, it gets its own trip.
     pub(crate) fn append_commit(&mut self, trips: &mut Vec<Trip>) {
         if let Some(Trip { sql, expect_changes: None, shape: Some((shape, size)), .. }) = trips.last_mut() {
             *sql = self.texts.get(shape, *size, AND_COMMIT);
@@ -326,7 +335,7 @@ impl Writer {
 /// A trip that failed.
 struct Failed {
     error: StoreError,
-    /// Its own statements did not find what they expect.
+    /// True if a check inside a program failed.
     unexpected: bool,
 }
 

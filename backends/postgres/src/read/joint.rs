@@ -1,7 +1,7 @@
 //! Reads the first pages of many partitions in one statement. Each page is an index scan of its own.
 
 use super::group_text;
-use super::ready::{group, jump};
+use super::ready::{GroupColumns, group, jump};
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::{packed_in, ready_in};
@@ -65,6 +65,7 @@ impl JointReads for PostgresBackend {
     async fn read_heads(&self, partitions: &[Partition], limits: &HeadLimits) -> StoreResult<Vec<HeadPages>> {
         let names = limits.kept.iter().map(|(kind, _)| kept_bounds((*kind).into(), None));
         let names = names.collect::<StoreResult<Vec<_>>>()?;
+
         let rows = self
             .read(HEADS, || {
                 let mut binds = Binds::default();
@@ -78,23 +79,29 @@ impl JointReads for PostgresBackend {
                 binds
             })
             .await?;
+
         let mut empty = HeadPages::default();
         empty.kept = vec![Vec::new(); names.len()];
         let mut heads = vec![empty; partitions.len()];
+
+        // The column `place` says which partition a row belongs to, and `list` says which of its pages.
         for row in &rows {
             let position = index_in(partitions.len(), row, 2)?;
-            let (partition, head) = (partitions[position], &mut heads[position]);
+            let partition = partitions[position];
+            let head = &mut heads[position];
             let column = Column::of(row, "executions", &partition);
             match column.int(3, "list")? {
                 ACTIVE => head.active.push(parse::execution(row, partition)?),
-                GROUPS => head.groups.push(group(row, [4, 5, 1])?),
+                GROUPS => head.groups.push(group(row, &GroupColumns { lane: 4, requirements: 5, record: 1 })?),
                 DUE => {
                     let due_at = TimestampMs(column.int(6, "due_at")?);
                     head.due.push(DueEntry { due_at, execution: column.uuid(0, "id")? });
                 }
                 _ => {
-                    let (list, column) = (index_in(names.len(), row, 3)?, Column::of(row, "kept", &partition));
-                    let (name, record) = (column.bytes(7, "name")?, column.bytes(1, "record")?);
+                    let list = index_in(names.len(), row, 3)?;
+                    let column = Column::of(row, "kept", &partition);
+                    let name = column.bytes(7, "name")?;
+                    let record = column.bytes(1, "record")?;
                     head.kept[list].push(kept_record(partition, limits.kept[list].0, name, record)?);
                 }
             }

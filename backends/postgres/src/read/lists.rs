@@ -1,4 +1,7 @@
-//! Lists for people and for the checker.
+//! Implements the paged lists that the API, retention and the consistency checker read.
+//!
+//! The row of an open execution can be overridden by a claim in a pack (see `write::packs`), so these queries read the
+//! packs too.
 
 use super::scans::bind_after;
 use crate::PostgresBackend;
@@ -28,9 +31,8 @@ const EXECUTIONS: &str = concat!(
     ORDER BY id LIMIT ?"
 );
 
-/// Active executions whose lease ran out. Reads the entries of all that are
-/// active: an index by expiry would have to be rewritten by every renewal,
-/// and the engine itself never asks.
+/// Active executions whose lease has expired. It reads all active executions, because every renewal would have to
+/// update an index by expiry, and the engine itself never needs this list.
 const EXPIRED: &str = concat!(
     "SELECT id, record, partition FROM ( \
         SELECT id, record, lease_expires_at AS expiry, partition FROM @executions WHERE queue = 'active' \
@@ -49,7 +51,7 @@ const ENDED: &str = "SELECT score, partition, id FROM @executions_done \
 const NEWEST_ENDED: &str = "SELECT id, record, partition FROM @executions_done WHERE \
     (score, partition, id) < ($1, $2, $3) ORDER BY score DESC, partition DESC, id DESC LIMIT $4";
 
-/// Other executions, the youngest first. Only the claimed ones are sorted, and the workers' slots bound those.
+/// Open executions, the newest first. Only the active ones need sorting, and the workers' slots limit their number.
 const NEWEST_UNENDED: &str = concat!(
     "SELECT * FROM (SELECT id, ",
     present_record!(),
@@ -68,7 +70,8 @@ const ATTEMPTS: &str = "SELECT idx, record FROM @attempts \
 /// Lanes of all partitions by name.
 const LANES: &str = "SELECT DISTINCT lane FROM @lanes WHERE lane > ? ORDER BY lane LIMIT ?";
 
-/// Events of a partition in commit order. A row holds up to 64, so the numbers show how many rows fill the page.
+/// Events of a partition in commit order. A row holds up to 64 events, so the subquery uses the event numbers to work
+/// out how many rows fill the page.
 const EVENTS: &str = "WITH f AS MATERIALIZED (SELECT epoch, number FROM @events \
         WHERE partition = $1 AND (epoch, number) > ($2, $3) ORDER BY epoch, number LIMIT 1) \
     SELECT epoch, number, record FROM @events WHERE partition = $1 AND (epoch, number) > ($2, $3) \
@@ -77,7 +80,7 @@ const EVENTS: &str = "WITH f AS MATERIALIZED (SELECT epoch, number FROM @events 
         WHERE partition = $1 AND epoch = (SELECT epoch FROM f) \
         AND number BETWEEN (SELECT number FROM f) AND (SELECT number FROM f) + $4 + 63)";
 
-/// The end of a log below an epoch.
+/// The id of the last event before an epoch.
 const LAST_EVENT: &str =
     "SELECT epoch, number FROM @events WHERE partition = ? AND epoch < ? ORDER BY epoch DESC, number DESC LIMIT 1";
 
@@ -101,6 +104,7 @@ impl Lists for PostgresBackend {
         let rows = self
             .read(EXECUTIONS, || {
                 let mut binds = Binds::default();
+                // The same values for each of the two tables.
                 for _ in 0..2 {
                     binds.partition(partition);
                     bind_after(after, &mut binds);
@@ -214,7 +218,8 @@ impl Lists for PostgresBackend {
         limit: usize,
     ) -> StoreResult<Vec<LoggedEvent>> {
         let after = after.unwrap_or(EventId { epoch: 0, number: 0 });
-        let (epoch, event) = (number("ownership epoch", after.epoch)?, number("event number", after.number)?);
+        let epoch = number("ownership epoch", after.epoch)?;
+        let event = number("event number", after.number)?;
         let rows = self
             .read(EVENTS, || {
                 let mut binds = Binds::default();

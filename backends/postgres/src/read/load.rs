@@ -1,7 +1,7 @@
-//! Loading records and blobs by key.
+//! Loads records and blobs by key.
 //!
-//! Keys of several kinds and partitions are looked up by one statement, so that all of them
-//! come from one snapshot in one trip.
+//! One statement looks up keys of several kinds and partitions, so that all come from one snapshot in one round trip.
+//! It has one `SELECT` for each kind. Each key is sent with its position in the request, which the result row repeats.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -20,7 +20,7 @@ const KEYS_MAX: usize = 4096;
 const LAYOUT: parse::Layout =
     parse::Layout { record: 2, execution: 4, execution_partition: 5, expires_at: 6, state: 3, registered_at: 6 };
 
-/// The kind of a result row.
+/// The kind of a key. Its discriminant is the first column of a result row.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Execution,
@@ -49,23 +49,27 @@ impl Kind {
                 row_of!("executions_done", "o.record", "v.partition", "v.id"),
                 " LIMIT 1) AS t(record)"
             ),
+
             Self::Attempt => {
                 "SELECT 1, v.at, t.record, NULL, NULL, NULL, NULL \
                  FROM unnest(?::int4[], ?::int4[], ?::uuid[], ?::int8[]) AS v(at, partition, id, idx), \
                  LATERAL (SELECT record FROM @attempts \
                     WHERE execution = v.id AND partition = v.partition AND idx = v.idx LIMIT 1) AS t"
             }
+
             Self::Idempotency => {
                 "SELECT 2, v.at, NULL, NULL, t.execution, t.execution_partition, t.expires_at \
                  FROM unnest(?::int4[], ?::int4[], ?::text[], ?::text[]) AS v(at, partition, namespace, key), \
                  LATERAL (SELECT * FROM @idempotency \
                     WHERE partition = v.partition AND namespace = v.namespace AND key = v.key LIMIT 1) AS t"
             }
+
             Self::Lane => {
                 "SELECT 3, v.at, NULL, t.state, NULL, NULL, t.registered_at \
                  FROM unnest(?::int4[], ?::int4[], ?::text[]) AS v(at, partition, lane), \
                  LATERAL (SELECT * FROM @lanes WHERE lane = v.lane AND partition = v.partition LIMIT 1) AS t"
             }
+
             Self::Blob => {
                 "SELECT 4, v.at, t.bytes, NULL, NULL, NULL, NULL \
                  FROM unnest(?::int4[], ?::int4[], ?::uuid[], ?::text[], ?::int8[]) \
@@ -73,6 +77,7 @@ impl Kind {
                  LATERAL (SELECT bytes FROM @blobs WHERE execution = v.id AND partition = v.partition \
                     AND kind = v.kind AND octet_length(bytes) <= v.most LIMIT 1) AS t"
             }
+
             Self::Kept => {
                 "SELECT 5, v.at, t.record, NULL, NULL, NULL, NULL \
                  FROM unnest(?::int4[], ?::int4[], ?::bytea[]) AS v(at, partition, name), \
@@ -82,16 +87,24 @@ impl Kind {
     }
 }
 
+/// Where a key was requested, and so where its result belongs.
+struct Place {
+    partition: Partition,
+    /// The index of its [`Wanted`] in the call.
+    load: usize,
+    /// Its index among the keys or the blobs of that load.
+    index: usize,
+}
+
 /// The keys by kind, each with its position in `places`.
 #[derive(Default)]
 struct Keys<'k> {
-    /// The partition of each key, the number of its load, and its index there.
-    places: Vec<(Partition, usize, usize)>,
+    places: Vec<Place>,
     executions: Vec<(usize, uuid::Uuid)>,
     attempts: Vec<(usize, leasehold_core::record::AttemptKey)>,
     idempotency: Vec<(usize, &'k IdempotencyKey)>,
     lanes: Vec<(usize, &'k LaneId)>,
-    /// Each with the most bytes that are wanted.
+    /// Each key comes with the size above which the blob is not loaded.
     blobs: Vec<(usize, (BlobKey, i64))>,
     kept: Vec<(usize, Vec<u8>)>,
 }
@@ -100,11 +113,11 @@ impl<'k> Keys<'k> {
     fn add(&mut self, load: usize, wanted: &'k Wanted) -> StoreResult<()> {
         for (index, key) in wanted.keys.iter().enumerate() {
             let at = self.places.len();
-            self.places.push((wanted.partition, load, index));
+            self.places.push(Place { partition: wanted.partition, load, index });
             match key {
                 RecordKey::Execution(id) => self.executions.push((at, *id)),
                 RecordKey::Attempt(key) => self.attempts.push((at, *key)),
-                // PostgreSQL keeps no such text, so nothing stands under it.
+                // PostgreSQL cannot store a NUL in text, so such a key cannot exist.
                 RecordKey::Idempotency(key) if key.key.contains('\0') => {}
                 RecordKey::Idempotency(key) => self.idempotency.push((at, key)),
                 RecordKey::Lane(lane) => self.lanes.push((at, lane)),
@@ -113,10 +126,11 @@ impl<'k> Keys<'k> {
                 }
             }
         }
+
         let most = wanted.blob_bytes_max.and_then(|most| i64::try_from(most).ok()).unwrap_or(i64::MAX);
         for (index, key) in wanted.blobs.iter().enumerate() {
             self.blobs.push((self.places.len(), (*key, most)));
-            self.places.push((wanted.partition, load, index));
+            self.places.push(Place { partition: wanted.partition, load, index });
         }
         Ok(())
     }
@@ -132,37 +146,44 @@ impl<'k> Keys<'k> {
         }
     }
 
+    /// Binds the first two columns of every kind: the position and the partition.
     fn bind_places<T>(&self, rows: &[(usize, T)], binds: &mut Binds) {
         binds.small_ints(rows.iter().map(|(at, _)| *at as i32));
-        binds.partitions(rows.iter().map(|(at, _)| self.places[*at].0));
+        binds.partitions(rows.iter().map(|(at, _)| self.places[*at].partition));
     }
 
+    /// Binds the keys of one kind, in the order that [`Kind::query`] expects.
     fn bind(&self, kind: Kind, binds: &mut Binds) {
         match kind {
             Kind::Execution => {
                 self.bind_places(&self.executions, binds);
                 binds.uuids(self.executions.iter().map(|(_, id)| *id));
             }
+
             Kind::Attempt => {
                 self.bind_places(&self.attempts, binds);
                 binds.uuids(self.attempts.iter().map(|(_, key)| key.execution));
                 binds.ints(self.attempts.iter().map(|(_, key)| i64::from(key.index.0)));
             }
+
             Kind::Idempotency => {
                 self.bind_places(&self.idempotency, binds);
                 binds.texts(self.idempotency.iter().map(|(_, key)| key.namespace.as_str()));
                 binds.texts(self.idempotency.iter().map(|(_, key)| &*key.key));
             }
+
             Kind::Lane => {
                 self.bind_places(&self.lanes, binds);
                 binds.texts(self.lanes.iter().map(|(_, lane)| lane.as_str()));
             }
+
             Kind::Blob => {
                 self.bind_places(&self.blobs, binds);
                 binds.uuids(self.blobs.iter().map(|(_, (key, _))| key.execution));
                 binds.texts(self.blobs.iter().map(|(_, (key, _))| key.kind.as_str()));
                 binds.ints(self.blobs.iter().map(|(_, (_, most))| *most));
             }
+
             Kind::Kept => {
                 self.bind_places(&self.kept, binds);
                 binds.byte_strings(self.kept.iter().map(|(_, name)| &name[..]));
@@ -178,7 +199,8 @@ impl Loads for PostgresBackend {
     }
 
     async fn load_many(&self, wanted: &[Wanted]) -> StoreResult<Vec<Loaded>> {
-        let (mut keys, mut loaded) = (Keys::default(), Vec::with_capacity(wanted.len()));
+        let mut keys = Keys::default();
+        let mut loaded = Vec::with_capacity(wanted.len());
         for (load, one) in wanted.iter().enumerate() {
             keys.add(load, one)?;
             loaded.push(Loaded { records: vec![None; one.keys.len()], blobs: vec![None; one.blobs.len()] });
@@ -187,6 +209,8 @@ impl Loads for PostgresBackend {
         if count > KEYS_MAX {
             return Err(StoreError::permanent(format!("{count} keys in one load exceed the limit of {KEYS_MAX}")));
         }
+
+        // Each combination of kinds has its own statement, which is cached under this bit mask.
         let kinds = || Kind::ALL.into_iter().filter(|kind| keys.count(*kind) > 0);
         let used: u32 = kinds().map(Kind::bit).sum();
         if used == 0 {
@@ -197,11 +221,13 @@ impl Loads for PostgresBackend {
             kinds().for_each(|kind| keys.bind(kind, &mut binds));
             binds
         };
-        let text = self.texts().made_of("load", used, || template(used));
+        let text = self.texts().get_or_build("load", used, || template(used));
+
+        // A key without a row keeps its `None`.
         for row in &self.read_text(&text, binds).await? {
             let column = Column::of(row, "load", &"?");
             let place = keys.places.get(column.small_int(1, "position")? as usize);
-            let &(partition, load, index) =
+            let &Place { partition, load, index } =
                 place.ok_or_else(|| column.corrupt("position", "the query returned a row that was not requested"))?;
             if column.small_int(0, "kind")? == Kind::Blob as i32 {
                 loaded[load].blobs[index] = Some(column.bytes(2, "bytes")?.to_vec().into());
@@ -213,8 +239,8 @@ impl Loads for PostgresBackend {
     }
 }
 
-/// One `SELECT` per kind that is asked for, as one statement. The execution's
-/// stands first where it is used and gives the columns their types.
+/// Builds the statement for the kinds in the bit mask `used`. The first `SELECT` gives the columns their types, so an
+/// empty one stands in if no execution is requested.
 fn template(used: u32) -> String {
     let mut parts = Vec::new();
     if used & Kind::Execution.bit() == 0 {

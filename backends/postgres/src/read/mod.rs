@@ -1,4 +1,4 @@
-//! Reads: short pages, one statement each and therefore one snapshot.
+//! Implements the reads. Each is one statement, so it sees one snapshot, and returns a short page.
 
 mod inbox;
 mod joint;

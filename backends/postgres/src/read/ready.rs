@@ -1,4 +1,7 @@
 //! Reads the executions that are ready to be claimed.
+//!
+//! A *group* is a lane together with a set of required capabilities. Each group is one queue, ordered by *rank*, lowest
+//! first.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -15,9 +18,8 @@ use leasehold_macros::async_impl;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Groups with something ready, jumping from one to the next in the index
-/// instead of reading all entries between them. The record comes along where
-/// the column has only the key of a very long set.
+/// Lists the groups that have ready executions. It jumps from one group to the next in the index, instead of reading
+/// all entries. For a very long set of requirements the column has only a key, so the record is selected too.
 macro_rules! jump {
     ($partition:literal, $after:literal) => {
         concat!(
@@ -34,7 +36,7 @@ macro_rules! jump {
 }
 pub(super) use jump;
 
-/// The groups after a place.
+/// The groups after a given one.
 const GROUPS: &str = concat!(
     jump!("$1", "AND (lane, requirements) > ($2::text, @group_key($3::text))"),
     "SELECT lane, requirements, record FROM jump LIMIT $4"
@@ -47,8 +49,7 @@ const READY: &str = concat!(
     "AND lane = $2 AND requirements = @group_key($3::text) AND (rank, id) > ($4, $5) ORDER BY rank, id LIMIT $6"
 );
 
-/// The first ready executions of a lane. Its groups are each in rank order;
-/// the first entries of each, merged, are the first of the lane.
+/// The first ready executions of a lane, found by merging the first entries of each of its groups.
 const ELIGIBLE: &str = concat!(
     "WITH RECURSIVE jump AS ( \
         (SELECT requirements FROM @executions WHERE rank IS NOT NULL AND partition = $1 AND lane = $2 \
@@ -62,9 +63,7 @@ const ELIGIBLE: &str = concat!(
     "AND lane = $2 AND requirements = g.requirements ORDER BY rank, id LIMIT $3) AS r ORDER BY r.rank, r.id LIMIT $3"
 );
 
-/// Requirements as the store compares them: separated by a character that
-/// sorts before everything in a token, so that the order of texts is the
-/// order of sets.
+/// Joins requirements with spaces. A space sorts before every character of a token, so the texts sort like the sets.
 pub(crate) fn group_text(requirements: &CapabilitySet) -> String {
     let mut text = String::new();
     for token in requirements.iter() {
@@ -84,7 +83,7 @@ impl Queues for PostgresBackend {
         after: Option<&ReadyGroup>,
         limit: usize,
     ) -> StoreResult<Vec<ReadyGroup>> {
-        // No lane is empty, so every group follows the empty one.
+        // A lane's name is never empty, so the empty string sorts before every group.
         let lane = after.map_or("", |after| after.lane_id.as_str());
         let requirements = after.map(|after| group_text(&after.requirements)).unwrap_or_default();
         let rows = self
@@ -97,7 +96,7 @@ impl Queues for PostgresBackend {
                 binds
             })
             .await?;
-        rows.iter().map(|row| group(row, [0, 1, 2])).collect()
+        rows.iter().map(|row| group(row, &GroupColumns { lane: 0, requirements: 1, record: 2 })).collect()
     }
 
     async fn scan_ready(
@@ -142,8 +141,16 @@ impl Queues for PostgresBackend {
     }
 }
 
-/// Reads a group from the columns with these numbers.
-pub(super) fn group(row: &Row, [lane, requirements, record]: [usize; 3]) -> StoreResult<ReadyGroup> {
+/// The positions of a group's columns in a row.
+pub(super) struct GroupColumns {
+    pub(super) lane: usize,
+    pub(super) requirements: usize,
+    pub(super) record: usize,
+}
+
+/// Parses a group. If the row has a record, the requirements come from there, because their column may be shortened.
+pub(super) fn group(row: &Row, columns: &GroupColumns) -> StoreResult<ReadyGroup> {
+    let &GroupColumns { lane, requirements, record } = columns;
     let column = Column::of(row, "executions", &"ready");
     let lane_id = column.lane(lane)?;
     let requirements = match column.maybe_bytes(record, "record")? {

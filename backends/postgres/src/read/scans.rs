@@ -31,7 +31,7 @@ const ACTIVE: &str = concat!(
 const KEPT: &str =
     "SELECT name, record FROM @kept WHERE partition = ? AND name >= ? AND name < ? ORDER BY name LIMIT ?";
 
-/// The same for several partitions, each with an index scan of its own.
+/// Kept records of one kind in several partitions, with a separate index scan and limit for each.
 const KEPT_MANY: &str = "SELECT k.name, k.record, p.partition FROM unnest(?::int4[]) AS p (partition) \
     CROSS JOIN LATERAL (SELECT name, record FROM @kept \
         WHERE partition = p.partition AND name >= ? AND name < ? ORDER BY name LIMIT ?) AS k";
@@ -152,8 +152,8 @@ impl Scans for PostgresBackend {
     }
 }
 
-/// A place among ids: a lower bound that the index knows, and whether the
-/// bound itself belongs to the page, which it does only at the beginning.
+/// Binds the values of `id >= ? AND (? OR id <> ?)`. The index can use the first condition. The second excludes the
+/// cursor itself, except on the first page.
 pub(super) fn bind_after(after: Option<Uuid>, binds: &mut Binds) {
     let bound = after.unwrap_or_default();
     binds.uuid(bound);

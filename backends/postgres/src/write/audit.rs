@@ -1,7 +1,10 @@
-//! Compares the derived columns with the records, and finds rows without an execution.
+//! Implements the store's part of `leasehold doctor --deep`.
+//!
+//! An audit makes one pass over each of [`TABLES`]. In the two tables of executions, it compares the derived columns
+//! with the records. In the other two, it looks for *orphans*: rows whose execution no longer exists.
 
 use super::form::Form;
-use super::rows::{EncodedExecution, In};
+use super::rows::{EncodedExecution, InPartition};
 use super::statement::GROUP;
 use super::values::{CHANGING, ENDED, FIXED, KEYS, bind_changing, bind_ended, bind_fixed, bind_keys};
 use crate::PostgresBackend;
@@ -23,6 +26,7 @@ const DONE: &str = "executions_done";
 /// The table of each pass.
 const TABLES: [&str; 4] = ["executions", DONE, "blobs", "attempts"];
 
+/// True if the execution of the row `t` exists.
 const OWNED: &str = concat!(
     "coalesce(",
     row_of!("executions", "true", "t.partition", "t.execution"),
@@ -35,9 +39,13 @@ const OWNED: &str = concat!(
 impl Audits for PostgresBackend {
     async fn audit(&self, from: &AuditCursor) -> StoreResult<AuditPage> {
         let Some(&table) = TABLES.get(usize::from(from.pass)) else { return Ok(AuditPage::default()) };
-        let (columns, order, place) = match from.pass {
-            0 | 1 => ("id, record".to_owned(), "partition, id", "$1, $2"),
-            _ => (format!("execution, {OWNED}"), "execution, partition", "$2, $1"),
+        let has_executions = from.pass < 2;
+
+        // Each table is read in the order of its primary key.
+        let (columns, order, place) = if has_executions {
+            ("id, record".to_owned(), "partition, id", "$1, $2")
+        } else {
+            (format!("execution, {OWNED}"), "execution, partition", "$2, $1")
         };
         let sql = format!(
             "SELECT {columns}, partition FROM @{table} AS t WHERE ({order}) > ({place}) ORDER BY {order} LIMIT $3"
@@ -51,8 +59,9 @@ impl Audits for PostgresBackend {
             binds
         };
         let rows = self.read_text(&self.texts().qualified(&sql).into(), binds).await?;
+
         let mut flaws = Vec::new();
-        if from.pass < 2 {
+        if has_executions {
             flaws = self.misindexed(table, &rows).await?;
         } else {
             for row in &rows {
@@ -62,6 +71,8 @@ impl Audits for PostgresBackend {
             }
             flaws.dedup();
         }
+
+        // Only a full page can be followed by another one in this pass.
         let last = rows.get(AUDIT_PAGE - 1).map(|row| key(row, table)).transpose()?;
         Ok(AuditPage { checked: rows.len(), flaws, next: from.next(last, TABLES.len() as u8) })
     }
@@ -70,7 +81,8 @@ impl Audits for PostgresBackend {
         super::erasure::blank_event(self, partition, id).await
     }
 
-    /// Locks the rows of one execution in one table, and never on the connection of commits or heartbeats.
+    /// Rewrites the derived columns, or deletes an orphan. It locks the rows of one execution in one table, and uses a
+    /// reader's connection.
     async fn mend(&self, flaw: &Flaw) -> StoreResult<bool> {
         let table = flaw.table;
         let (sql, binds) = match (flaw.kind, flaw.execution, flaw.evidence.first()) {
@@ -94,21 +106,24 @@ impl Audits for PostgresBackend {
 }
 
 impl PostgresBackend {
-    /// Derives the columns as a commit does. A row whose record has changed meanwhile is passed over.
+    /// Derives the columns as a commit does, and lets the server compare them with the stored ones. Skips a row whose
+    /// record has changed meanwhile.
     async fn misindexed(&self, table: &'static str, page: &[Row]) -> StoreResult<Vec<Flaw>> {
-        let (mut flaws, mut due) = (Vec::new(), Vec::new());
+        let mut flaws = Vec::new();
+        let mut expected = Vec::new();
         for row in page {
             let key = key(row, table)?;
             match parse::execution(row, key.0) {
                 Ok(found) if found.vector().is_terminal() == (table == DONE) => {
-                    due.push((key.0, encoded(found, record(row)?)));
+                    expected.push((key.0, encoded(found, record(row)?)));
                 }
                 _ => flaws.push(Flaw::of(FlawKind::Unreadable, table, key)),
             }
         }
+
         let Derived { rows, differs, .. } = Derived::of(table);
         let sql = format!("SELECT e.id, e.record, e.partition FROM @{table} AS e, {rows} WHERE {differs}");
-        for row in &self.read_text(&self.texts().qualified(&sql).into(), || bind(table, &due)).await? {
+        for row in &self.read_text(&self.texts().qualified(&sql).into(), || bind(table, &expected)).await? {
             flaws
                 .push(Flaw { evidence: vec![record(row)?], ..Flaw::of(FlawKind::Misindexed, table, key(row, table)?) });
         }
@@ -116,11 +131,15 @@ impl PostgresBackend {
     }
 }
 
-/// Pieces of SQL about the derived columns of a table `e` and their due values `x`.
+/// Pieces of SQL about the derived columns of a table `e` and their expected values `x`.
 struct Derived {
+    /// The `FROM` item `x`.
     rows: String,
+    /// The list of derived columns.
     names: String,
+    /// The list of their expected values.
     values: String,
+    /// The condition that a row still has the same record, but other derived values.
     differs: String,
 }
 
@@ -130,14 +149,15 @@ impl Derived {
         let list = |of: &str| {
             columns[KEYS.len()..].iter().map(|(name, _)| format!("{of}{name}")).collect::<Vec<_>>().join(", ")
         };
-        let (stored, values) = (list("e."), list("x.").replace("x.requirements", GROUP));
+        let stored = list("e.");
+        let values = list("x.").replace("x.requirements", GROUP);
         let place = row_of!("{table}", "o.ctid", "x.partition", "x.id").replace("{table}", table);
         let differs = format!("e.ctid = {place} AND e.record = x.record AND ({stored}) IS DISTINCT FROM ({values})");
         Self { rows: Form::Many.rows(&columns), names: list(""), values, differs }
     }
 }
 
-fn bind(table: &str, rows: &[In<EncodedExecution>]) -> Binds {
+fn bind(table: &str, rows: &[InPartition<EncodedExecution>]) -> Binds {
     let mut binds = Binds::default();
     bind_keys(rows, &mut binds);
     if table == DONE {

@@ -1,4 +1,4 @@
-//! Replaces a row of the log for an erasure, never on the connection of commits or heartbeats.
+//! Blanks the values of one event for an erasure, using a reader's connection.
 
 use super::number;
 use crate::PostgresBackend;
@@ -15,8 +15,11 @@ const ROW: &str = "SELECT epoch, number, record FROM @events \
 const REPLACE: &str = "UPDATE @events SET record = $4 \
     WHERE partition = $1 AND epoch = $2 AND number = $3 AND record = $5 RETURNING 1";
 
+/// Rewrites the row that holds the event. Other events share that row, so this compares and swaps, and retries on a
+/// conflict.
 pub(super) async fn blank_event(store: &PostgresBackend, partition: Partition, id: EventId) -> StoreResult<()> {
-    let (epoch, event) = (number("ownership epoch", id.epoch)?, number("event number", id.number)?);
+    let epoch = number("ownership epoch", id.epoch)?;
+    let event = number("event number", id.number)?;
     let place = |number| {
         let mut binds = Binds::default();
         binds.partition(partition);

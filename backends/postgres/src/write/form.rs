@@ -26,7 +26,7 @@ impl Form {
         }
     }
 
-    /// The rows as an item of a `FROM` list, called `x`.
+    /// Returns the rows as an item of a `FROM` list, with the alias `x`.
     pub(super) fn rows(self, columns: &[Column]) -> String {
         let column = |(name, kind): &Column| match self {
             Self::One => format!("?::{kind} AS {name}"),

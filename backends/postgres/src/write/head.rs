@@ -12,11 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The most committers of a node.
 pub(crate) const COMMITTERS: usize = 4;
 
-/// The heads of a node, as the schema makes them. The last is that of `unpack`.
+/// The number of rows that a node has in `heads`: one for each committer, and a last one for `unpack`.
 pub(super) const HEADS: usize = COMMITTERS + 1;
 
-/// Opens the statement. A batch may rest on the commits of other committers or nodes, and a failover may have lost those
-/// alone. So no head may be behind what was acknowledged.
+/// The first query of a commit. A batch can depend on commits of other committers or nodes, which a failover may have
+/// lost. So it also checks that none of their heads is behind what was acknowledged.
 pub(super) const ADVANCE: &str = "\
     head AS (UPDATE @heads AS h SET seq = h.seq + 1, time = greatest(h.time, ?::int8), refused = ?::int4[] \
     WHERE h.node = ?::uuid AND h.seq = ?::int8 AND h.fence = ?::int8 AND h.committer = ?::int4 \
@@ -32,9 +32,9 @@ pub(super) struct Advance<'b> {
     pub(super) batch: &'b Batch,
     /// The partitions whose parts are left out.
     pub(super) refused: &'b BTreeSet<Partition>,
-    /// The fence that must stand.
+    /// The fence that the head must have.
     pub(super) fence: i64,
-    /// The least number of each head.
+    /// The minimum sequence number of each of the node's heads.
     pub(super) reached: [i64; HEADS],
     /// The commits that have caused changes in the batch.
     pub(super) causes: &'b [Acknowledged],
@@ -49,6 +49,7 @@ impl Advance<'_> {
         binds.int(number("commit sequence", self.batch.seq)?);
         binds.int(self.fence);
 
+        // Collect the minimum sequence number of each head that this batch depends on.
         let own = self.batch.node.as_uuid();
         let others = (0..HEADS).filter(|other| *other != self.committer && self.reached[*other] > 0);
         let mut least: BTreeMap<_, _> = others.map(|other| ((own, other), self.reached[other])).collect();

@@ -7,21 +7,18 @@ use crate::row::Row;
 use leasehold_backend::sql::Column;
 use leasehold_backend::{Batch, StoreError, StoreResult};
 
-/// The place of a node's committer in its sequence, and what its last commit
-/// left out.
+/// Reads a committer's sequence number, and the partitions that its last commit left out.
 const HEAD: &str = "SELECT seq, coalesce(refused, '{}') FROM @heads AS h \
     WHERE node = ? AND committer = ? ORDER BY seq DESC LIMIT 1";
 
-/// Takes back the step of a commit that wrote nothing.
+/// Undoes the increment of a commit that wrote nothing.
 const TAKE_BACK: &str = "UPDATE @heads SET seq = $3 WHERE node = $1 AND committer = $2 AND seq = $3 + 1";
 
-/// Tells part by part.
+/// Returns, for each part, whether it was applied.
 ///
-/// A committer sends one batch after the other, so its head stands
-/// either where this batch found it or one further; only that last commit's
-/// refusals have to be remembered. A commit that was refused for every part
-/// wrote nothing, and the committer, which counts what landed, must find the
-/// row where the batch found it.
+/// A committer sends one batch at a time, so its head is either where this batch found it or one further. The head
+/// therefore only needs to remember the refused parts of the last commit. If all parts were refused, the committer does
+/// not count the batch and will reuse its number, so the increment is undone.
 pub(crate) async fn landed(store: &PostgresBackend, committer: usize, batch: &Batch) -> StoreResult<Vec<bool>> {
     let seq = number("commit sequence", batch.seq)?;
     let head = || {

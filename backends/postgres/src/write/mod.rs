@@ -92,6 +92,8 @@ impl Commits for PostgresBackend {
         self.commit_if(committer, batch, &[]).await
     }
 
+    /// Sends the batch without the parts that the node no longer owns, and sends it again if a takeover has raced with
+    /// it.
     async fn commit_if(
         &self,
         committer: usize,
@@ -101,26 +103,32 @@ impl Commits for PostgresBackend {
         if committer >= COMMITTERS {
             return Err(StoreError::permanent(format!("there is no committer {committer}")));
         }
+
         let mut rows = Rows::of(batch)?;
         let mut refused = BTreeSet::new();
         let mut ownership = self.ownership_cache().of(self, committer, batch).await?;
         let mut planned = self.packs.plan(batch, &mut rows, self.pools.dialer.clock.monotonic());
         let causes: Vec<_> = prerequisites.iter().map(|needed| needed.commit).collect();
-        let mut alone = None;
+        let mut exclusive_upkeep = None;
+
         for _ in 0..TRIES_MAX {
-            let Some(stands) = ownership.clone() else {
+            // The node is dead or unknown, or the store has lost its commits. Its next heartbeat makes it restart.
+            let Some(cached) = ownership.clone() else {
                 self.restart_detector().lost_by(batch.node);
                 return Ok(vec![PartOutcome::Refused; batch.parts.len()]);
             };
-            let lost = stands.lost(batch);
+
+            let lost = cached.lost(batch);
             if !lost.is_subset(&refused) {
                 rows.drop_partitions(&lost);
                 refused.extend(lost);
             }
+
             let reached = self.ownership_cache().reached(batch.node);
             let advance =
-                Advance { committer, batch, refused: &refused, fence: stands.fence, reached, causes: &causes };
+                Advance { committer, batch, refused: &refused, fence: cached.fence, reached, causes: &causes };
             let Err(error) = send(self, &advance, &rows).await else {
+                // The commit has succeeded. Only now may the caches reflect it.
                 if refused.len() < batch.parts.len() {
                     self.ownership_cache().note_applied(committer, batch);
                 }
@@ -128,22 +136,27 @@ impl Commits for PostgresBackend {
                 if self.packs.note(planned) {
                     unpack::start(self);
                 }
+
                 Counters::add(&self.counters().commits, 1);
                 Counters::add(&self.counters().rows_written, rows.len() as u64);
                 let outcome =
                     |partition| if refused.contains(partition) { PartOutcome::Refused } else { PartOutcome::Applied };
                 return Ok(batch.parts.iter().map(|part| outcome(&part.expected.partition)).collect());
             };
-            if alone.is_none() && is_lock_timeout(&error) {
-                alone = Some(self.upkeep.write().await);
+
+            // This store's own takeover or unpacking may hold the lock. Wait for them, and keep them out during the
+            // retry.
+            if exclusive_upkeep.is_none() && is_lock_timeout(&error) {
+                exclusive_upkeep = Some(self.upkeep.write().await);
                 continue;
             }
             if !matches!(error, StoreError::Corrupt(_) | StoreError::Permanent { .. }) {
                 return Err(error);
             }
-            // What the store holds is no fault of a batch that came too late.
-            ownership = self.ownership_cache().anew(self, committer, batch).await?;
-            if ownership.as_ref().is_some_and(|now| now.fence == stands.fence) {
+
+            // A head that does not advance looks like damaged data. If the fence has changed, the cause was a takeover.
+            ownership = self.ownership_cache().reload(self, committer, batch).await?;
+            if ownership.as_ref().is_some_and(|now| now.fence == cached.fence) {
                 let is_lost = !causes.is_empty() && lost::find_lost(self, &causes).await?.contains(&true);
                 return Err(if is_lost { Prerequisite::lost() } else { error });
             }
@@ -164,9 +177,10 @@ impl Commits for PostgresBackend {
     }
 }
 
+/// Builds the commit statement for these rows, and runs it.
 async fn send(store: &PostgresBackend, advance: &Advance<'_>, rows: &Rows) -> StoreResult<()> {
     let shape = store.shapes.choose(Shape::of(rows));
-    let text = store.texts().made_of("commit", shape.number(), || shape.template());
+    let text = store.texts().get_or_build("commit", shape.number(), || shape.template());
     let mut binds = Binds::for_commit();
     shape.bind(advance, rows, &mut binds)?;
     let copy = store.recorder().is_on().then(|| RecordedCommit { text: text.clone() });

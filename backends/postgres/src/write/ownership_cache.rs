@@ -14,8 +14,9 @@ use leasehold_core::partition::Partition;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The fence of a live node at a place of its sequence, with what it owns.
-const STANDING: &str = "\
+/// Reads a live node's fence and partitions. Returns no rows unless the committer's head has the batch's number, and no
+/// head is behind its minimum.
+const OWNERSHIP: &str = "\
     SELECT n.fence, p.partition, p.epoch, p.nonce \
     FROM @nodes AS n LEFT JOIN @partitions AS p ON p.owner = n.node WHERE n.node = $1 AND NOT n.dead \
     AND (SELECT bool_or(r.place - 1 = $3::int4 AND h.seq = $2::int8) AND bool_and(coalesce(h.seq, 0) >= r.seq) \
@@ -32,10 +33,11 @@ pub(super) struct CachedOwnership {
 }
 
 impl CachedOwnership {
-    /// Reads where the node of a batch stands; none where it is dead, unknown
-    /// or elsewhere in its sequence, or where the store has lost one of its commits.
+    /// Reads the ownership of the batch's node. Returns `None` if the node is dead, unknown or out of sequence, or if
+    /// the store has lost one of its commits.
     async fn read(store: &PostgresBackend, committer: usize, batch: &Batch) -> StoreResult<Option<Self>> {
-        let (node, seq) = (batch.node, number("commit sequence", batch.seq)?);
+        let node = batch.node;
+        let seq = number("commit sequence", batch.seq)?;
         let reached = store.ownership_cache().reached(node);
         let asked = || {
             let mut binds = Binds::default();
@@ -45,7 +47,7 @@ impl CachedOwnership {
             binds.ints(reached.into_iter());
             binds
         };
-        let rows = store.read(STANDING, asked).await?;
+        let rows = store.read(OWNERSHIP, asked).await?;
         let Some(first) = rows.first() else { return Ok(None) };
         let column = Column::of(first, "nodes", &node);
         let fence = column.int(0, "fence")?;
@@ -66,7 +68,7 @@ impl CachedOwnership {
         self.owned.get(&expected.partition) == Some(&(expected.epoch, expected.nonce))
     }
 
-    /// The partitions of a batch that belong to somebody else.
+    /// Returns the partitions of a batch that the node does not own under the expected epoch and nonce.
     pub(super) fn lost(&self, batch: &Batch) -> BTreeSet<Partition> {
         let lost = batch.parts.iter().map(|part| &part.expected).filter(|expected| !self.owns(expected));
         lost.map(|expected| expected.partition).collect()
@@ -92,6 +94,7 @@ impl OwnershipCache {
         self.note_reached(batch.node, committer, batch.seq.cast_signed().saturating_add(1));
     }
 
+    /// Raises the minimum sequence number of one head.
     pub(super) fn note_reached(&self, node: NodeId, head: usize, seq: i64) {
         let mut reached = self.reached.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(head) = reached.entry(node).or_default().get_mut(head) {
@@ -103,13 +106,12 @@ impl OwnershipCache {
         *self.latest.lock().unwrap_or_else(PoisonError::into_inner) = ownership;
     }
 
-    /// The fence has moved, or is about to.
+    /// Clears the cache, after a call that may have changed the fence or the epochs.
     pub(crate) fn forget(&self) {
         self.set(None);
     }
 
-    /// As last read, if that is of the batch's node and lets all of the batch
-    /// through: a refusal is worth another look.
+    /// Returns the cached ownership if it covers the whole batch. A part is never refused without a fresh read.
     fn known(&self, batch: &Batch) -> Option<Arc<CachedOwnership>> {
         let known = self.latest.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
         (known.node == batch.node && batch.parts.iter().all(|part| known.owns(&part.expected))).then_some(known)
@@ -124,12 +126,12 @@ impl OwnershipCache {
     ) -> StoreResult<Option<Arc<CachedOwnership>>> {
         match self.known(batch) {
             Some(known) => Ok(Some(known)),
-            None => self.anew(store, committer, batch).await,
+            None => self.reload(store, committer, batch).await,
         }
     }
 
-    /// The same, read now.
-    pub(super) async fn anew(
+    /// Reads the ownership from the store, and caches it.
+    pub(super) async fn reload(
         &self,
         store: &PostgresBackend,
         committer: usize,

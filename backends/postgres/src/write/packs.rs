@@ -2,17 +2,18 @@
 //!
 //! # Model
 //!
-//! If a pack lists an id that has a row in `executions`, the entry is the truth. Three rules keep that so:
+//! A pack's *members* are the executions that it lists. If a member has a row in `executions`, the pack's entry
+//! overrides that row. Three rules keep the entries current:
 //!
-//! * An end deletes the row and leaves the pack alone.
-//! * Any other change of a listed id moves the running members to their rows, in the same commit.
-//! * New claims replace the pack, and take its running members along.
+//! * When a member finishes, its row is deleted and the pack is left alone.
+//! * Any other change of a member writes all running members back to their rows, in the same commit.
+//! * New claims replace the pack with one that also has its running members.
 //!
 //! A takeover empties the pack, so each epoch begins without one and its owner knows every later one. An unknown
 //! outcome ends the epoch. The node may still remember a pack that `unpack` has emptied. It then writes records
 //! that the rows already have, which does no harm.
 
-use super::rows::{EncodedExecution, In, Rows};
+use super::rows::{EncodedExecution, InPartition, Rows};
 use leasehold_backend::{Batch, Expected};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
@@ -21,13 +22,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Fewer claims cost less in their own rows.
+/// The fewest claims that are packed. For fewer, updating their own rows is cheaper.
 const CLAIMS_MIN: usize = 4;
 
 /// The most members. In a backlog one partition fills all free slots of a worker. The ids must fit into a page.
 const MEMBERS_MAX: usize = 256;
 
-/// The most running members that are written again for each new claim.
+/// The most running members that may be rewritten per new claim. Above that, new claims go to their own rows.
 const CARRIED_MAX: usize = 4;
 
 /// The most bytes of entries. Beyond a page the server compresses them, and expands all to read one.
@@ -36,7 +37,8 @@ const BYTES_MAX: usize = 160 * 1024;
 /// The bytes of an entry beside its record and its worker: id, expiry, two lengths and their padding.
 const ENTRY_BYTES: usize = 38;
 
-/// One ownership of a partition. A late answer of an earlier one thus replaces nothing.
+/// One period in which a node owns a partition. Packs are cached under it, so that a late response from an earlier
+/// epoch cannot replace the current pack.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct OwnershipTerm {
     pub(super) node: NodeId,
@@ -47,6 +49,7 @@ pub(super) struct OwnershipTerm {
 /// A stored pack.
 #[derive(Clone, Default)]
 pub(super) struct Pack {
+    /// The ids in the stored row, including members that have finished since.
     listed: Vec<Uuid>,
     /// The members that have not ended, each with the monotonic time of its claim.
     running: Vec<(Duration, Arc<EncodedExecution>)>,
@@ -73,12 +76,13 @@ pub(super) struct Known {
 /// The packs that a batch changes, as they are once it is applied.
 pub(super) type Planned = Vec<(OwnershipTerm, Pack)>;
 
+/// Returns the size of an execution's entry in a pack.
 fn bytes(row: &EncodedExecution) -> usize {
     ENTRY_BYTES + row.record.len() + row.entries.held_by.as_ref().map_or(0, |worker| worker.as_str().len())
 }
 
-/// Splits the rows of a partition off the front. Rows stand in the order of their parts.
-fn front<'r, T>(rows: &mut &'r [In<T>], partition: Partition) -> &'r [In<T>] {
+/// Splits off the leading rows that belong to a partition. The rows are in the order of the batch's parts.
+fn front<'r, T>(rows: &mut &'r [InPartition<T>], partition: Partition) -> &'r [InPartition<T>] {
     let (front, rest) = rows.split_at(rows.iter().take_while(|row| row.0 == partition).count());
     *rows = rest;
     front
@@ -93,20 +97,31 @@ impl Packs {
     pub(super) fn plan(&self, batch: &Batch, rows: &mut Rows, now: Duration) -> Planned {
         let mut planned = Vec::new();
         let mut all_updated = std::mem::take(&mut rows.hot.updated).into_iter().peekable();
-        let (mut all_inserted, mut all_deleted) = (&rows.hot.inserted[..], &rows.hot.deleted[..]);
-        let (mut all_removed, mut all_ended) = (&rows.done.deleted[..], &rows.done.updated[..]);
+        let mut all_inserted = &rows.hot.inserted[..];
+        let mut all_deleted = &rows.hot.deleted[..];
+        let mut all_removed = &rows.done.deleted[..];
+        let mut all_ended = &rows.done.updated[..];
+
         for Expected { partition, epoch, .. } in batch.parts.iter().map(|part| part.expected) {
             let term = OwnershipTerm { node: batch.node, partition, epoch };
             let mut updated: Vec<_> = std::iter::from_fn(|| all_updated.next_if(|row| row.0 == partition)).collect();
-            let (inserted, deleted) = (front(&mut all_inserted, partition), front(&mut all_deleted, partition));
+            let inserted = front(&mut all_inserted, partition);
+            let deleted = front(&mut all_deleted, partition);
+
+            // Work on a copy. `note` stores it once the commit has succeeded.
             let mut pack = self.known().packs.get(&term).map(|pack| Pack::clone(pack)).unwrap_or_default();
             let were_running = pack.running.len();
+
+            // A pack is outdated if the batch writes a member's row, because the entry would override the new record.
             let written: HashSet<_> = updated.iter().chain(inserted).map(|(_, row)| row.execution.id.uuid()).collect();
             // Retention and an erasure must leave no copy of a record behind.
             let is_removed = front(&mut all_removed, partition).iter().any(|(_, id)| pack.listed.contains(id));
             let mut ended = front(&mut all_ended, partition).iter().map(|(_, row)| &row.execution);
             let is_erased = ended.any(|ended| ended.is_erased() && pack.listed.contains(&ended.id.uuid()));
             let is_outdated = is_removed || is_erased || pack.listed.iter().any(|id| written.contains(id));
+
+            // Members that this batch writes or finishes leave the pack. Those of an outdated pack return to their
+            // rows.
             pack.running.retain(|(_, row)| {
                 let id = row.execution.id.uuid();
                 !written.contains(&id) && !deleted.contains(&(partition, id))
@@ -115,6 +130,7 @@ impl Packs {
                 let members = std::mem::take(&mut pack).running.into_iter();
                 rows.hot.updated.extend(members.map(|(_, row)| (partition, Arc::unwrap_or_clone(row))));
             }
+
             let is_new = add_claims(&mut pack, &mut updated, now);
             if is_new {
                 rows.packed.push((partition, pack.running.iter().map(|(_, row)| Arc::clone(row)).collect()));
@@ -122,6 +138,7 @@ impl Packs {
                 rows.emptied.push((partition, ()));
             }
             rows.hot.updated.append(&mut updated);
+
             if is_new || is_outdated || pack.running.len() < were_running {
                 planned.push((term, pack));
             }
@@ -145,7 +162,7 @@ impl Packs {
 }
 
 /// Moves the first claims that fit into a pack. Returns false and changes nothing if those are too few.
-fn add_claims(pack: &mut Pack, updated: &mut Vec<In<EncodedExecution>>, now: Duration) -> bool {
+fn add_claims(pack: &mut Pack, updated: &mut Vec<InPartition<EncodedExecution>>, now: Duration) -> bool {
     let mut size: usize = pack.running.iter().map(|(_, row)| bytes(row)).sum();
     let fitting = updated.iter().filter(|(_, row)| row.is_plain_claim).take_while(|(_, row)| {
         size += bytes(row);
@@ -155,6 +172,7 @@ fn add_claims(pack: &mut Pack, updated: &mut Vec<In<EncodedExecution>>, now: Dur
     if count < CLAIMS_MIN || pack.running.len() > CARRIED_MAX * count {
         return false;
     }
+
     let claims = updated.extract_if(.., |(_, row)| row.is_plain_claim).take(count);
     pack.running.extend(claims.map(|(_, row)| (now, Arc::new(row))));
     pack.listed = pack.running.iter().map(|(_, row)| row.execution.id.uuid()).collect();

@@ -19,7 +19,7 @@ use uuid::Uuid;
 const LOG_ROW_BYTES: usize = 1950;
 
 /// A row with the partition it belongs to.
-pub(super) type In<T> = (Partition, T);
+pub(super) type InPartition<T> = (Partition, T);
 
 /// An execution with its encoding and its index entries.
 #[derive(Clone)]
@@ -33,7 +33,7 @@ pub(super) struct EncodedExecution {
     pub(super) record: Vec<u8>,
 }
 
-/// The events of a part, under the place of the last.
+/// A row of `events`, which holds several events. The columns describe the last of them.
 pub(super) struct LogRow {
     pub(super) epoch: i64,
     pub(super) number: i64,
@@ -45,45 +45,45 @@ pub(super) struct LogRow {
 /// The row changes for one table of executions.
 #[derive(Default)]
 pub(super) struct ExecutionRows {
-    pub(super) inserted: Vec<In<EncodedExecution>>,
-    pub(super) updated: Vec<In<EncodedExecution>>,
-    pub(super) deleted: Vec<In<Uuid>>,
+    pub(super) inserted: Vec<InPartition<EncodedExecution>>,
+    pub(super) updated: Vec<InPartition<EncodedExecution>>,
+    pub(super) deleted: Vec<InPartition<Uuid>>,
 }
 
 /// Everything a batch writes.
 #[derive(Default)]
 pub(super) struct Rows {
-    /// Executions that have not ended.
+    /// Open executions, in the table `executions`.
     pub(super) hot: ExecutionRows,
-    /// Executions that have.
+    /// Finished executions, in the table `executions_done`.
     pub(super) done: ExecutionRows,
     /// The packs that are replaced, each with its entries.
-    pub(super) packed: Vec<In<Vec<Arc<EncodedExecution>>>>,
+    pub(super) packed: Vec<InPartition<Vec<Arc<EncodedExecution>>>>,
     /// The packs that are emptied.
-    pub(super) emptied: Vec<In<()>>,
-    /// Payloads of executions made here: nothing can be there yet.
-    pub(super) new_blobs: Vec<In<(BlobKey, Blob)>>,
-    pub(super) blobs: Vec<In<(BlobKey, Blob)>>,
-    pub(super) deleted_blobs: Vec<In<BlobKey>>,
-    pub(super) attempts: Vec<In<(AttemptKey, Vec<u8>)>>,
-    pub(super) deleted_attempts: Vec<In<AttemptKey>>,
-    pub(super) idempotency: Vec<In<Arc<Idempotency>>>,
-    pub(super) deleted_idempotency: Vec<In<IdempotencyKey>>,
-    pub(super) lanes: Vec<In<Arc<Lane>>>,
-    pub(super) deleted_lanes: Vec<In<LaneId>>,
-    /// Names and bytes of what the store does not know yet, and of what it
-    /// does.
-    pub(super) new_kept: Vec<In<(Vec<u8>, Vec<u8>)>>,
-    pub(super) kept: Vec<In<(Vec<u8>, Vec<u8>)>>,
-    pub(super) deleted_kept: Vec<In<Vec<u8>>>,
+    pub(super) emptied: Vec<InPartition<()>>,
+    /// The payloads of executions that this batch creates. They need no upsert.
+    pub(super) new_blobs: Vec<InPartition<(BlobKey, Blob)>>,
+    pub(super) blobs: Vec<InPartition<(BlobKey, Blob)>>,
+    pub(super) deleted_blobs: Vec<InPartition<BlobKey>>,
+    pub(super) attempts: Vec<InPartition<(AttemptKey, Vec<u8>)>>,
+    pub(super) deleted_attempts: Vec<InPartition<AttemptKey>>,
+    pub(super) idempotency: Vec<InPartition<Arc<Idempotency>>>,
+    pub(super) deleted_idempotency: Vec<InPartition<IdempotencyKey>>,
+    pub(super) lanes: Vec<InPartition<Arc<Lane>>>,
+    pub(super) deleted_lanes: Vec<InPartition<LaneId>>,
+    /// The names and bytes of new kept records.
+    pub(super) new_kept: Vec<InPartition<(Vec<u8>, Vec<u8>)>>,
+    /// The names and bytes of kept records that exist already.
+    pub(super) kept: Vec<InPartition<(Vec<u8>, Vec<u8>)>>,
+    pub(super) deleted_kept: Vec<InPartition<Vec<u8>>>,
     /// The epoch and number up to which a log is trimmed.
-    pub(super) trims: Vec<In<(i64, i64)>>,
-    pub(super) events: Vec<In<LogRow>>,
-    /// Entries of the inbox that are dealt with.
-    pub(super) inbox: Vec<In<i64>>,
+    pub(super) trims: Vec<InPartition<(i64, i64)>>,
+    pub(super) events: Vec<InPartition<LogRow>>,
+    /// The numbers of the inbox rows to delete.
+    pub(super) inbox: Vec<InPartition<i64>>,
 }
 
-/// Which table an execution lies in.
+/// The table that holds an execution.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Table {
     Nowhere,
@@ -133,11 +133,20 @@ impl Rows {
                 self.add_other(partition, change)?;
             }
         }
+
         self.add_blobs(part, &created);
         if let Some(last) = part.changes.trim_log {
             self.trims
                 .push((partition, (number("ownership epoch", last.epoch)?, number("event number", last.number)?)));
         }
+        self.add_events(part)?;
+        self.inbox.extend(part.changes.inbox.iter().map(|number| (partition, *number)));
+        Ok(())
+    }
+
+    /// Packs a part's events into as few rows as [`LOG_ROW_BYTES`] allows.
+    fn add_events(&mut self, part: &Part) -> StoreResult<()> {
+        let partition = part.expected.partition;
         let epoch = number("ownership epoch", part.expected.epoch)?;
         let mut next = part.first_event;
         let mut left = &part.changes.events[..];
@@ -147,6 +156,7 @@ impl Rows {
             let events;
             (events, left) = left.split_at(packed);
             next = next.saturating_add(events.len() as u64);
+
             let Some(last) = events.last() else { continue };
             let row = LogRow {
                 epoch,
@@ -157,14 +167,14 @@ impl Rows {
             };
             self.events.push((partition, row));
         }
-        self.inbox.extend(part.changes.inbox.iter().map(|number| (partition, *number)));
         Ok(())
     }
 
-    /// An execution that ends moves to the other table, one that is replayed
-    /// moves back.
+    /// Adds the change of an execution. Its row moves to the other table when it finishes, and back when it is
+    /// replayed.
     fn add_execution(&mut self, partition: Partition, id: Uuid, change: &Change) -> StoreResult<()> {
-        let (from, to) = (table_of(change.old.as_ref()), table_of(change.new.as_ref()));
+        let from = table_of(change.old.as_ref());
+        let to = table_of(change.new.as_ref());
         // The statement counts its deletes before it inserts, so a row may be replaced within one table.
         let stays = from == to && !replaces_execution(change);
         if !stays {
@@ -174,8 +184,10 @@ impl Rows {
                 Table::Done => self.done.deleted.push((partition, id)),
             }
         }
+
         let Some(execution) = change.new.as_ref().and_then(Record::as_execution) else { return Ok(()) };
-        let (old, entries) = (change.old.as_ref().and_then(Record::as_execution), index::index_entries(execution));
+        let old = change.old.as_ref().and_then(Record::as_execution);
+        let entries = index::index_entries(execution);
         let row = EncodedExecution {
             execution: Arc::clone(execution),
             is_plain_claim: old.is_some_and(|old| is_plain_claim(old, execution, &entries)),
@@ -200,7 +212,7 @@ impl Rows {
                 let kept = if change.old.is_none() { &mut self.new_kept } else { &mut self.kept };
                 kept.push((partition, kept_row(record)?));
             }
-            // Made and deleted within the batch: the store never saw it.
+            // The record was created and deleted within this batch, so it was never stored.
             (None, _) if change.old.is_none() => {}
             (None, RecordKey::Attempt(key)) => self.deleted_attempts.push((partition, *key)),
             (None, RecordKey::Idempotency(key)) => self.deleted_idempotency.push((partition, key.clone())),
@@ -215,7 +227,7 @@ impl Rows {
         Ok(())
     }
 
-    /// The last write of each blob, since tables are written set by set.
+    /// Adds only the last write of each blob, because one statement must not change a row twice.
     fn add_blobs(&mut self, part: &Part, created: &HashSet<Uuid>) {
         let partition = part.expected.partition;
         let writes = &part.changes.blobs;
@@ -259,7 +271,7 @@ impl Rows {
 
     /// Leaves out what belongs to the given partitions.
     pub(super) fn drop_partitions(&mut self, refused: &BTreeSet<Partition>) {
-        fn keep<T>(rows: &mut Vec<In<T>>, refused: &BTreeSet<Partition>) {
+        fn keep<T>(rows: &mut Vec<InPartition<T>>, refused: &BTreeSet<Partition>) {
             rows.retain(|(partition, _)| !refused.contains(partition));
         }
         for table in [&mut self.hot, &mut self.done] {
@@ -295,7 +307,7 @@ fn too_large(error: EngineError) -> StoreError {
     StoreError::permanent(error.to_string())
 }
 
-/// A number that the store can keep in order; its integers are signed.
+/// Converts a number to PostgreSQL's signed `int8`. `what` names it in the error.
 pub(crate) fn number(what: &str, value: u64) -> StoreResult<i64> {
     i64::try_from(value).map_err(|_| StoreError::permanent(format!("{what} {value} is out of the store's range")))
 }

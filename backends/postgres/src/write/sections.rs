@@ -13,27 +13,29 @@ use crate::binds::Binds;
 use crate::lookup::{pack_of, row_of};
 use std::ops::Range;
 
-/// A table of the statement that changes rows, and what is looked at after
-/// it.
+/// One data-modifying `WITH` query of the commit statement.
 pub(super) struct Section {
     /// Its name within the statement.
     pub(super) name: &'static str,
-    /// The columns it takes, one group after the other.
+    /// The columns of its input rows, as groups that are concatenated.
     pub(super) takes: &'static [&'static [Column]],
-    /// The change; `{x}` stands for its rows, which are called `x`, and `{group}` for the key of their requirements.
+    /// Its SQL. `{x}` stands for the input rows, whose alias is `x`, and `{group}` for the index key of their
+    /// requirements.
     pub(super) change: &'static str,
-    /// The table in which it must have found as many rows as the engine knows.
+    /// If set, every input row must match a stored row. Otherwise the commit fails, and reports this table as damaged.
     pub(super) finds: Option<&'static str>,
-    /// The most rows of a small batch. Each has a change of its own there.
+    /// The most rows that it can have in a small batch, where each row gets its own copy of the query.
     pub(super) few: usize,
+    /// Returns the number of its rows in a batch.
     pub(super) count: fn(&Rows) -> usize,
-    /// Binds some of its rows.
+    /// Binds a range of its rows, in the order of `takes`.
     pub(super) bind: fn(&Rows, Range<usize>, &mut Binds),
 }
 
-/// Records of suspension and of flows that one step writes of a kind, mostly.
+/// The most kept records that a small batch can insert, update or delete. One command rarely changes more.
 pub(super) const FEW: usize = 4;
 
+/// All sections. Those named `hot_*` write open executions, and those named `done_*` write finished ones.
 pub(super) static SECTIONS: [Section; 23] = [
     Section {
         name: "packs_replaced",

@@ -1,8 +1,9 @@
 //! Bounds the number of different commit statements.
 //!
-//! Mixed work has many hundreds of shapes. The server plans each one for each connection, and keeps some 400 KB for it.
-//! So only the first shapes of a period get a statement of their own, and the frequent ones are likely to be among
-//! them. Any other uses a wider statement, and passes empty arrays to the sections that it does not need.
+//! A *shape* is the combination of sections that a batch needs, and mixed work has many hundreds of them. The server
+//! plans each one for each connection, and keeps some 400 KB for it. So only the first shapes of a period get their own
+//! statement, and the frequent ones are likely to be among them. Any other uses a wider statement, and passes empty
+//! arrays to the sections that it does not need.
 
 use super::statement::Shape;
 use std::sync::{Mutex, PoisonError};
@@ -10,7 +11,7 @@ use std::sync::{Mutex, PoisonError};
 /// The most shapes with a statement of their own.
 const OWN_MAX: usize = 32;
 
-/// The commits after which the shapes are chosen anew, since the work changes.
+/// The number of commits after which the shapes are chosen again, because the workload changes.
 const PERIOD: u32 = 20_000;
 
 /// The shapes that a store sends.
@@ -32,6 +33,7 @@ impl Shapes {
         if *commits == 0 {
             used.clear();
         }
+
         if used.contains(&wanted) {
             return wanted;
         }
@@ -39,6 +41,8 @@ impl Shapes {
             used.push(wanted);
             return wanted;
         };
+
+        // Use the smallest known shape that covers this one. If there is none, widen the latest.
         let wider = used.iter().copied().filter(|shape| shape.with(wanted) == *shape);
         let narrowest = wider.min_by_key(|shape| shape.number().count_ones());
         narrowest.unwrap_or_else(|| {

@@ -8,7 +8,7 @@
 
 use super::form::Form;
 use super::head::{ADVANCE, Advance};
-use super::rows::{EncodedExecution, In, Rows};
+use super::rows::{EncodedExecution, InPartition, Rows};
 use super::sections::{FEW, SECTIONS, Section};
 use super::values::{KEYS, bind_new};
 use crate::binds::Binds;
@@ -20,10 +20,10 @@ use leasehold_backend::StoreResult;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Shape(u32);
 
-/// Of few rows, which are handed over one by one.
+/// The bit for a small batch, whose rows are passed as plain values instead of arrays.
 const SMALL: u32 = 1 << 31;
 
-/// Bit offset of the row counts, each of which is [`COUNT_BITS`] wide.
+/// The bit offset of the row counts. Each is [`COUNT_BITS`] wide, and holds the number of rows minus one.
 const COUNTS: usize = 23;
 const COUNT_BITS: usize = 2;
 const _: () = assert!(SECTIONS.len() <= COUNTS && FEW == 1 << COUNT_BITS, "each section has a bit below the numbers");
@@ -33,13 +33,14 @@ const _: () = assert!(SECTIONS.len() <= COUNTS && FEW == 1 << COUNT_BITS, "each 
 pub(super) const GROUP: &str =
     "CASE WHEN length(x.requirements) <= 500 THEN x.requirements ELSE @group_key(x.requirements) END";
 
-/// A look at whether one table of executions holds what is new to the other.
+/// A check that the new executions of `table` do not exist in the `other` table. No unique index spans both.
 struct DuplicateCheck {
-    /// Set where a batch has such rows. What only moves here is none.
+    /// Its bit in a [`Shape`], set if the batch has new executions. A row that only moves between the tables is not
+    /// new.
     bit: u32,
     table: &'static str,
     other: &'static str,
-    rows: fn(&Rows) -> &[In<EncodedExecution>],
+    rows: fn(&Rows) -> &[InPartition<EncodedExecution>],
 }
 
 static DUPLICATE_CHECKS: [DuplicateCheck; 2] = [
@@ -54,17 +55,19 @@ impl DuplicateCheck {
 }
 
 impl Shape {
-    /// The shape of what is to be written.
+    /// Returns the narrowest shape that can write these rows.
     pub(super) fn of(rows: &Rows) -> Self {
         let section = |(at, section): (usize, &Section)| u32::from((section.count)(rows) > 0) << at;
         let check = |check: &DuplicateCheck| if check.count(rows) > 0 { check.bit } else { 0 };
         let used: u32 = SECTIONS.iter().enumerate().map(section).sum();
         let new: u32 = DUPLICATE_CHECKS.iter().map(check).sum();
+
         let small = SECTIONS.iter().all(|section| (section.count)(rows) <= section.few)
             && DUPLICATE_CHECKS.iter().all(|check| check.count(rows) <= 1);
         if !small {
             return Self(used | new);
         }
+
         let count = |(position, section): (usize, &Section)| {
             ((section.count)(rows).saturating_sub(1) as u32) << (COUNTS + position * COUNT_BITS)
         };
@@ -78,7 +81,7 @@ impl Shape {
         Self((self.0 | other.0) & (((1 << COUNTS) - 1) | duplicate_checks))
     }
 
-    /// The number that tells it from the others.
+    /// Returns the shape as a number, under which its text is cached.
     pub(super) const fn number(self) -> u32 {
         self.0
     }
@@ -95,8 +98,7 @@ impl Shape {
         SECTIONS.iter().enumerate().filter(move |(at, _)| self.has(1 << at)).map(|(_, section)| section)
     }
 
-    /// The changes, each with its name: one per section, or per row of a small
-    /// batch.
+    /// Returns the `WITH` queries with their names: one for each section, or one for each row in a small batch.
     fn changes(self) -> impl Iterator<Item = (String, &'static Section)> {
         let several = SECTIONS.iter().filter(|section| section.few > 1);
         let counts: Vec<_> = several.enumerate().map(|(position, section)| (section.name, position)).collect();
@@ -112,24 +114,24 @@ impl Shape {
         DUPLICATE_CHECKS.iter().filter(move |check| self.has(check.bit))
     }
 
-    /// The template of the statement. It answers, or fails where the head does
-    /// not advance or the store does not hold what the engine knows.
+    /// Returns the statement's template. The statement fails if the head does not advance, or if one of the checks
+    /// fails.
     pub(super) fn template(self) -> String {
         let change = |(name, section): (String, &Section)| {
             let text = section.change.replace("{x}", &self.form().rows(&section.takes.concat()));
             format!("{name} AS ({})", text.replace("{group}", GROUP))
         };
         let changes: Vec<_> = std::iter::once(ADVANCE.to_owned()).chain(self.changes().map(change)).collect();
-        let looks: Vec<_> = std::iter::once("true".to_owned()).chain(self.looks()).collect();
+        let checks: Vec<_> = std::iter::once("true".to_owned()).chain(self.checks()).collect();
         format!(
             "WITH {} SELECT CASE WHEN EXISTS (SELECT FROM head) THEN {} ELSE @damaged('nodes', 0, 1) END",
             changes.join(", "),
-            looks.join(" AND ")
+            checks.join(" AND ")
         )
     }
 
     /// Returns the checks that follow the head. Each is true or fails the statement.
-    fn looks(self) -> impl Iterator<Item = String> {
+    fn checks(self) -> impl Iterator<Item = String> {
         let found = move |(name, section): (String, &'static Section)| {
             let table = section.finds?;
             Some(match self.form() {
@@ -148,9 +150,11 @@ impl Shape {
         self.changes().filter_map(found).chain(self.duplicate_checks().map(new))
     }
 
-    /// The values in the order of the template.
+    /// Binds the values in the order of the template: the head, the sections, their expected row counts and the new
+    /// ids.
     pub(super) fn bind(self, advance: &Advance<'_>, rows: &Rows, binds: &mut Binds) -> StoreResult<()> {
         advance.bind(binds)?;
+
         let form = self.form();
         for section in self.sections() {
             let count = (section.count)(rows);
@@ -159,11 +163,13 @@ impl Shape {
                 form.bind(binds, |binds| (section.bind)(rows, from..from + each, binds));
             }
         }
+
         if form == Form::Many {
             for section in self.sections().filter(|section| section.finds.is_some()) {
                 binds.int((section.count)(rows) as i64);
             }
         }
+
         for check in self.duplicate_checks() {
             form.bind(binds, |binds| bind_new((check.rows)(rows), binds));
         }
@@ -199,7 +205,8 @@ mod tests {
 
     #[test]
     fn a_late_shape_shares_a_statement_until_the_next_period() {
-        let (shapes, late) = (crate::write::Shapes::default(), Shape(SMALL | 1));
+        let shapes = crate::write::Shapes::default();
+        let late = Shape(SMALL | 1);
         assert!((1..=32).map(Shape).all(|early| shapes.choose(early) == early));
         assert!((33..20_000).all(|_| shapes.choose(late) == Shape(1)));
         assert_eq!(shapes.choose(late), late);
@@ -209,7 +216,8 @@ mod tests {
     fn a_shape_takes_as_many_values_as_it_binds() {
         let batch = Batch { node: NodeId::from_uuid(Uuid::nil()), seq: 0, parts: Vec::new() };
         for (deleted, inbox) in [(0, 0), (1, 0), (0, 1), (4, 1), (5, 1), (4, 2)] {
-            let (refused, rows) = (BTreeSet::new(), kept(deleted, inbox));
+            let refused = BTreeSet::new();
+            let rows = kept(deleted, inbox);
             let advance =
                 Advance { committer: 0, batch: &batch, refused: &refused, fence: 1, reached: [1; _], causes: &[] };
             for shape in [Shape::of(&rows), Shape::of(&rows).with(Shape(u32::MAX))] {

@@ -1,10 +1,10 @@
-//! Moves the members of packs to their rows: after a second, and in a takeover.
+//! Writes the members of [packs](super::packs) back to their rows: after a second, and in a takeover.
 //!
-//! No read of the store can tell the difference, so this needs no fence and may come late or twice. It holds the
-//! pack's lock, which every commit needs that writes a member's row.
+//! Unpacking changes the result of no read, so it needs no fence, and may run late or twice. It holds the pack's lock,
+//! which a commit also needs to write a member's row.
 //!
-//! A node that has forgotten a pack relies on its being empty. So the statement advances a head, and no commit of
-//! the node goes through if a failover has lost it.
+//! After unpacking, the node forgets the pack and relies on its being empty. So the statement also advances a head. If
+//! a failover loses the statement, that head is behind, and all of the node's commits fail.
 
 use super::OwnershipCache;
 use super::head::COMMITTERS;
@@ -25,10 +25,10 @@ use tokio::sync::RwLock;
 /// The longest time for which a claim stays out of its row.
 const AGE_MAX: Duration = Duration::from_secs(1);
 
-/// The least time between two statements. Each takes the packs that would come of age before the next.
+/// The least time between two statements. Each also takes the packs that would become too old before the next.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Moves each member whose row it can lock, and empties each pack that has no other.
+/// Writes each member whose row it can lock, and empties each pack whose members were all written.
 const UNPACK: &str = concat!(
     "WITH seen AS MATERIALIZED (SELECT p.partition, n.seq, n.is_filled FROM unnest({partitions}) AS p (partition) \
         LEFT JOIN LATERAL ",
@@ -71,11 +71,12 @@ pub(super) fn start(store: &PostgresBackend) {
         counters: Arc::clone(&store.counters),
         upkeep: Arc::clone(&store.upkeep),
         // It waits for no row of a commit, so the two cannot deadlock.
-        text: store.texts().made_of(rest, 0, || template("?::int4[]", "FOR UPDATE SKIP LOCKED", rest)),
+        text: store.texts().get_or_build(rest, 0, || template("?::int4[]", "FOR UPDATE SKIP LOCKED", rest)),
     };
     tokio::spawn(task.run(Arc::downgrade(&store.pools.readers), Arc::clone(&store.pools.dialer.clock)));
 }
 
+/// The background task that unpacks the packs whose oldest running claim has reached [`AGE_MAX`].
 struct ByAge {
     packs: Arc<Packs>,
     ownership_cache: Arc<OwnershipCache>,
@@ -91,11 +92,13 @@ impl ByAge {
             clock.sleep_until(next.max(since + AGE_MAX)).await;
             let Some(pool) = pool.upgrade().filter(|pool| !pool.is_closed()) else { return };
             next = clock.monotonic() + PAUSE;
+
             let mut due = BTreeMap::<_, Vec<_>>::new();
             let is_due = |pack: &Pack| pack.since().is_some_and(|since| since + AGE_MAX < next);
             for (term, pack) in self.packs.known().packs.iter().filter(|(_, pack)| is_due(pack)) {
                 due.entry(term.node).or_default().push((*term, Arc::clone(pack)));
             }
+
             for (node, due) in due {
                 if let Err(error) = self.unpack(node, &due, &pool).await {
                     tracing::debug!(%error, "could not unpack batched claims; will retry");
@@ -112,6 +115,8 @@ impl ByAge {
         oldest
     }
 
+    /// Unpacks the packs of one node, and forgets them. A pack that was skipped because of a lock stays for the next
+    /// round.
     async fn unpack(&self, node: NodeId, due: &[(OwnershipTerm, Arc<Pack>)], pool: &Pool) -> StoreResult<()> {
         let partitions: BTreeSet<_> = due.iter().map(|(term, _)| term.partition).collect();
         let binds = || {
@@ -122,6 +127,7 @@ impl ByAge {
             binds.int(self.ownership_cache.reached(node)[COMMITTERS]);
             binds
         };
+
         let mut passed_over = BTreeSet::new();
         let _upkeep = self.upkeep.read().await;
         // Without a row the head is behind, so the node commits no more.
@@ -131,6 +137,7 @@ impl ByAge {
             passed_over = row.partitions(&column, 1, "partition")?;
             Counters::add(&self.counters.rows_written, column.count(2, "rows")?);
         }
+
         let mut known = self.packs.known();
         for (term, pack) in due.iter().filter(|(term, _)| !passed_over.contains(&term.partition)) {
             // A commit may have written another pack since.

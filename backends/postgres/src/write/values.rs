@@ -1,7 +1,7 @@
 //! Binds row values column by column, in the order that the sections of the commit statement expect.
 
 use super::form::Column;
-use super::rows::{EncodedExecution, In};
+use super::rows::{EncodedExecution, InPartition};
 use crate::binds::Binds;
 use leasehold_core::ids::WorkerInstanceId;
 use leasehold_core::index::Queue;
@@ -12,18 +12,18 @@ use uuid::Uuid;
 /// The key of an execution.
 pub(super) const KEYS: &[Column] = &[("partition", "int4"), ("id", "uuid")];
 
-pub(super) fn bind_ids(rows: &[In<Uuid>], binds: &mut Binds) {
+pub(super) fn bind_ids(rows: &[InPartition<Uuid>], binds: &mut Binds) {
     binds.partitions(rows.iter().map(|(partition, _)| *partition));
     binds.uuids(rows.iter().map(|(_, id)| *id));
 }
 
-pub(super) fn bind_keys(rows: &[In<EncodedExecution>], binds: &mut Binds) {
+pub(super) fn bind_keys(rows: &[InPartition<EncodedExecution>], binds: &mut Binds) {
     binds.partitions(rows.iter().map(|(partition, _)| *partition));
     binds.uuids(rows.iter().map(|(_, row)| row.execution.id.uuid()));
 }
 
-/// The keys of those that must be new.
-pub(super) fn bind_new(rows: &[In<EncodedExecution>], binds: &mut Binds) {
+/// Binds the keys of the executions that must not exist yet.
+pub(super) fn bind_new(rows: &[InPartition<EncodedExecution>], binds: &mut Binds) {
     let new = || rows.iter().filter(|(_, row)| row.is_new);
     binds.partitions(new().map(|(partition, _)| *partition));
     binds.uuids(new().map(|(_, row)| row.execution.id.uuid()));
@@ -44,7 +44,7 @@ pub(super) const CHANGING: &[Column] = &[
     ("record", "bytea"),
 ];
 
-pub(super) fn bind_changing(rows: &[In<EncodedExecution>], binds: &mut Binds) {
+pub(super) fn bind_changing(rows: &[InPartition<EncodedExecution>], binds: &mut Binds) {
     let rows = || rows.iter().map(|(_, row)| row);
     binds.texts(rows().map(|row| row.execution.lane_id.as_str()));
     binds.small_ints(rows().map(|row| row.execution.priority));
@@ -75,7 +75,7 @@ pub(super) const ENDED: &[Column] = &[
     ("record", "bytea"),
 ];
 
-pub(super) fn bind_ended(rows: &[In<EncodedExecution>], binds: &mut Binds) {
+pub(super) fn bind_ended(rows: &[InPartition<EncodedExecution>], binds: &mut Binds) {
     let rows = || rows.iter().map(|(_, row)| row);
     binds.texts(rows().map(|row| row.execution.lane_id.as_str()));
     binds.small_ints(rows().map(|row| row.execution.priority));
@@ -89,7 +89,7 @@ pub(super) fn bind_ended(rows: &[In<EncodedExecution>], binds: &mut Binds) {
 pub(super) const FIXED: &[Column] =
     &[("namespace", "text"), ("kind", "text"), ("requirements", "text"), ("created_at", "int8")];
 
-pub(super) fn bind_fixed(rows: &[In<EncodedExecution>], binds: &mut Binds) {
+pub(super) fn bind_fixed(rows: &[InPartition<EncodedExecution>], binds: &mut Binds) {
     let specs = || rows.iter().map(|(_, row)| Arc::as_ref(&row.execution.spec));
     binds.texts(specs().map(|spec| spec.namespace.as_str()));
     binds.texts(specs().map(|spec| &*spec.kind));
@@ -100,23 +100,23 @@ pub(super) fn bind_fixed(rows: &[In<EncodedExecution>], binds: &mut Binds) {
 /// The key of a blob.
 pub(super) const BLOB_KEY: &[Column] = &[("execution", "uuid"), ("partition", "int4"), ("kind", "text")];
 
-/// Its content.
+/// The content of a blob.
 pub(super) const BLOB: &[Column] = &[("bytes", "bytea")];
 
-pub(super) fn bind_blobs(rows: &[In<(BlobKey, Blob)>], binds: &mut Binds) {
+pub(super) fn bind_blobs(rows: &[InPartition<(BlobKey, Blob)>], binds: &mut Binds) {
     binds.uuids(rows.iter().map(|(_, (key, _))| key.execution));
     binds.partitions(rows.iter().map(|(partition, _)| *partition));
     binds.texts(rows.iter().map(|(_, (key, _))| key.kind.as_str()));
     binds.byte_strings(rows.iter().map(|(_, (_, bytes))| &bytes[..]));
 }
 
-/// The key of a record of suspension or of flows.
+/// The key of a kept record.
 pub(super) const KEPT_NAME: &[Column] = &[("partition", "int4"), ("name", "bytea")];
 
-/// Its content.
+/// The content of a kept record.
 pub(super) const KEPT: &[Column] = &[("record", "bytea")];
 
-pub(super) fn bind_kept(rows: &[In<(Vec<u8>, Vec<u8>)>], binds: &mut Binds) {
+pub(super) fn bind_kept(rows: &[InPartition<(Vec<u8>, Vec<u8>)>], binds: &mut Binds) {
     binds.partitions(rows.iter().map(|(partition, _)| *partition));
     binds.byte_strings(rows.iter().map(|(_, (name, _))| &name[..]));
     binds.byte_strings(rows.iter().map(|(_, (_, record))| &record[..]));
@@ -126,7 +126,7 @@ pub(super) fn bind_kept(rows: &[In<(Vec<u8>, Vec<u8>)>], binds: &mut Binds) {
 pub(super) const PACKED: &[Column] = &[("expiry", "int8"), ("worker", "text"), ("record", "bytea")];
 
 /// Binds one row for each entry of these packs.
-pub(super) fn bind_packed(packs: &[In<Vec<Arc<EncodedExecution>>>], binds: &mut Binds) {
+pub(super) fn bind_packed(packs: &[InPartition<Vec<Arc<EncodedExecution>>>], binds: &mut Binds) {
     let rows = || packs.iter().flat_map(|(_, entries)| entries);
     binds.partitions(packs.iter().flat_map(|(partition, entries)| entries.iter().map(|_| *partition)));
     binds.uuids(rows().map(|row| row.execution.id.uuid()));

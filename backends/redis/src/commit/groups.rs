@@ -7,7 +7,7 @@ use leasehold_backend::StoreResult;
 use redis::Cmd;
 use std::collections::BTreeMap;
 
-/// The new members of one call from which a sorted set is worth a skip list.
+/// A sorted set that gains this many members in one call is converted to a skip list.
 const BUSY_MEMBERS: usize = 8;
 
 /// Exceeds the default of `zset-max-listpack-value`. No member of the store consists of these bytes.
@@ -43,7 +43,9 @@ impl Verb {
 /// Arguments of one command.
 #[derive(Debug)]
 pub(crate) struct Arguments {
+    /// All arguments, concatenated.
     bytes: Vec<u8>,
+    /// The offset at which each argument ends.
     ends: Vec<usize>,
 }
 
@@ -91,27 +93,27 @@ impl Arguments {
     }
 }
 
-/// Everything one part writes, by key, command and, where one command does not
-/// take all of it, turn.
+/// All writes of one part, by key, command and *turn*. The turn numbers the repetitions of a command that cannot take
+/// all arguments at once, such as `XADD`.
 #[derive(Debug, Default)]
 pub(crate) struct Groups(BTreeMap<(Kind, Verb, usize), Arguments>);
 
 impl Groups {
-    /// The arguments of a command.
+    /// Returns the arguments of a command on a key, to append to.
     pub(crate) fn of(&mut self, kind: Kind, verb: Verb) -> &mut Arguments {
         self.turn(kind, verb, 0)
     }
 
-    /// The arguments of the nth of several commands.
+    /// Returns the arguments of one of several repetitions of a command.
     pub(crate) fn turn(&mut self, kind: Kind, verb: Verb, turn: usize) -> &mut Arguments {
         self.0.entry((kind, verb, turn)).or_default()
     }
 
-    /// Makes the server keep each sorted set that gains many members as a skip list.
+    /// Makes the server store each sorted set that gains many members as a skip list.
     ///
-    /// It keeps a set of up to 128 short members as one list, which it scans twice for each new member. A long member
-    /// ends that for as long as the set exists. The same call removes that member again.
-    /// Returns the number of these writes.
+    /// The server stores a set of up to 128 short members as a flat list, which it scans twice for each new member.
+    /// Adding one long member converts the set permanently, and the same call removes that member again. Returns the
+    /// number of these extra writes.
     pub(crate) fn unpack_busy_sets(&mut self) -> usize {
         let is_busy =
             |verb: Verb, arguments: &Arguments| verb == Verb::ZAdd && arguments.ends.len() >= 2 * BUSY_MEMBERS;
@@ -149,7 +151,8 @@ impl Groups {
         })
     }
 
-    /// Adds them to a call; `place_of` tells where a key stands in it.
+    /// Appends the groups to a call, each as its command, the position of its key, its argument count and its
+    /// arguments. `place_of` returns a key's position among the call's keys.
     pub(crate) fn write(&self, call: &mut Cmd, place_of: impl Fn(Kind) -> usize) {
         for (kind, verb, arguments) in self.filled() {
             call.arg(verb.as_str()).arg(place_of(kind)).arg(arguments.ends.len());
@@ -193,7 +196,8 @@ mod tests {
     #[test]
     fn only_a_busy_set_gains_the_long_member_and_loses_it_again() {
         for (members, long) in [(BUSY_MEMBERS - 1, 0), (BUSY_MEMBERS, 1)] {
-            let (mut groups, kind) = (Groups::default(), Kind::Execution);
+            let mut groups = Groups::default();
+            let kind = Kind::Execution;
             for _ in 0..2 * members {
                 groups.of(kind, Verb::ZAdd).push(b"1");
             }

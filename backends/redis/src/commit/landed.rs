@@ -9,13 +9,13 @@ use leasehold_core::partition::Partition;
 use redis::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The marks a head carries: the present one, and the last one under which
-/// anything was written before.
-const MARKS: [&str; 6] = ["epoch", "nonce", "seq", "previous_epoch", "previous_nonce", "previous_seq"];
+/// The fields of the current head, and of the last earlier one under which anything was written.
+const HEAD_FIELDS: [&str; 6] = ["epoch", "nonce", "seq", "previous_epoch", "previous_nonce", "previous_seq"];
 
-/// Tells part by part. The takeover that came before waited for the disk or
-/// for replicas as a commit does, and what it waited for includes everything
-/// written before it, so that a part that landed is as durable as any other.
+/// Returns, for each part, whether it was applied.
+///
+/// The caller has taken the partitions again first. That takeover waited for the disk or for replicas, which covers all
+/// earlier writes. So a part that is found here is as durable as any other.
 pub(crate) async fn landed(store: &RedisBackend, batch: &Batch) -> StoreResult<Vec<bool>> {
     let heads = read_heads(store, batch.parts.iter().map(|part| part.expected.partition).collect()).await?;
     let has_landed = |Expected { partition, epoch, nonce, seq }| {
@@ -24,6 +24,7 @@ pub(crate) async fn landed(store: &RedisBackend, batch: &Batch) -> StoreResult<V
     Ok(batch.parts.iter().map(|part| has_landed(part.expected)).collect())
 }
 
+/// Returns true for each acknowledged part that a failover or a restore has lost.
 pub(super) async fn find_lost(store: &RedisBackend, parts: &[Acknowledged]) -> StoreResult<Vec<bool>> {
     let heads = read_heads(store, parts.iter().map(|part| part.expected.partition).collect()).await?;
     let is_lost = |part: &Acknowledged| {
@@ -39,8 +40,8 @@ async fn read_heads(
     partitions: BTreeSet<Partition>,
 ) -> StoreResult<BTreeMap<Partition, [Option<Expected>; 2]>> {
     let call = |partition: &Partition| {
-        let marks = redis::cmd("HMGET").arg(store.keys.of(*partition, Kind::Head)).arg(&MARKS).clone();
-        Call::new(&tag_of(*partition), vec![marks])
+        let get = redis::cmd("HMGET").arg(store.keys.of(*partition, Kind::Head)).arg(&HEAD_FIELDS).clone();
+        Call::new(&tag_of(*partition), vec![get])
     };
     let answers = store.connections.calls(&SendOptions::READ, partitions.iter().map(call).collect()).await;
 
@@ -48,7 +49,7 @@ async fn read_heads(
     for (partition, answer) in partitions.into_iter().zip(answers) {
         let origin = Origin::new("head", &partition);
         let values = origin.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
-        let numbers = MARKS.iter().zip(&values).map(|(name, value)| origin.maybe_number(name, value));
+        let numbers = HEAD_FIELDS.iter().zip(&values).map(|(name, value)| origin.maybe_number(name, value));
         let numbers: Vec<Option<u64>> = numbers.collect::<StoreResult<_>>()?;
         let head = |first: usize| match *numbers.get(first..first + 3)? {
             [Some(epoch), Some(nonce), Some(seq)] => Some(Expected { partition, epoch, nonce, seq }),

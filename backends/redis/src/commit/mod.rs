@@ -51,9 +51,8 @@ use std::ops::Range;
 #[async_impl]
 impl Commits for RedisBackend {
     fn committers(&self) -> usize {
-        // While the server executes one batch, the other is built or taken
-        // apart. A wait for the disk or for replicas holds up the connection
-        // and with it the second batch, which would only be shorter for it.
+        // While the server runs one batch, the node builds the next or parses a response. A wait for the disk or for
+        // replicas blocks the connection, so a second committer would only make the batches smaller.
         if self.commits_are_cheap() { 2 } else { 1 }
     }
 
@@ -62,7 +61,7 @@ impl Commits for RedisBackend {
     }
 
     fn committers_of(&self, partition: Partition) -> Range<usize> {
-        // Any committer can report that nobody serves a slot.
+        // If no primary serves the slot, any committer can report the error.
         let primary = self.connections.topology().place_of(slot_of(&tag_of(partition))).unwrap_or(0);
         primary * self.committers()..(primary + 1) * self.committers()
     }
@@ -94,6 +93,8 @@ impl Commits for RedisBackend {
         if !ascending {
             return Err(StoreError::permanent("the parts of a batch are not in ascending order of partition"));
         }
+
+        // Encode one function call for each part.
         let mut groups = Groups::default();
         let mut operations = Vec::with_capacity(batch.parts.len());
         let mut calls = Vec::with_capacity(batch.parts.len());
@@ -106,6 +107,7 @@ impl Commits for RedisBackend {
             calls.push(Call::new(&tag_of(part.expected.partition), vec![call]));
             operations.push(one);
         }
+
         let how = SendOptions { channel: Channel::Writes, repeatable: false, wait: self.wait() };
         let answers = self.connections.calls(&how, calls).await;
         let outcomes: Vec<StoreResult<PartOutcome>> = answers
@@ -113,11 +115,12 @@ impl Commits for RedisBackend {
             .zip(batch.parts.iter().zip(&operations))
             .map(|(answer, (part, operations))| outcome(answer, part, operations))
             .collect();
+
         if outcomes.iter().any(|outcome| matches!(outcome, Err(StoreError::Full { .. }))) {
             self.memory.set_full();
         }
-        count(self, &outcomes, &operations);
-        together(outcomes)
+        count_applied(self, &outcomes, &operations);
+        merge_outcomes(outcomes)
     }
 
     async fn landed(&self, batch: &Batch) -> StoreResult<Vec<bool>> {
@@ -153,6 +156,7 @@ fn outcome(answer: Answer, part: &Part, operations: &Operations) -> StoreResult<
                 )));
             }
         },
+        // `write` turns each of the other answers into an error.
         other => return other.write().map(|_| PartOutcome::Refused),
     };
     Err(of_part(&error, part, operations))
@@ -161,6 +165,7 @@ fn outcome(answer: Answer, part: &Part, operations: &Operations) -> StoreResult<
 /// Converts the commit function's error for one part.
 fn of_part(error: &ServerError, part: &Part, operations: &Operations) -> StoreError {
     let partition = part.expected.partition;
+    // The error's text starts with the execution's position in the list, counted from 1.
     let named = |ids: &[uuid::Uuid]| {
         let place = error.details().and_then(|text| text.split_whitespace().next()?.parse::<usize>().ok());
         let id = place.and_then(|place| ids.get(place.checked_sub(1)?));
@@ -182,7 +187,8 @@ fn of_part(error: &ServerError, part: &Part, operations: &Operations) -> StoreEr
     }
 }
 
-fn count(store: &RedisBackend, outcomes: &[StoreResult<PartOutcome>], operations: &[Operations]) {
+/// Adds a batch and its applied parts to the counters.
+fn count_applied(store: &RedisBackend, outcomes: &[StoreResult<PartOutcome>], operations: &[Operations]) {
     let counters = &store.connections.counters;
     Counters::add(&counters.commits, 1);
     for (outcome, operations) in outcomes.iter().zip(operations) {
@@ -196,7 +202,7 @@ fn count(store: &RedisBackend, outcomes: &[StoreResult<PartOutcome>], operations
 }
 
 /// Returns one error if all parts failed with the same kind, otherwise an outcome per part.
-fn together(outcomes: Vec<StoreResult<PartOutcome>>) -> StoreResult<Vec<PartOutcome>> {
+fn merge_outcomes(outcomes: Vec<StoreResult<PartOutcome>>) -> StoreResult<Vec<PartOutcome>> {
     if let Some(Err(first)) = outcomes.first() {
         let alike = |error: &StoreError| discriminant(error) == discriminant(first);
         if outcomes.iter().all(|outcome| outcome.as_ref().is_err_and(alike)) {

@@ -1,4 +1,7 @@
-//! Encodes the changes of one part as the arguments of one function call.
+//! Encodes the changes of one part as the arguments of one call of `lua/commit.lua`.
+//!
+//! A [`Writer`] turns the changes into writes of hashes, sorted sets and the stream, and collects them in [`Groups`].
+//! [`Operations::call`] then adds the checks that the function makes before it writes.
 
 use super::groups::{Groups, Verb};
 use crate::keys::{self, Keys, Kind};
@@ -13,7 +16,7 @@ use uuid::Uuid;
 /// Maximum events in one stream entry. Each entry costs the server a command, and readers fetch whole entries.
 const ENTRY_EVENTS_MAX: usize = 64;
 
-/// The data about one part that is kept beside its call's arguments.
+/// The checks and statistics of one part. Its writes are in [`Groups`].
 #[derive(Debug, Default)]
 pub(crate) struct Operations {
     /// Executions that must not exist, in the order of the change set.
@@ -22,11 +25,11 @@ pub(crate) struct Operations {
     pub(crate) known: Vec<Uuid>,
     /// True if the part adds work, which is refused when memory is full.
     pub(crate) grows: bool,
-    /// Records, blobs and entries of events.
+    /// The number of records, blobs and stream entries that are written or deleted.
     pub(crate) rows: usize,
-    /// Members of sorted sets.
+    /// The number of members that are added to or removed from sorted sets.
     pub(crate) members: usize,
-    /// Writes of the long member that unpacks a set.
+    /// The number of extra writes from [`Groups::unpack_busy_sets`].
     pub(crate) long_members: usize,
 }
 
@@ -42,9 +45,10 @@ impl Operations {
         if !part.changes.inbox.is_empty() {
             return Err(StoreError::permanent("this store has no inbox, but the change set deletes from it"));
         }
-        if let Some(key) = twice(changes) {
+        if let Some(key) = duplicate_key(changes) {
             return Err(StoreError::permanent(format!("{key:?} is changed twice in one part")));
         }
+
         let mut writer = Writer { operations: Self { grows: part.grows(), ..Self::default() }, groups };
         for change in changes {
             if change.new.as_ref().is_some_and(|record| record.key() != change.key) {
@@ -57,6 +61,8 @@ impl Operations {
         }
         writer.blobs(part);
         writer.events(part)?;
+
+        // Old events can be in the stream, or in the set of entries that an erasure has blanked.
         if let Some(last) = part.changes.trim_log {
             let trim = writer.groups.of(Kind::Event, Verb::XTrim);
             trim.push(b"MINID");
@@ -65,11 +71,13 @@ impl Operations {
             trim.push(b"-");
             trim.push(keys::behind_blanked(last).as_bytes());
         }
+
         writer.operations.long_members = writer.groups.unpack_busy_sets();
         Ok(writer.operations)
     }
 
-    /// The call that applies the part.
+    /// Builds the call that applies the part. `needed` lists commits of other partitions that the store must still
+    /// have.
     pub(super) fn call(&self, part: &Part, keys: &Keys, groups: &Groups, needed: &[Expected]) -> Cmd {
         let expected = &part.expected;
         let mut kinds = Vec::with_capacity(Kind::ALL.len());
@@ -80,24 +88,32 @@ impl Operations {
         let (arguments, bytes) = groups.size();
         let mut call = Cmd::with_capacity(32 + ids + arguments, 512 + ids * 16 + bytes);
         function.begin(&mut call, kinds.len() + needed.len());
+
+        // The keys: those of this partition, and then the heads of the needed commits.
         for kind in &kinds {
             call.arg(keys.of(expected.partition, *kind));
         }
         for head in needed {
             call.arg(keys.of(head.partition, Kind::Head));
         }
+
+        // The expected head, its new commit count and time, and the numbers of the first and last event.
         call.arg(expected.epoch).arg(expected.nonce).arg(expected.seq);
         call.arg(expected.seq.saturating_add(1)).arg(part.time.0);
         match part.changes.events.len() as u64 {
             0 => call.arg("").arg(""),
             count => call.arg(part.first_event).arg(part.first_event.saturating_add(count - 1)),
         };
+
+        // The executions that must not exist, and those that must.
         for ids in [&self.created, &self.known] {
             call.arg(ids.len());
             for id in ids {
                 call.arg(id.as_bytes());
             }
         }
+
+        // The writes and the prerequisites. Both refer to keys by position, which Lua counts from 1.
         groups.write(&mut call, |kind| 1 + kinds.iter().position(|other| *other == kind).unwrap_or_default());
         for (key, head) in (kinds.len() + 1..).zip(needed) {
             call.arg("NEED").arg(key).arg(3).arg(head.epoch).arg(head.nonce).arg(head.seq);
@@ -106,8 +122,8 @@ impl Operations {
     }
 }
 
-/// A key that is changed more than once.
-fn twice(changes: &[Change]) -> Option<&RecordKey> {
+/// Returns a key that is changed more than once, if there is one.
+fn duplicate_key(changes: &[Change]) -> Option<&RecordKey> {
     let mut keys: Vec<&RecordKey> = changes.iter().map(|change| &change.key).collect();
     keys.sort_unstable();
     keys.array_windows().find(|[one, two]| one == two).map(|[one, _]| *one)
@@ -120,7 +136,7 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    /// A record or blob that is written.
+    /// Writes a record or blob to a hash.
     fn put(&mut self, kind: Kind, field: &[u8], bytes: &[u8]) {
         self.operations.rows += 1;
         let group = self.groups.of(kind, Verb::HSet);
@@ -128,7 +144,7 @@ impl Writer<'_> {
         group.push(bytes);
     }
 
-    /// A record or blob that is deleted.
+    /// Deletes a record or blob from a hash.
     fn delete(&mut self, kind: Kind, field: &[u8]) {
         self.operations.rows += 1;
         self.groups.of(kind, Verb::HDel).push(field);
@@ -146,10 +162,13 @@ impl Writer<'_> {
         self.groups.of(kind, Verb::ZRem).push(member);
     }
 
+    /// Writes or deletes a record, and maintains the sorted set that lists its hash's fields.
     fn change(&mut self, change: &Change) -> StoreResult<()> {
         if let RecordKey::Execution(id) = change.key {
             return self.execution(id, execution(change.old.as_ref()), execution(change.new.as_ref()));
         }
+
+        // `names` is that sorted set, if this kind of record has one.
         let (kind, names, field) = match &change.key {
             RecordKey::Attempt(key) => (Kind::Attempt, Some(Kind::Attempts), keys::attempt_field(key)),
             RecordKey::Idempotency(key) => (Kind::Idempotency, None, keys::idempotency_field(key)),
@@ -160,6 +179,7 @@ impl Writer<'_> {
                 (Kind::Kept, of.is_listed().then_some(Kind::Listed), name)
             }
         };
+
         match &change.new {
             Some(record) => {
                 if let Some(names) = names
@@ -169,7 +189,7 @@ impl Writer<'_> {
                 }
                 self.put(kind, &field, &encode_record(record)?);
             }
-            // Made and deleted within the batch: the store never saw it.
+            // The record was created and deleted within this batch, so it was never stored.
             None if change.old.is_none() => {}
             None => {
                 if let Some(names) = names {
@@ -191,7 +211,9 @@ impl Writer<'_> {
             }
             (Some(_), _) => self.operations.known.push(id),
         }
-        self.follow(id, old, new);
+
+        self.update_indexes(id, old, new);
+
         match new {
             Some(execution) => {
                 self.operations.rows += 1;
@@ -208,8 +230,9 @@ impl Writer<'_> {
     }
 
     /// Removes the index entries that only the old version has, and adds those that only the new one has.
-    fn follow(&mut self, id: Uuid, old: Option<&Execution>, new: Option<&Execution>) {
-        let (ended_before, ended_after) = (old.and_then(keys::ended_member), new.and_then(keys::ended_member));
+    fn update_indexes(&mut self, id: Uuid, old: Option<&Execution>, new: Option<&Execution>) {
+        let ended_before = old.and_then(keys::ended_member);
+        let ended_after = new.and_then(keys::ended_member);
         if ended_before != ended_after {
             if let Some(member) = ended_before {
                 self.remove_member(Kind::Ended, &member);
@@ -218,8 +241,10 @@ impl Writer<'_> {
                 self.put_member(Kind::Ended, &member);
             }
         }
+
         let members = |execution: Option<&Execution>| execution.map(|execution| keys::members(execution, id));
-        let (before, after) = (members(old).unwrap_or_default(), members(new).unwrap_or_default());
+        let before = members(old).unwrap_or_default();
+        let after = members(new).unwrap_or_default();
         for member in before.iter().flatten() {
             if !after.iter().flatten().any(|other| other == member) {
                 self.remove_member(Kind::Index, member);
@@ -232,11 +257,10 @@ impl Writer<'_> {
         }
     }
 
-    /// The last write of each blob, since writes and deletions are separate
-    /// groups.
+    /// Writes only the last change of each blob, because grouping by command loses the order of writes and deletes.
     fn blobs(&mut self, part: &Part) {
         let mut writes: Vec<&BlobWrite> = part.changes.blobs.iter().collect();
-        // Stable: of the writes of one blob the last one stays last.
+        // The sort is stable, so the writes of one blob stay in order.
         writes.sort_by_key(|write| write.key);
         for (at, write) in writes.iter().enumerate() {
             if writes.get(at + 1).is_some_and(|later| later.key == write.key) {
@@ -250,9 +274,8 @@ impl Writer<'_> {
         }
     }
 
-    /// Entries of the stream: each has the number of its last event for a name
-    /// and its events in order, so that the first entry behind a number holds
-    /// the event that follows.
+    /// Appends the events to the stream, several per entry. An entry's id is that of its last event, so the first entry
+    /// after a cursor always holds the next event.
     fn events(&mut self, part: &Part) -> StoreResult<()> {
         let mut last = part.first_event.saturating_sub(1);
         for (turn, events) in part.changes.events.chunks(ENTRY_EVENTS_MAX).enumerate() {

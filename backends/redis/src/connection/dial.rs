@@ -40,6 +40,7 @@ impl Connection {
     }
 }
 
+/// The task that reads and writes the socket. Dropping this aborts it.
 struct Driver(AbortHandle);
 
 impl Drop for Driver {
@@ -54,7 +55,10 @@ pub(super) async fn dial(
     connect: Duration,
     response: Duration,
 ) -> Result<Connection, PipelineError> {
-    let (address, denied) = (endpoint.address(), |obstacle: Obstacle| PipelineError::Denied(obstacle.to_string()));
+    let address = endpoint.address();
+    let denied = |obstacle: Obstacle| PipelineError::Denied(obstacle.to_string());
+
+    // Read the password and the certificates first. That does not count toward the timeout.
     let login = endpoint.login().await.map_err(denied)?;
     let tls = match endpoint.socket() {
         ConnectionAddr::TcpTls { insecure: true, .. } => {
@@ -71,6 +75,7 @@ pub(super) async fn dial(
         }
         _ => None,
     };
+
     let opened = async {
         let unreached = |error: io::Error| PipelineError::of_connect(&address, &error.into());
         let mut socket = open(endpoint.socket()).await.map_err(unreached)?;
@@ -78,6 +83,7 @@ pub(super) async fn dial(
         if let Some((connector, name)) = tls {
             socket = Box::new(connector.connect(name, socket).await.map_err(unreached)?);
         }
+
         let config = AsyncConnectionConfig::new().set_response_timeout(Some(response));
         let error = match MultiplexedConnection::new_with_config(&login, socket, config).await {
             Ok((commands, driver)) => {
@@ -85,7 +91,9 @@ pub(super) async fn dial(
             }
             Err(error) => error,
         };
-        // Over TLS a server closes the connection before the handshake, and gives no reason.
+
+        // If the server has hung up, connect again to read its reason. Over TLS it hangs up before the handshake, and
+        // gives none.
         let said = if is_plain && error.is_connection_dropped() { greeting(endpoint.socket()).await } else { None };
         Err(said.map_or_else(
             || PipelineError::of_connect(&address, &error),
@@ -113,7 +121,8 @@ async fn open(address: &ConnectionAddr) -> io::Result<Box<dyn Socket>> {
 
 /// Connects without sending anything, and returns the error that the server sends by itself.
 async fn greeting(address: &ConnectionAddr) -> Option<String> {
-    let (mut socket, mut bytes) = (open(address).await.ok()?, Vec::new());
+    let mut socket = open(address).await.ok()?;
+    let mut bytes = Vec::new();
     // The end of the input makes a working server close at once. After a failure, the bytes so far still count.
     _ = socket.shutdown().await;
     _ = socket.take(GREETING_MAX).read_to_end(&mut bytes).await;

@@ -1,4 +1,4 @@
-//! Finds the primaries at the start, and again after a failover.
+//! Finds the primaries at startup, and again after a failover. One such search is called a *survey*.
 //!
 //! | servers | source |
 //! |---|---|
@@ -54,6 +54,7 @@ impl Connections {
             return;
         }
         let found = self.refresh().await;
+        // Log only the first of consecutive failures.
         if let (false, Err(error)) = (self.survey_fails.swap(found.is_err(), Relaxed), found) {
             tracing::warn!(
                 error = error.text(),
@@ -105,19 +106,21 @@ impl Connections {
         *self.topology.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(topology);
     }
 
-    /// Surveys once for all callers that wait meanwhile.
+    /// Runs a survey. A caller that had to wait for another one shares its result instead.
     async fn refresh(&self) -> Result<(), PipelineError> {
         let seen = self.surveys.load(Relaxed);
         let mut outcome = self.survey.lock().await;
         if seen != self.surveys.load(Relaxed) || self.closed.load(Relaxed) {
             return outcome.clone();
         }
+
         let before = self.topology();
         let found = match &self.sentinels {
             Some(sentinels) => sentinels.primary(&self.topology_builder, &before).await.map(single),
             None if before.clustered => self.slots(&before).await,
             None => self.listed_primary(&before).await.map(single),
         };
+
         *outcome = found.map(|topology| {
             if topology.differs_from(&before) {
                 self.topology_builder.runs.replaced();
@@ -128,6 +131,7 @@ impl Connections {
         outcome.clone()
     }
 
+    /// Reads a Cluster's topology from the first known primary or seed that responds.
     async fn slots(&self, before: &Topology) -> Result<Topology, PipelineError> {
         let slots = redis::cmd("CLUSTER").arg("SLOTS").clone();
         let mut failure = PipelineError::Unreached("no node of the Cluster lists its slots".to_owned());
@@ -147,7 +151,7 @@ impl Connections {
         Err(failure)
     }
 
-    /// Skips a primary without this store, such as one that was restarted empty.
+    /// Finds the primary among the configured servers. Skips one without this store, such as one that restarted empty.
     async fn listed_primary(&self, before: &Topology) -> Result<Arc<Primary>, PipelineError> {
         let mut failure = PipelineError::Unreached("no listed primary holds the store".to_owned());
         let Some((key, store_id)) = self.identity.get() else { return Err(failure) };

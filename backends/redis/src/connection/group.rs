@@ -1,4 +1,6 @@
-//! Groups calls into pipelines and maps the replies back to the calls.
+//! Groups calls into pipelines, and maps the replies back to the calls.
+//!
+//! A call is identified by its index in the caller's list, which is also the index of its answer.
 
 use super::pipeline_error::PipelineError;
 use super::topology::{Channel, Primary, Topology};
@@ -8,17 +10,19 @@ use leasehold_backend::{StoreError, StoreResult};
 use redis::{Pipeline, Value};
 use std::sync::Arc;
 
-/// Calls that go to one primary in one pipeline, the wait behind them.
+/// The calls that go to one primary in one pipeline, followed by the wait for durability.
 pub(super) struct Group {
     pub(super) primary: Arc<Primary>,
-    /// Which calls, and how many commands of each.
+    /// The index of each call, and the number of its commands.
     members: Vec<(usize, usize)>,
     pipeline: Arc<Pipeline>,
 }
 
 /// The replies to one pipeline.
 pub(super) struct Sent {
+    /// The replies of each call.
     values: Vec<Vec<Value>>,
+    /// The reason why the wait for durability failed, if it did.
     shortfall: Option<String>,
 }
 
@@ -28,14 +32,14 @@ pub(super) struct Again {
     pub(super) calls: Vec<usize>,
     /// The function library has to be loaded.
     pub(super) load: bool,
-    /// Somebody has to say who serves what.
+    /// The primaries have to be discovered again.
     pub(super) refresh: bool,
     /// The connections have to be replaced.
     pub(super) reconnect: bool,
 }
 
-/// Calls by primary, each group short enough for one pipeline. Their
-/// commands move into it.
+/// Moves the commands of the calls listed in `open` into pipelines of limited length. A call whose slot has no primary
+/// is answered at once.
 pub(super) fn group(
     topology: &Topology,
     how: &SendOptions,
@@ -50,6 +54,8 @@ pub(super) fn group(
             answers[at] = Some(Answer::Unreached(format!("no server has the slot {}", call.slot)));
             continue;
         };
+
+        // Append to the primary's latest pipeline, or start another if that is full.
         let commands = std::mem::take(&mut call.commands);
         let position = groups
             .iter()
@@ -64,12 +70,14 @@ pub(super) fn group(
             });
             groups.len() - 1
         });
+
         let group = &mut groups[position];
         group.members.push((at, commands.len()));
         for command in commands {
             Arc::make_mut(&mut group.pipeline).add_command(command);
         }
     }
+
     if let Some(wait) = &how.wait {
         for group in &mut groups {
             Arc::make_mut(&mut group.pipeline).add_command(wait.command.clone());
@@ -79,7 +87,7 @@ pub(super) fn group(
 }
 
 impl Group {
-    /// Sends the pipeline. The outer error is the refusal of the gate for reads.
+    /// Sends the pipeline. The outer error means that the read gate has rejected it because of overload.
     pub(super) async fn send(&self, how: &SendOptions) -> StoreResult<Result<Sent, PipelineError>> {
         let primary = Arc::clone(&self.primary);
         let pipeline = Arc::clone(&self.pipeline);
@@ -89,6 +97,7 @@ impl Group {
         Ok(answers.map(|answers| self.split(answers, how)))
     }
 
+    /// Divides the replies among the calls. The last reply is that of the wait, if there is one.
     fn split(&self, answers: Vec<Value>, how: &SendOptions) -> Sent {
         let mut answers = answers.into_iter();
         let values = self.members.iter().map(|(_, commands)| answers.by_ref().take(*commands).collect()).collect();
@@ -96,7 +105,8 @@ impl Group {
         Sent { values, shortfall }
     }
 
-    /// Sorts the answers of one pipeline.
+    /// Stores an answer for each call, and returns those that should be retried. A retry replaces the answer. `repeat`
+    /// allows retrying a pipeline that may have run.
     pub(super) fn settle(
         &self,
         result: StoreResult<Result<Sent, PipelineError>>,
@@ -113,6 +123,7 @@ impl Group {
                     }));
                 }
             }
+
             Ok(Err(error)) => {
                 again.refresh = true;
                 let lost = matches!(error, PipelineError::Lost(_));
@@ -120,12 +131,13 @@ impl Group {
                     let text = error.text().to_owned();
                     answers[at] = Some(if lost { Answer::Unknown(text) } else { Answer::Unreached(text) });
                 }
-                // Once: the answer may have been lost with an old connection. A
-                // server that cannot be reached is the caller's to wait for.
+                // The connection may simply have been stale, so retry once. If the server is unreachable, the caller
+                // decides when to retry.
                 if lost && repeat {
                     again.calls.extend(self.members.iter().map(|(at, _)| *at));
                 }
             }
+
             Ok(Ok(sent)) => {
                 for (&(at, _), values) in self.members.iter().zip(sent.values) {
                     let remedy = values.iter().find_map(error_of).and_then(errors::remedy);
@@ -136,6 +148,7 @@ impl Group {
                         again.calls.push(at);
                         answers[at] = Some(Answer::Values(values));
                     } else {
+                        // A write that succeeded but is not yet durable has an unknown outcome.
                         let failed = values.iter().any(|value| error_of(value).is_some());
                         answers[at] = Some(match &sent.shortfall {
                             Some(text) if !failed => Answer::Unknown(text.clone()),
@@ -148,8 +161,7 @@ impl Group {
         again
     }
 
-    /// Gives the commands of some of its calls back, so that they are sent
-    /// again.
+    /// Copies the commands of the `wanted` calls back out of the pipeline, so that they can be sent again.
     pub(super) fn give_back(&self, calls: &mut [Call], wanted: &[usize]) {
         let mut commands = self.pipeline.cmd_iter();
         for (at, count) in &self.members {

@@ -1,5 +1,7 @@
-//! One connection that is made when it is needed and made again when it was
-//! lost.
+//! A *link* is one connection that is opened on demand, and reopened after it was lost.
+//!
+//! Each new connection checks that it leads to the right kind of server, and reports that server's identity to
+//! [`Runs`].
 
 use super::dial::{Connection, dial};
 use super::pipeline_error::PipelineError;
@@ -36,8 +38,7 @@ pub(crate) struct Timeouts {
     pub(crate) response: Duration,
 }
 
-/// One connection. Pipelines of several callers travel on it at the same
-/// time; each is written in one piece.
+/// One connection, which the pipelines of several callers share. Each pipeline is written in one piece.
 pub(crate) struct Link {
     endpoint: Endpoint,
     role: Role,
@@ -88,8 +89,7 @@ impl Link {
         }
     }
 
-    /// Sends commands in one piece and returns an answer for each, errors of
-    /// the server among them.
+    /// Sends a pipeline, and returns a reply for each command. An error reply is a value too.
     pub(crate) async fn send(&self, pipeline: &Pipeline) -> Result<Vec<Value>, PipelineError> {
         let count = pipeline.len();
         if count == 0 {
@@ -112,11 +112,12 @@ impl Link {
         }
     }
 
-    /// Returns true if a call needs no login.
+    /// Returns true if the link has a usable connection.
     pub(crate) fn is_open(&self) -> bool {
         self.state.try_lock().is_ok_and(|state| state.usable(self.runs.generation()).is_some())
     }
 
+    /// Returns the connection with its number, and opens one if necessary.
     async fn connection(&self) -> Result<(Connection, u64), PipelineError> {
         let mut state = self.state.lock().await;
         if self.closed.load(Relaxed) {
@@ -152,6 +153,7 @@ impl Link {
         let login_time = self.heartbeats.login_time(self.timeouts.connect);
         let mut connection = dial(&self.endpoint, login_time, self.timeouts.response).await?;
         Counters::add(&self.counters.connections, 1);
+
         let mut info =
             async |section| redis::cmd("INFO").arg(section).query_async::<String>(&mut connection.commands).await;
         let server = info("server").await.map_err(failed)?;
@@ -166,9 +168,11 @@ impl Link {
                 ),
             }));
         }
+
         if self.role == Role::Sentinel {
             return Ok(connection);
         }
+
         let replication = info("replication").await.map_err(failed)?;
         if self.role == Role::Primary && mode != Some("cluster") && field(&replication, "role") == Some("slave") {
             return Err(PipelineError::Replica(format!("{address} is a replica and does not accept writes")));
@@ -208,7 +212,7 @@ impl Link {
         self.state.lock().await.connection = None;
     }
 
-    /// Closes it for good.
+    /// Closes the link permanently.
     pub(crate) async fn close(&self) {
         self.closed.store(true, Relaxed);
         self.forget().await;

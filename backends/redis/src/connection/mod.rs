@@ -1,11 +1,11 @@
 //! Sends each call to the primary that serves its hash slot.
 //!
-//! One pipeline goes to each primary, those of several primaries at the same
-//! time. A command that the server refused to begin (the slot is served
-//! elsewhere, the function library is missing) is sent again once the reason
-//! is mended: nothing was executed, so no call is lost and none is doubled. A
-//! pipeline without an answer is sent again only where the caller says that
-//! repeating does no harm.
+//! Each primary gets one pipeline, and all are sent at once. If the server did not start a command, because the slot
+//! has moved or the library is missing, the cause is fixed and the command is resent. A pipeline without a response may
+//! have run, so it is resent only if the caller has marked it as repeatable.
+//!
+//! `topology` maps slots to primaries, and `discovery` updates that map. `group` builds the pipelines, and `link` sends
+//! them. `runs` detects restarted servers, and `replication` waits for a Cluster's replicas.
 
 mod dial;
 mod discovery;
@@ -64,8 +64,7 @@ pub(crate) struct SendOptions {
     pub(crate) channel: Channel,
     /// True if an unanswered pipeline may be sent again.
     pub(crate) repeatable: bool,
-    /// A command that ends each pipeline and waits for the disk or for
-    /// replicas, with the test of its answer.
+    /// A command that ends each pipeline, and waits for the disk or for replicas.
     pub(crate) wait: Option<Wait>,
 }
 
@@ -83,7 +82,7 @@ pub(crate) struct Wait {
 }
 
 impl Wait {
-    /// Why the answer is not enough, if it is not.
+    /// Returns the reason why the wait's reply does not confirm durability, or `None` if it does.
     fn shortfall(&self, answer: &Value) -> Option<String> {
         let got = match answer {
             Value::Int(replicas) => Some(*replicas),
@@ -105,7 +104,7 @@ impl Wait {
 /// The outcome of a call.
 #[derive(Clone, Debug)]
 pub(crate) enum Answer {
-    /// One value per command, errors of the server among them.
+    /// One reply per command, including error replies.
     Values(Vec<Value>),
     /// Nothing was executed.
     Unreached(String),
@@ -114,7 +113,7 @@ pub(crate) enum Answer {
 }
 
 impl Answer {
-    /// The values of a read, or what its failure means.
+    /// Returns the replies of a read. A lost response is retryable, because a read has no effect.
     pub(crate) fn read(self) -> StoreResult<Vec<Value>> {
         match self {
             Self::Values(values) => match values.iter().find_map(error_of) {
@@ -126,7 +125,7 @@ impl Answer {
         }
     }
 
-    /// The values of a write, or what its failure means.
+    /// Returns the replies of a write. A lost response has an unknown outcome.
     pub(crate) fn write(self) -> StoreResult<Vec<Value>> {
         match self {
             Self::Unknown(text) => Err(StoreError::unknown(text)),
@@ -142,14 +141,14 @@ pub(crate) const fn error_of(value: &Value) -> Option<&redis::ServerError> {
     }
 }
 
-/// The way to the servers.
+/// All connections of a store, and the current map of its primaries.
 pub(crate) struct Connections {
     topology_builder: TopologyBuilder,
     topology: RwLock<Arc<Topology>>,
     sentinels: Option<Sentinels>,
     /// The key of the store's description and the identity in it, once the store is prepared.
     identity: OnceLock<(Vec<u8>, String)>,
-    /// The outcome of the last survey. The lock admits one survey at a time.
+    /// The outcome of the last *survey*, a search for the primaries. The lock admits one survey at a time.
     survey: Mutex<Result<(), PipelineError>>,
     /// Counts finished surveys.
     surveys: AtomicU64,
@@ -203,8 +202,8 @@ impl Connections {
         *self.home.write().unwrap_or_else(PoisonError::into_inner) = Handle::current();
     }
 
-    /// Loads the library where it is missing. Somebody else may do the same
-    /// at the same time; what is loaded under the name is the same.
+    /// Loads the library, and returns the server's error if that fails. It is no error if another node was faster,
+    /// because a library's name determines its code.
     pub(crate) async fn load_library(
         &self,
         primary: &Primary,
@@ -242,17 +241,22 @@ impl Connections {
         answers.pop().unwrap_or_else(|| Answer::Unreached("no call".to_owned()))
     }
 
-    /// Sends calls and returns what became of each, in their order.
+    /// Sends calls, and returns their answers in the same order.
     pub(crate) async fn calls(self: &Arc<Self>, how: &SendOptions, mut calls: Vec<Call>) -> Vec<Answer> {
         let mut answers: Vec<Option<Answer>> = calls.iter().map(|_| None).collect();
+        // The indexes of the calls that must still be sent.
         let mut open: Vec<usize> = (0..calls.len()).collect();
-        for left in (0..TRIES).rev() {
+
+        for tries_left in (0..TRIES).rev() {
             let groups = group::group(&self.topology(), how, &mut calls, &open, &mut answers);
             let results = join_all(groups.iter().map(|group| group.send(how))).await;
+
+            // Record the answers, and fix whatever kept a call from running.
             open.clear();
             let mut refresh = false;
             for (group, result) in groups.into_iter().zip(results) {
-                let repeat = how.repeatable && left == TRIES - 1;
+                // A pipeline that may have run is repeated only after the first try.
+                let repeat = how.repeatable && tries_left == TRIES - 1;
                 let again = group.settle(result, repeat, &mut answers);
                 refresh |= again.refresh;
                 if again.reconnect {
@@ -269,11 +273,12 @@ impl Connections {
                          LOAD"
                     );
                 }
-                if left > 0 && !again.calls.is_empty() {
+                if tries_left > 0 && !again.calls.is_empty() {
                     group.give_back(&mut calls, &again.calls);
                 }
                 open.extend(again.calls);
             }
+
             if refresh && how.channel == Channel::Heartbeats {
                 let connections = Arc::clone(self);
                 // A heartbeat waits neither for other servers nor for a busy runtime. A later one finds the result.
@@ -281,13 +286,15 @@ impl Connections {
             } else if refresh {
                 Box::pin(self.rediscover()).await;
             }
-            if open.is_empty() || left == 0 {
+
+            if open.is_empty() || tries_left == 0 {
                 break;
             }
         }
         answers.into_iter().map(|answer| answer.unwrap_or_else(|| Answer::Unreached("not sent".to_owned()))).collect()
     }
 
+    /// Loads the library after a call has found it missing. A heartbeat does so on its own connection.
     async fn reload_library(&self, primary: &Primary, channel: Channel) -> Result<(), String> {
         let channel = if channel == Channel::Heartbeats { channel } else { Channel::Ownership };
         match self.load_library(primary, channel).await {

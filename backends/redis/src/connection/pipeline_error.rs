@@ -11,9 +11,9 @@ pub(crate) enum PipelineError {
     Crowded(String),
     /// The server is a replica.
     Replica(String),
-    /// Only a person can mend it: login, certificate or address. The text names cause and remedy.
+    /// The login, a certificate or the address is wrong, which needs an operator. The text names cause and remedy.
     Denied(String),
-    /// It may have been sent, and the connection broke or the time was over.
+    /// The pipeline may have been sent, but the connection broke or timed out.
     Lost(String),
 }
 

@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// The lag from which nobody waits for a replica, until it has caught up.
+/// A replica that is behind for this long is *overdue*: nobody waits for it until it has caught up.
 pub(super) const LAG_MAX: Duration = Duration::from_secs(60);
 
 /// The interval at which such a replica is polled, and the time limit of each poll.
@@ -48,6 +48,7 @@ impl Replica {
         Self { link, behind: None, polled_at: Duration::ZERO }
     }
 
+    /// Polls the replica, and compares its position with `wanted`. An overdue replica is polled only occasionally.
     pub async fn progress(&mut self, wanted: &Position, now: Duration) -> Progress {
         let (missed, since) = *self.behind.get_or_insert((wanted.offset, now));
         let is_overdue = now >= since + LAG_MAX;
@@ -65,7 +66,7 @@ impl Replica {
             self.behind = None;
             Progress::CaughtUp
         } else if is_overdue && reached < Some(missed) {
-            // It has caught up once it is less than one poll behind.
+            // It stays overdue until it has reached the offset that was wanted at the previous poll.
             self.behind = Some((wanted.offset, since));
             Progress::Overdue
         } else {
@@ -82,7 +83,7 @@ impl Replica {
 
 pub(super) type Replicas = BTreeMap<(String, u16), Replica>;
 
-/// The result of a round, and the slots for which it holds.
+/// The result of one [round](super::replication) of waiting, and the slots for which it holds.
 pub(super) type Round = StoreResult<(Replication, Vec<RangeInclusive<u16>>)>;
 
 #[derive(Default)]

@@ -1,10 +1,8 @@
 //! Detects that a server was restarted or replaced.
 //!
-//! A server that was started again, and one that took the place of another,
-//! may have less than what was written before: its file ended earlier, a
-//! backup was put in its place, a replica had not received everything. Whoever
-//! keeps in memory what it has read there has to begin anew. A server tells
-//! which run it is on every connection that is made to it.
+//! A restarted or replaced server may have lost commits: its file was incomplete, a backup was restored, or a replica
+//! had not received everything. The node must then discard what it has cached. A *run* is one lifetime of a server's
+//! process. Each new connection reads the run's id, and compares it with the last one at that address.
 //!
 //! Connections belong to a generation. A new one begins when a server may have
 //! changed, so that no read goes to a former primary over an old connection.
@@ -37,7 +35,7 @@ impl Run {
     }
 }
 
-/// The runs that were met.
+/// The latest run at each address, and whether any has changed.
 #[derive(Debug, Default)]
 pub(crate) struct Runs {
     /// By address.
@@ -67,7 +65,7 @@ impl Runs {
         !self.met.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
     }
 
-    /// Notes that another server serves what one served before.
+    /// Records that another server has taken over a primary's slots.
     pub(crate) fn replaced(&self) {
         tracing::warn!("the store has failed over to another server; commits that had not been replicated may be lost");
         self.changed.store(true, Relaxed);
@@ -87,7 +85,7 @@ impl Runs {
         self.changed.load(Relaxed)
     }
 
-    /// From here on everything is read afresh.
+    /// Forgets earlier changes, for a new node that has read nothing yet.
     pub(crate) fn begin(&self) {
         self.changed.store(false, Relaxed);
     }

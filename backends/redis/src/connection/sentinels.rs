@@ -17,6 +17,7 @@ pub(super) struct Sentinels {
     name: String,
     /// One link for each Sentinel and each login that it may accept.
     links: Vec<Vec<Link>>,
+    /// The Sentinel to ask first.
     next: AtomicUsize,
     /// The login that was accepted last.
     login: AtomicUsize,
@@ -57,6 +58,7 @@ impl Sentinels {
         Err(failure)
     }
 
+    /// Asks one Sentinel for the primary's address. If it rejects the login, tries the other one and remembers that.
     async fn query(&self, logins: &[Link]) -> Result<(String, u16), PipelineError> {
         let name = &self.name;
         let query = redis::pipe().cmd("SENTINEL").arg("GET-MASTER-ADDR-BY-NAME").arg(name).clone();

@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 /// Number of hash slots in a Cluster.
 const SLOTS: u16 = 16384;
 
-/// The pipelines of reads that travel to one primary at once, and those of callers among them.
+/// The most pipelines of reads in flight to one primary, and the most of those that are for API callers.
 const READS_MAX: usize = 1024;
 const CALLER_READS_MAX: usize = 128;
 
@@ -34,8 +34,7 @@ pub(crate) struct Primary {
     /// The first one carries the urgent reads, which must not stand behind large answers for callers.
     reads: Vec<Link>,
     next_read: AtomicUsize,
-    /// Commits wait on their connection for the disk or for replicas, which
-    /// holds up whoever else is on it.
+    /// Commits have their own link, because a wait for the disk or for replicas blocks the whole connection.
     writes: Link,
     /// Registrations and burials must not stand behind such a wait.
     ownership: Link,
@@ -60,7 +59,7 @@ pub(crate) enum Channel {
 impl Primary {
     fn new(endpoint: &Endpoint, of: &TopologyBuilder) -> Self {
         let link = |timeouts| of.link(endpoint.clone(), of.role, timeouts);
-        let (readers, timeouts) = (of.readers, of.timeouts);
+        let TopologyBuilder { readers, timeouts, .. } = *of;
         Self {
             address: endpoint.address(),
             endpoint: endpoint.clone(),
@@ -111,8 +110,7 @@ impl Primary {
             return Box::pin(self.ownership.send(pipeline)).await.or(answers);
         }
         if channel == Channel::Reads && matches!(answers, Err(PipelineError::Lost(_))) {
-            // What cut one has likely cut the others, and a read that is sent
-            // once more must not meet the next dead connection.
+            // The other connections have probably broken too, and the retry must not use one of them.
             for link in &self.reads {
                 link.forget().await;
             }
@@ -141,13 +139,20 @@ pub(crate) struct ChannelTimeouts {
     pub(crate) writes: Timeouts,
 }
 
+/// Consecutive slots of one primary.
+pub(super) struct SlotRange {
+    first: u16,
+    last: u16,
+    /// An index into [`Topology::primaries`].
+    primary: usize,
+}
+
 /// The assignment of hash slots to primaries.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(crate) struct Topology {
     pub(crate) primaries: Vec<Arc<Primary>>,
-    /// First and last slot and the place of their primary; empty outside a
-    /// Cluster.
-    pub(super) ranges: Vec<(u16, u16, usize)>,
+    /// Empty outside a Cluster.
+    pub(super) ranges: Vec<SlotRange>,
     /// True for a Cluster.
     pub(crate) clustered: bool,
 }
@@ -158,19 +163,19 @@ impl Topology {
         self.primaries.get(self.place_of(slot)?)
     }
 
-    /// Returns the place of a slot's primary among all.
+    /// Returns the index of a slot's primary in [`Self::primaries`].
     pub(crate) fn place_of(&self, slot: u16) -> Option<usize> {
         if !self.clustered {
             return Some(0);
         }
-        self.ranges.iter().find(|(first, last, _)| (*first..=*last).contains(&slot)).map(|range| range.2)
+        self.ranges.iter().find(|range| (range.first..=range.last).contains(&slot)).map(|range| range.primary)
     }
 
     /// Returns true if slots that were served in `before` now have another primary.
     pub(super) fn differs_from(&self, before: &Self) -> bool {
         let address = |topology: &Self, slot| topology.of(slot).map(|primary| primary.address.clone());
         let moved = |slot| address(before, slot).is_some_and(|served| address(self, slot) != Some(served));
-        if self.clustered { self.ranges.iter().any(|(first, last, _)| moved(*first) || moved(*last)) } else { moved(0) }
+        if self.clustered { self.ranges.iter().any(|range| moved(range.first) || moved(range.last)) } else { moved(0) }
     }
 
     pub(crate) async fn close(&self) {
@@ -192,7 +197,7 @@ pub(crate) struct TopologyBuilder {
 }
 
 impl TopologyBuilder {
-    /// The single server, or a Cluster's seeds before anybody was asked.
+    /// Returns the servers that the URLs name, each with new links.
     pub(crate) fn seeds(&self) -> Vec<Arc<Primary>> {
         self.address.seeds.iter().map(|seed| Arc::new(Primary::new(seed, self))).collect()
     }
@@ -225,12 +230,15 @@ impl TopologyBuilder {
             let host = host_of(host, &asked.address)?;
             let port = u16::try_from(int(port)?).ok()?;
             let endpoint = template.at(host, port);
+
             let address = endpoint.address();
             let at = topology.primaries.iter().position(|known| known.address == address).unwrap_or_else(|| {
                 topology.primaries.push(self.primary(&endpoint, before));
                 topology.primaries.len() - 1
             });
-            topology.ranges.push((u16::try_from(int(first)?).ok()?, u16::try_from(int(last)?).ok()?, at));
+            let first = u16::try_from(int(first)?).ok()?;
+            let last = u16::try_from(int(last)?).ok()?;
+            topology.ranges.push(SlotRange { first, last, primary: at });
         }
         (!topology.ranges.is_empty()).then_some(topology)
     }

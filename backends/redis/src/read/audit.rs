@@ -1,7 +1,9 @@
-//! Compares the sorted sets with the hashes, in both directions.
+//! Implements the store's part of `leasehold doctor --deep`: compares the sorted sets with the hashes, in both
+//! directions.
 //!
-//! A pass reads a page of one key and derives the repairs that might be needed. The function `audit` then says
-//! which of them would change something. It passes over a record that a commit has changed meanwhile.
+//! An audit makes all [`PASSES`] over one partition after another. Each call reads a page of one key, and derives the
+//! *suspects*: repairs that might be needed. `lua/audit.lua` then reports which of them would change something. It
+//! skips a record that a commit has changed meanwhile.
 
 use super::scans::ID_BYTES;
 use super::{guarded, of_partition, scan_call};
@@ -33,11 +35,28 @@ const PASSES: [(Kind, Option<Kind>); 11] = [
     (Kind::Listed, Some(Kind::Kept)),
 ];
 
-/// A hash, a field, and its bytes as they were read; no bytes for a missing record.
-type Seen<'a> = (Kind, &'a [u8], &'a [u8]);
+/// A record as it was read.
+struct Seen<'a> {
+    hash: Kind,
+    field: &'a [u8],
+    /// Empty if the record is missing.
+    bytes: &'a [u8],
+}
 
-/// The possible flaws of a page, its length, and the place behind it.
-type Suspects = (Vec<Flaw>, usize, Option<Vec<u8>>);
+/// The result of reading one page.
+struct Suspects {
+    suspects: Vec<Flaw>,
+    /// The number of fields or members that were read.
+    checked: usize,
+    /// The cursor for the next page of the same key, if there is one.
+    after: Option<Vec<u8>>,
+}
+
+/// Whether `lua/audit.lua` applies the repairs, or only reports which are needed.
+enum Mode {
+    Check,
+    Repair,
+}
 
 #[async_impl]
 impl Audits for RedisBackend {
@@ -47,32 +66,38 @@ impl Audits for RedisBackend {
             return Ok(AuditPage::default());
         };
         let after = Some(&from.after[..]).filter(|after| !after.is_empty());
-        let beyond = left.next().map(|next| AuditCursor { partition: next.number(), ..AuditCursor::default() });
+        let next_partition = left.next().map(|next| AuditCursor { partition: next.number(), ..AuditCursor::default() });
+
+        // Skip an empty partition with one command, instead of making every pass.
         if from.pass == 0 && after.is_none() {
             let mut exists = redis::cmd("EXISTS");
             for (kind, _) in PASSES {
                 exists.arg(self.keys.of(partition, kind));
             }
             if guarded(self, partition, exists).await? == Value::Int(0) {
-                return Ok(AuditPage { next: beyond, ..AuditPage::default() });
+                return Ok(AuditPage { next: next_partition, ..AuditPage::default() });
             }
         }
-        let (suspects, checked, after) = match hash {
-            Some(hash) => self.of_set(partition, (key, hash), after).await?,
+
+        let Suspects { suspects, checked, after } = match hash {
+            Some(hash) => self.of_set(partition, key, hash, after).await?,
             None => self.of_hash(partition, key, after).await?,
         };
+
+        // A flaw without a repair is certain. The server must confirm the others.
         let (mut flaws, suspects): (Vec<_>, Vec<_>) = suspects.into_iter().partition(|flaw| flaw.evidence.is_empty());
         if !suspects.is_empty() {
-            let needed = guarded(self, partition, self.repairs(partition, false, &suspects)).await?;
+            let needed = guarded(self, partition, self.repairs(partition, Mode::Check, &suspects)).await?;
             let needed = Origin::new("audit", &partition).list(needed)?;
             flaws.extend((0..).zip(suspects).filter(|(at, _)| needed.contains(&Value::Int(*at))).map(|(_, flaw)| flaw));
         }
+
         let next = match after {
             Some(after) => Some(AuditCursor { after, ..*from }),
             None if usize::from(from.pass) + 1 < PASSES.len() => {
                 Some(AuditCursor { pass: from.pass + 1, after: Vec::new(), ..*from })
             }
-            None => beyond,
+            None => next_partition,
         };
         Ok(AuditPage { checked, flaws, next })
     }
@@ -82,7 +107,7 @@ impl Audits for RedisBackend {
     }
 
     async fn mend(&self, flaw: &Flaw) -> StoreResult<bool> {
-        let command = self.repairs(flaw.partition, true, std::slice::from_ref(flaw));
+        let command = self.repairs(flaw.partition, Mode::Repair, std::slice::from_ref(flaw));
         let how = SendOptions { channel: Channel::Writes, repeatable: true, wait: self.wait() };
         let answer = self.connections.call(&how, Call::new(&tag_of(flaw.partition), vec![command])).await;
         Ok(!Origin::new("audit", &flaw.partition).list(answer.write()?.pop().unwrap_or(Value::Nil))?.is_empty())
@@ -90,24 +115,26 @@ impl Audits for RedisBackend {
 }
 
 impl RedisBackend {
-    fn repairs(&self, partition: Partition, write: bool, flaws: &[Flaw]) -> Cmd {
+    /// Builds the call of `lua/audit.lua` for the repairs of these flaws.
+    fn repairs(&self, partition: Partition, mode: Mode, flaws: &[Flaw]) -> Cmd {
         let keys = Kind::ALL.map(|kind| self.keys.of(partition, kind));
         let mut command = Function::Audit.call(&keys.each_ref().map(Vec::as_slice));
-        command.arg(u8::from(write));
+        command.arg(u8::from(matches!(mode, Mode::Repair)));
         for argument in flaws.iter().flat_map(|flaw| &flaw.evidence) {
             command.arg(argument.as_slice());
         }
         command
     }
 
-    /// Suspects each record of lacking its members, and each blob and attempt of lacking its execution.
+    /// Reads a page of a hash. Proposes to add each record's members, and to delete each blob and attempt if its
+    /// execution is missing.
     async fn of_hash(&self, partition: Partition, hash: Kind, cursor: Option<&[u8]>) -> StoreResult<Suspects> {
         // A scan returns the values too, and a blob may be large.
         let count = if hash == Kind::Blob { AUDIT_PAGE / 8 } else { AUDIT_PAGE };
         let batch = self.scan_hash(partition, hash, b"*", cursor, count).await?;
         let mut suspects = Vec::new();
         for (field, bytes) in &batch.rows {
-            let seen = (hash, &field[..], &bytes[..]);
+            let seen = &Seen { hash, field, bytes };
             match members(partition, seen) {
                 Some(members) => {
                     suspects.extend(members.iter().map(|(set, member)| repair(partition, seen, "ZADD", *set, member)));
@@ -115,41 +142,47 @@ impl RedisBackend {
                 None => suspects.push(flaw(FlawKind::Unreadable, partition, seen, hash)),
             }
             if let (Kind::Blob | Kind::Attempt, Some(id)) = (hash, field.get(..ID_BYTES)) {
-                suspects.push(repair(partition, (Kind::Execution, id, &[]), "HDEL", hash, field));
+                suspects.push(repair(
+                    partition,
+                    &Seen { hash: Kind::Execution, field: id, bytes: &[] },
+                    "HDEL",
+                    hash,
+                    field,
+                ));
             }
         }
-        Ok((suspects, batch.rows.len(), batch.next))
+        Ok(Suspects { suspects, checked: batch.rows.len(), after: batch.next })
     }
 
-    /// Suspects the members that their record does not have.
-    async fn of_set(
-        &self,
-        partition: Partition,
-        (set, hash): (Kind, Kind),
-        after: Option<&[u8]>,
-    ) -> StoreResult<Suspects> {
+    /// Reads a page of a sorted set. Proposes to remove the members whose record is missing or no longer has them.
+    async fn of_set(&self, partition: Partition, set: Kind, hash: Kind, after: Option<&[u8]>) -> StoreResult<Suspects> {
+        // An execution's id is the end of its member. In the other sets, the whole member is the field.
         let tail = if hash == Kind::Execution { ID_BYTES } else { 0 };
         let call = scan_call(self, partition, (set, hash), &Window::all_after(after), AUDIT_PAGE, tail);
         let answer = of_partition(partition, self.connections.call(&SendOptions::READ, call).await)?.pop();
         let origin = Origin::new(set.as_str(), &partition);
         let mut values = origin.list(answer.unwrap_or(Value::Nil))?.into_iter();
-        let (mut suspects, count, mut last) = (Vec::new(), values.len() / 2, None);
+        let count = values.len() / 2;
+
+        let mut suspects = Vec::new();
+        let mut last = None;
         while let Some((member, record)) = values.next().zip(values.next()) {
-            let (member, record) = (origin.bytes(member)?, origin.maybe_bytes(record)?);
+            let member = origin.bytes(member)?;
+            let record = origin.maybe_bytes(record)?;
             let field = if tail == 0 { &member[..] } else { &member[member.len().saturating_sub(tail)..] };
-            let seen = (hash, field, record.as_deref().unwrap_or_default());
+            let seen = &Seen { hash, field, bytes: record.as_deref().unwrap_or_default() };
             let stale = tail > 0 && members(partition, seen).is_some_and(|due| !due.contains(&(set, member.clone())));
             if record.is_none() || stale {
                 suspects.push(repair(partition, seen, "ZREM", set, &member));
             }
             last = Some(member);
         }
-        Ok((suspects, count, last.filter(|_| count == AUDIT_PAGE)))
+        Ok(Suspects { suspects, checked: count, after: last.filter(|_| count == AUDIT_PAGE) })
     }
 }
 
 /// Returns the members that a record must have, or `None` if it cannot be read.
-fn members(partition: Partition, (hash, field, bytes): Seen<'_>) -> Option<Vec<(Kind, Vec<u8>)>> {
+fn members(partition: Partition, &Seen { hash, field, bytes }: &Seen<'_>) -> Option<Vec<(Kind, Vec<u8>)>> {
     let named = |set| vec![(set, field.to_vec())];
     Some(match hash {
         Kind::Execution => {
@@ -167,15 +200,15 @@ fn members(partition: Partition, (hash, field, bytes): Seen<'_>) -> Option<Vec<(
     })
 }
 
-fn flaw(kind: FlawKind, partition: Partition, (hash, field, _): Seen<'_>, key: Kind) -> Flaw {
+fn flaw(kind: FlawKind, partition: Partition, &Seen { hash, field, .. }: &Seen<'_>, key: Kind) -> Flaw {
     let id = field.first_chunk().filter(|_| matches!(hash, Kind::Execution | Kind::Attempt));
     Flaw { kind, table: key.as_str(), partition, execution: id.copied().map(Uuid::from_bytes), evidence: Vec::new() }
 }
 
 /// Returns a flaw whose evidence is the arguments of its repair.
-fn repair(partition: Partition, seen: Seen<'_>, command: &str, key: Kind, member: &[u8]) -> Flaw {
+fn repair(partition: Partition, seen: &Seen<'_>, command: &str, key: Kind, member: &[u8]) -> Flaw {
     let number = |kind: Kind| (kind as usize + 1).to_string().into_bytes();
-    let (hash, field, bytes) = seen;
+    let &Seen { hash, field, bytes } = seen;
     let evidence = vec![number(hash), field.into(), bytes.into(), command.into(), number(key), member.into()];
     let kind = if bytes.is_empty() { FlawKind::Orphan } else { FlawKind::Misindexed };
     Flaw { evidence, ..flaw(kind, partition, seen, key) }

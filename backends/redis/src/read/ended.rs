@@ -15,9 +15,11 @@ use std::cmp::Ordering;
 use uuid::Uuid;
 
 pub(super) async fn list(store: &RedisBackend, after: Option<Ended>, limit: usize) -> StoreResult<Vec<Ended>> {
+    // The partitions that may have more entries for this page, each with its cursor.
     let mut open: Vec<_> = store.config()?.flows().map(|partition| (partition, after)).collect();
     let mut found = Vec::new();
     while limit > 0 && !open.is_empty() {
+        // Ask for twice the even share, so that one round is usually enough.
         let share = (2 * limit).div_ceil(open.len()).min(limit);
         let calls = open.iter().map(|&(partition, after)| {
             let mut command = redis::cmd("ZRANGEBYLEX");
@@ -26,6 +28,7 @@ pub(super) async fn list(store: &RedisBackend, after: Option<Ended>, limit: usiz
             guarded_call(store, partition, command)
         });
         let answers = store.connections.calls(&SendOptions::READ, calls.collect()).await;
+
         for ((partition, _), answer) in std::mem::take(&mut open).into_iter().zip(answers) {
             let origin = Origin::new("ended", &partition);
             let members = origin.bytes_list(guarded_answer(partition, answer)?)?;
@@ -38,6 +41,8 @@ pub(super) async fn list(store: &RedisBackend, after: Option<Ended>, limit: usiz
                 open.push((partition, found.last().copied()));
             }
         }
+
+        // A partition is done once its last entry lies beyond a full page.
         found.sort_unstable();
         found.truncate(limit);
         open.retain(|(_, reached)| found.len() < limit || reached.as_ref() < found.last());
@@ -45,7 +50,8 @@ pub(super) async fn list(store: &RedisBackend, after: Option<Ended>, limit: usiz
     Ok(found)
 }
 
-/// Among equal times the partition decides, then the uuid.
+/// Returns the start of a partition's range. The list is ordered by time, partition and UUID, so at the cursor's own
+/// time an earlier partition has nothing left, and a later one has everything.
 fn lower_bound(partition: Partition, after: Option<Ended>) -> Vec<u8> {
     let Some(after) = after else { return b"-".to_vec() };
     let id = match partition.cmp(&after.execution_id.home()) {
@@ -59,6 +65,7 @@ fn lower_bound(partition: Partition, after: Option<Ended>) -> Vec<u8> {
     bound
 }
 
+/// Decodes a member that consists of a time and a UUID.
 pub(super) fn entry(partition: Partition, member: &[u8]) -> Option<Ended> {
     let (time, id) = member.split_at_checked(8)?;
     let execution_id = ExecutionId::from_parts(partition.index, Uuid::from_slice(id).ok()?);

@@ -1,4 +1,4 @@
-//! Lists for people and for the checker.
+//! Implements the paged lists that the API, retention and the consistency checker read.
 
 use super::scans::{ID_BYTES, executions, id_of};
 use super::{guarded, guarded_answer, guarded_call, log, page, scan_call, scanned};
@@ -49,8 +49,8 @@ impl Lists for RedisBackend {
         super::newest::list(self, ended, before, page(limit)).await
     }
 
-    /// Reads all active executions of all partitions: an index by expiry would be
-    /// rewritten by every renewal, and the engine itself never asks.
+    /// Reads all active executions of all partitions. Every renewal would have to update an index by expiry, and the
+    /// engine itself never needs this list.
     async fn list_expired_leases(
         &self,
         as_of: TimestampMs,
@@ -69,6 +69,7 @@ impl Lists for RedisBackend {
                 })
                 .collect();
             let answers = self.connections.calls(&SendOptions::READ, calls).await;
+
             let mut next = Vec::new();
             for ((partition, _), answer) in open.into_iter().zip(answers) {
                 let origin = Origin::new("index", &partition);
@@ -83,6 +84,7 @@ impl Lists for RedisBackend {
             }
             open = next;
         }
+
         found.sort_by_key(|lease| (lease.expires_at, lease.execution_id));
         found.truncate(page(limit));
         Ok(found)
@@ -96,15 +98,13 @@ impl Lists for RedisBackend {
     ) -> StoreResult<Vec<Arc<Attempt>>> {
         let partition = execution.home();
         let field = |index| keys::attempt_field(&AttemptKey { execution: execution.uuid(), index });
-        let (mut from, mut to) = (vec![b'['], vec![b'[']);
-        match after {
-            Some(after) => {
-                from[0] = b'(';
-                from.extend(field(after));
-            }
-            None => from.extend(field(AttemptIndex(0))),
-        }
-        to.extend(field(AttemptIndex(u32::MAX)));
+        let bound = |bracket: u8, index| [vec![bracket], field(index)].concat();
+        let from = match after {
+            Some(after) => bound(b'(', after),
+            None => bound(b'[', AttemptIndex(0)),
+        };
+        let to = bound(b'[', AttemptIndex(u32::MAX));
+
         let sets = (Kind::Attempts, Kind::Attempt);
         let call = scan_call(self, partition, sets, &Window { from, to }, page(limit), ATTEMPT_BYTES);
         let origin = Origin::new("attempt", &execution);
@@ -127,6 +127,7 @@ impl Lists for RedisBackend {
                 guarded_call(self, partition, command)
             })
             .collect();
+
         let mut lanes = BTreeSet::new();
         for (partition, answer) in partitions.zip(self.connections.calls(&SendOptions::READ, calls).await) {
             let origin = Origin::new("lanes", &partition);
@@ -146,7 +147,7 @@ impl Lists for RedisBackend {
     ) -> StoreResult<Vec<LoggedEvent>> {
         let limit = page(limit);
         let entries = log::entries(self, partition, after, limit).await?;
-        // The first entry may begin with what was read before.
+        // The first entry may start with events before the cursor.
         let events = entries.into_iter().flat_map(|entry| entry.events);
         Ok(events.filter(|event| after.is_none_or(|after| event.id > after)).take(limit).collect())
     }
@@ -160,20 +161,23 @@ impl Lists for RedisBackend {
     /// All ready, active and timer entries are read, so that a stale one is found. The other queues
     /// share one kind of entry; their name comes from the record.
     async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
-        let (partition, id) = (execution.home(), execution.uuid());
+        let partition = execution.home();
+        let id = execution.uuid();
         let origin = Origin::new("index", &execution);
         let mut command = Function::Find.call(&[&self.keys.of(partition, Kind::Index)]);
         command.arg(id.as_bytes());
         let members = origin.bytes_list(guarded(self, partition, command).await?)?;
+
         let loaded = self.load(partition, &[RecordKey::Execution(id)], &[]).await?;
         let record = loaded.records.into_iter().flatten().next();
         let derived = record.as_ref().and_then(|record| record.as_execution()).map(|found| index::index_entries(found));
+
         let mut found: Option<StoredIndex> = None;
         let mut due_at = None;
         for member in &members {
             let entry = keys::entry(member).ok_or_else(|| origin.corrupt("entry", "a member that cannot be read"))?;
             let queued = match entry {
-                // The latest of several; the scan of timers shows the others.
+                // Report the latest of several timers. The checker's scan of timers finds the others.
                 Entry::Due { at, .. } => {
                     due_at = due_at.max(Some(at));
                     continue;
@@ -183,7 +187,7 @@ impl Lists for RedisBackend {
                     StoredIndex { queue: "ready".to_owned(), lane_id: group.lane_id, score: rank, due_at: None }
                 }
                 Entry::Active { .. } => {
-                    // The entry is the id alone; lane and expiry are the record's.
+                    // This entry has only the id, so the lane and the expiry come from the record.
                     let known = derived.as_ref();
                     let lane_id = known.map(|entries| entries.lane_id.clone());
                     StoredIndex {
@@ -195,7 +199,7 @@ impl Lists for RedisBackend {
                 }
             };
             match &mut found {
-                // The names of several queues together are the name of none.
+                // An execution in several queues gets a name such as `ready+active`, which the checker rejects.
                 Some(index) => {
                     index.queue.push('+');
                     index.queue.push_str(&queued.queue);
@@ -203,10 +207,12 @@ impl Lists for RedisBackend {
                 None => found = Some(queued),
             }
         }
+
+        // Without a ready or active entry, the queue comes from the record.
         let found = found.or_else(|| {
             let entries = derived?;
             let queue = match entries.queue {
-                // These have entries, and none was found.
+                // These must have an entry, so report that it is missing.
                 Queue::Ready { .. } | Queue::Active { .. } => "none".to_owned(),
                 ref other => other.name().to_owned(),
             };
@@ -216,6 +222,7 @@ impl Lists for RedisBackend {
     }
 }
 
+/// Returns the execution's lease if it has expired by `as_of` and comes after the cursor.
 fn expired(execution: &Execution, as_of: TimestampMs, after: Option<&ExpiredLeaseCursor>) -> Option<ExpiredLease> {
     let Queue::Active { lease_expires_at: Some(expires_at) } = index::queue(execution) else { return None };
     let cursor = ExpiredLeaseCursor { expires_at, execution_id: execution.id };

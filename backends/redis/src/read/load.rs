@@ -1,4 +1,4 @@
-//! Loading records and blobs by key.
+//! Loads records and blobs by key, with one function call that reads several hashes.
 
 use crate::RedisBackend;
 use crate::connection::{Call, SendOptions};
@@ -15,9 +15,10 @@ use std::sync::Arc;
 /// The most keys one load may name.
 const KEYS_MAX: usize = 4096;
 
-/// The positions of one hash's fields in the result.
+/// The fields to read from one hash.
 struct Wanted {
     kind: Kind,
+    /// The index of each field among the requested records or blobs.
     places: Vec<usize>,
     fields: Vec<Vec<u8>>,
 }
@@ -34,6 +35,7 @@ impl Loads for RedisBackend {
         if count == 0 {
             return Ok(loaded);
         }
+
         let wanted = wanted(record_keys, blobs)?;
         let mut names = vec![self.keys.of(partition, Kind::Head)];
         names.extend(wanted.iter().map(|hash| self.keys.of(partition, hash.kind)));
@@ -43,6 +45,7 @@ impl Loads for RedisBackend {
             command.arg(hash.fields.len()).arg(&hash.fields);
         }
         let answer = self.connections.call(&SendOptions::READ, Call::new(&tag_of(partition), vec![command])).await;
+
         let origin = Origin::new("load", &partition);
         let results = origin.list(super::of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?;
         for (hash, values) in wanted.into_iter().zip(results) {
@@ -59,6 +62,7 @@ impl Loads for RedisBackend {
     }
 }
 
+/// Groups the keys by the hash that holds them.
 fn wanted(record_keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Vec<Wanted>> {
     let mut wanted: Vec<Wanted> = Vec::new();
     let mut want = |kind, at, field| {
@@ -84,6 +88,7 @@ fn wanted(record_keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Vec<Wante
     Ok(wanted)
 }
 
+/// Decodes a record, and checks that it belongs to its key.
 fn record(partition: Partition, key: &RecordKey, bytes: &[u8]) -> StoreResult<Record> {
     let name = format!("{partition}/{key:?}");
     let origin = Origin::new(key.kind(), &name);

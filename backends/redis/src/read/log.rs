@@ -16,7 +16,7 @@ use redis::Value;
 
 /// An entry of the log.
 pub(super) struct Entry {
-    /// The place of its last event.
+    /// The id of its last event.
     last: EventId,
     pub(super) events: Vec<LoggedEvent>,
     /// Its bytes in the sorted set. They are empty while it lies in the stream.
@@ -34,6 +34,7 @@ pub(super) async fn entries(
         // The server refuses a range that cannot hold anything.
         return Ok(Vec::new());
     }
+
     let names = [Kind::Head, Kind::Event, Kind::Blanked].map(|kind| store.keys.of(partition, kind));
     let mut command = Function::Events.call(&[&names[0], &names[1], &names[2]]);
     match after {
@@ -43,6 +44,8 @@ pub(super) async fn entries(
         None => command.arg("-").arg(limit).arg("-"),
     };
     let answer = store.connections.call(&SendOptions::READ, Call::new(&tag_of(partition), vec![command])).await;
+
+    // The reply is the stream's entries followed by the blanked ones.
     let origin = Origin::new("event", &partition);
     let mut lists = origin.list(of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?;
     let mut found = Vec::new();
@@ -56,7 +59,8 @@ pub(super) async fn entries(
     Ok(found)
 }
 
-/// Returns the place of the last event below an epoch. The stream is read first, so an entry that moves is not missed.
+/// Returns the id of the last event before an epoch. The stream is read first, so that an entry that an erasure moves
+/// meanwhile is not missed.
 pub(super) async fn last_before(
     store: &RedisBackend,
     partition: Partition,
@@ -68,19 +72,24 @@ pub(super) async fn last_before(
     let mut of_blanked = redis::cmd("ZREVRANGEBYLEX");
     let bound = keys::behind_blanked(EventId { epoch: highest, number: u64::MAX });
     of_blanked.arg(store.keys.of(partition, Kind::Blanked)).arg(bound).arg("-").arg("LIMIT").arg(0).arg(1);
+
     let entry = guarded(store, partition, of_events).await?;
     let member = guarded(store, partition, of_blanked).await?;
+
     let origin = Origin::new("event", &partition);
     let entry = origin.list(entry)?.pop().map(|entry| of_stream(&origin, entry)).transpose()?;
     let member = origin.bytes_list(member)?.pop().map(|member| of_set(&origin, member)).transpose()?;
     Ok(entry.into_iter().chain(member).map(|entry| entry.last).max())
 }
 
+/// Blanks the values of an event. A stream's entries cannot be changed, so the entry moves to the sorted set. Retries
+/// if another erasure has changed the same entry meanwhile.
 pub(super) async fn blank_event(store: &RedisBackend, partition: Partition, id: EventId) -> StoreResult<()> {
     let before = EventId { number: id.number.saturating_sub(1), ..id };
     for _ in 0..log::BLANK_TRIES {
         let Some(entry) = entries(store, partition, Some(before), 1).await?.into_iter().next() else { return Ok(()) };
         let Some(bytes) = log::blanked(entry.events, id)? else { return Ok(()) };
+
         let names = [Kind::Event, Kind::Blanked].map(|kind| store.keys.of(partition, kind));
         let mut command = Function::Blank.call(&[&names[0], &names[1]]);
         command.arg(format!("{}-{}", entry.last.epoch, entry.last.number)).arg(entry.member);
@@ -118,10 +127,12 @@ fn of_stream(origin: &Origin<'_>, entry: Value) -> StoreResult<Entry> {
     };
     let last = id_of(origin, &origin.bytes(id)?)?;
     let fields = origin.list(fields)?;
+
     let count = fields.len() as u64 / 2;
     let first = count.checked_sub(1).and_then(|others| last.number.checked_sub(others));
     let name = || format!("{}-{}", last.epoch, last.number);
     let first = first.ok_or_else(|| origin.corrupt(&name(), format!("{count} events")))?;
+
     let mut events = Vec::new();
     for (number, bytes) in (first..).zip(fields.into_iter().skip(1).step_by(2)) {
         events.push(LoggedEvent { id: EventId { number, ..last }, event: origin.decode(&origin.bytes(bytes)?)? });

@@ -1,9 +1,8 @@
-//! Reads: pages from the primary, each one snapshot.
+//! Implements the reads, which always go to a primary. Each page of a partition is one snapshot.
 //!
-//! A window together with its records and records of several kinds are read by
-//! a function, everything else by one command. What is
-//! kept over all partitions is read from all of them, one pipeline per
-//! primary, and merged.
+//! A Lua function reads anything that spans several keys, such as a range of a sorted set with its records. Other reads
+//! are plain commands, which are *guarded*: sent together with a check that the partition is not marked `broken`. A
+//! list over all partitions reads each of them, with one pipeline per primary, and merges the results.
 
 mod audit;
 mod ended;
@@ -24,13 +23,13 @@ use leasehold_backend::{PAGE_MAX, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
 use redis::{Cmd, Value};
 
-/// A page's length.
+/// Limits the requested length of a page to [`PAGE_MAX`].
 pub(crate) const fn page(limit: usize) -> usize {
     if limit < PAGE_MAX { limit } else { PAGE_MAX }
 }
 
-/// The call that reads a window of a sorted set with the records it points
-/// to.
+/// Builds the call that reads a range of the sorted set `set`, with each member's record from the hash `records`. The
+/// record's field is the last `id_bytes` bytes of the member, or the whole member if that is 0.
 fn scan_call(
     store: &RedisBackend,
     partition: Partition,
@@ -45,14 +44,14 @@ fn scan_call(
     Call::new(&tag_of(partition), vec![command])
 }
 
-/// Members with their records, from the answer to a scan.
+/// Decodes the reply to a [`scan_call`] into members and their records.
 fn scanned(partition: Partition, set: Kind, answer: Answer) -> StoreResult<Vec<(Vec<u8>, Vec<u8>)>> {
     let origin = Origin::new(set.as_str(), &partition);
     let mut values = origin.list(of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?.into_iter();
     let mut found = Vec::with_capacity(values.len() / 2);
     while let (Some(member), Some(record)) = (values.next(), values.next()) {
         let member = origin.bytes(member)?;
-        // An entry without a record is damage; saying nothing would hide it.
+        // A member without a record means damage, which skipping it would hide.
         let record = origin
             .maybe_bytes(record)?
             .ok_or_else(|| origin.corrupt("entry", format!("member {} has no record", member.escape_ascii())))?;
@@ -61,14 +60,14 @@ fn scanned(partition: Partition, set: Kind, answer: Answer) -> StoreResult<Vec<(
     Ok(found)
 }
 
-/// A plain command behind the look whether the partition is whole.
+/// Runs a plain command, and fails if the partition is marked `broken`.
 async fn guarded(store: &RedisBackend, partition: Partition, command: Cmd) -> StoreResult<Value> {
     let answer = store.connections.call(&SendOptions::READ, guarded_call(store, partition, command)).await;
     guarded_answer(partition, answer)
 }
 
 fn guarded_call(store: &RedisBackend, partition: Partition, command: Cmd) -> Call {
-    Call::new(&tag_of(partition), vec![mark(store, partition), command])
+    Call::new(&tag_of(partition), vec![read_broken_mark(store, partition), command])
 }
 
 fn guarded_answer(partition: Partition, answer: Answer) -> StoreResult<Value> {
@@ -78,9 +77,8 @@ fn guarded_answer(partition: Partition, answer: Answer) -> StoreResult<Value> {
     Ok(value)
 }
 
-/// Asks whether a partition was left half written. The mark stays once it is
-/// there, so this need not be one step with what follows.
-fn mark(store: &RedisBackend, partition: Partition) -> Cmd {
+/// Returns the command that reads the mark. No node removes it, so the check need not be atomic with the read.
+fn read_broken_mark(store: &RedisBackend, partition: Partition) -> Cmd {
     redis::cmd("HGET").arg(store.keys.of(partition, Kind::Head)).arg("broken").clone()
 }
 
@@ -91,6 +89,7 @@ fn refuse_broken(partition: Partition, mark: Option<&Value>) -> StoreResult<()> 
     }
 }
 
+/// Returns the replies of a read, and adds the partition to a corruption error.
 fn of_partition(partition: Partition, answer: Answer) -> StoreResult<Vec<Value>> {
     answer.read().map_err(|error| match error {
         StoreError::Corrupt(why) => errors::corrupt("partition", partition, "answer", why),
@@ -99,7 +98,7 @@ fn of_partition(partition: Partition, answer: Answer) -> StoreResult<Vec<Value>>
 }
 
 impl RedisBackend {
-    /// Reads about so many fields of a hash, in any order.
+    /// Reads about `count` fields of a hash that match a glob pattern, in any order.
     pub(crate) async fn scan_hash(
         &self,
         partition: Partition,
@@ -112,6 +111,7 @@ impl RedisBackend {
         scan.arg(self.keys.of(partition, hash)).arg(cursor.unwrap_or(b"0"));
         scan.arg("MATCH").arg(pattern).arg("COUNT").arg(count);
         let answer = self.connections.call(&SendOptions::READ, Call::new(&tag_of(partition), vec![scan])).await;
+
         let origin = Origin::new(hash.as_str(), &partition);
         let mut page = origin.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
         let mut fields = origin.bytes_list(page.pop().unwrap_or(Value::Nil))?.into_iter();

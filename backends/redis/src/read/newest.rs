@@ -1,6 +1,8 @@
-//! Merges the newest executions of all partitions.
+//! Lists the newest finished or open executions of all partitions.
 //!
-//! Each partition is first read for a small share of the places. Records are read only for the places of the page.
+//! The list is ordered by *place*: the time of completion or creation, and then the id. [`merge`] finds the highest
+//! places from the sorted sets, and [`list`] then reads only the records of those. A ready execution's place is derived
+//! from its rank, which may not reflect its creation time. The record reveals such a false place, which is skipped.
 
 use super::ended::entry;
 use super::{guarded_answer, guarded_call};
@@ -20,6 +22,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use uuid::Uuid;
 
+/// A place in the list.
 type At = (TimestampMs, ExecutionId);
 
 /// The most places that are read beyond a page, to make up for false ones.
@@ -32,12 +35,14 @@ pub(super) async fn list(
     limit: usize,
 ) -> StoreResult<Vec<Arc<Execution>>> {
     let mut before = before.unwrap_or((TimestampMs(i64::MAX), ExecutionId::from_parts(u16::MAX, Uuid::max())));
-    let (mut found, mut read) = (Vec::new(), 0_usize);
+    let mut found = Vec::new();
+    let mut read = 0_usize;
     while found.len() < limit {
-        // A rank that is no time of creation yields a false place. A fair lane has many in a row.
+        // Read as many extra places as were false so far, because a fair lane has many in a row.
         let wanted = limit - found.len() + (read - found.len()).min(FURTHER_MAX);
         let places = merge(store, ended, before, wanted).await?;
         read += places.len();
+
         let calls = places.iter().map(|(_, id)| {
             let mut get = redis::cmd("HGET");
             get.arg(store.keys.of(id.home(), Kind::Execution)).arg(id.uuid().as_bytes());
@@ -53,6 +58,7 @@ pub(super) async fn list(
                 record.filter(|record| record.vector().is_terminal() == ended && newest_place(record) == before),
             );
         }
+
         if places.len() < wanted {
             break;
         }
@@ -61,7 +67,8 @@ pub(super) async fn list(
     Ok(found)
 }
 
-/// Returns the highest places below one, in descending order.
+/// Returns the highest places below `before`, in descending order. Each round reads a small share from each partition
+/// that may still contribute.
 async fn merge(store: &RedisBackend, ended: bool, before: At, limit: usize) -> StoreResult<Vec<At>> {
     let mut open: Vec<_> = store.config()?.flows().map(|partition| (partition, before)).collect();
     let mut found = BTreeSet::new();
@@ -69,11 +76,15 @@ async fn merge(store: &RedisBackend, ended: bool, before: At, limit: usize) -> S
         let share = (2 * limit).div_ceil(open.len()).min(limit);
         let calls = open.iter().map(|&(partition, before)| call(store, ended, partition, before, share)).collect();
         let answers = store.connections.calls(&SendOptions::READ, calls).await;
+
+        // A partition that has filled its share may have more.
         for ((partition, before), answer) in std::mem::take(&mut open).into_iter().zip(answers) {
             let own = places(ended, partition, guarded_answer(partition, answer)?)?;
             open.extend(own.range(..before).nth_back(share - 1).map(|reached| (partition, *reached)));
             found.extend(own.range(..before).rev().take(share).copied());
         }
+
+        // Once the page is full, drop the places and partitions that lie below it.
         if let Some(&lowest) = found.iter().nth_back(limit - 1) {
             found = found.split_off(&lowest);
             open.retain(|(_, reached)| *reached > lowest);
@@ -82,14 +93,16 @@ async fn merge(store: &RedisBackend, ended: bool, before: At, limit: usize) -> S
     Ok(found.into_iter().rev().collect())
 }
 
+/// Builds the call that reads a partition's highest `share` places below the given one.
 fn call(store: &RedisBackend, ended: bool, partition: Partition, (time, id): At, share: usize) -> Call {
     let key = |kind| store.keys.of(partition, kind);
-    // Among equal times the partition decides, then the uuid.
+    // Equal times are ordered by partition and UUID. The bounds for other partitions lie above or below every UUID.
     let below = match partition.cmp(&id.home()) {
         Ordering::Less => vec![u8::MAX; 17],
         Ordering::Equal => id.uuid().as_bytes().to_vec(),
         Ordering::Greater => vec![0],
     };
+
     let mut command = redis::cmd("ZREVRANGEBYLEX");
     if ended {
         let upper = [&b"("[..], &keys::ordered(time.0), &below].concat();
@@ -101,8 +114,10 @@ fn call(store: &RedisBackend, ended: bool, partition: Partition, (time, id): At,
     guarded_call(store, partition, command)
 }
 
+/// Decodes the reply to [`call`]. For open executions, it has a list of places and a list of whole records.
 fn places(ended: bool, partition: Partition, mut answer: Value) -> StoreResult<BTreeSet<At>> {
-    let (origin, mut found) = (Origin::new(if ended { "ended" } else { "index" }, &partition), BTreeSet::new());
+    let origin = Origin::new(if ended { "ended" } else { "index" }, &partition);
+    let mut found = BTreeSet::new();
     if !ended {
         let mut lists = origin.list(answer)?;
         for record in origin.bytes_list(lists.pop().unwrap_or(Value::Nil))? {

@@ -1,4 +1,4 @@
-//! Windows over the index.
+//! Scans one partition's timers, queues, active executions and kept records, as ranges of its sorted sets.
 
 use super::{guarded, page, scan_call, scanned};
 use crate::RedisBackend;
@@ -18,7 +18,7 @@ use uuid::Uuid;
 /// Number of bytes in a member that identify an execution.
 pub(super) const ID_BYTES: usize = 16;
 
-/// Reads the name of an execution at the end of a member.
+/// Reads the UUID at the end of a member.
 pub(super) fn id_of(origin: &Origin<'_>, member: &[u8]) -> StoreResult<Uuid> {
     member
         .len()
@@ -27,7 +27,7 @@ pub(super) fn id_of(origin: &Origin<'_>, member: &[u8]) -> StoreResult<Uuid> {
         .ok_or_else(|| origin.corrupt("entry", "a member without an id"))
 }
 
-/// Executions of a window.
+/// Reads the executions whose members lie in a range of a sorted set.
 pub(super) async fn executions(
     store: &RedisBackend,
     partition: Partition,
@@ -154,8 +154,7 @@ impl Queues for RedisBackend {
         executions(self, partition, Kind::Index, &Window::ready(group, after), limit).await
     }
 
-    /// The groups of a lane are each in rank order; their first entries, merged,
-    /// are the first of the lane. A lane has few groups, usually one.
+    /// Merges the first entries of each of the lane's groups. A lane has few groups, usually one.
     async fn scan_eligible(&self, partition: Partition, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>> {
         let limit = page(limit);
         if limit == 0 {
@@ -176,6 +175,8 @@ impl Queues for RedisBackend {
     }
 }
 
+/// Finds up to `limit` groups with ready executions. Returns their names if `members` is 0, and otherwise that many of
+/// the first members of each.
 async fn groups(
     store: &RedisBackend,
     partition: Partition,

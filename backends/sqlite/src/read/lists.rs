@@ -1,4 +1,6 @@
-//! Lists for people and for the checker.
+//! Implements the paged lists that the API, retention and the consistency checker read.
+//!
+//! On a first page, the cursor's id is often an empty blob, which sorts before every UUID.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;
@@ -18,9 +20,8 @@ use uuid::Uuid;
 pub(super) const EXECUTIONS: &str =
     "SELECT id, record FROM executions WHERE partition = ? AND id > ? ORDER BY id LIMIT ?";
 
-/// Active executions whose lease ran out. Reads the entries of all that are
-/// active: an index by expiry would have to be rewritten by every renewal,
-/// and the engine itself never asks.
+/// Active executions whose lease has expired. It reads all active executions, because every renewal would have to
+/// update an index by expiry, and the engine itself never needs this list.
 pub(super) const EXPIRED: &str = "SELECT id, record, partition FROM executions \
     WHERE queue = 'active' AND lease_expires_at <= ? AND (lease_expires_at, partition, id) > (?, ?, ?) \
     ORDER BY lease_expires_at, partition, id LIMIT ?";
@@ -33,7 +34,7 @@ pub(super) const ENDED: &str = "SELECT score, partition, id FROM executions \
 pub(super) const NEWEST_ENDED: &str = "SELECT id, record, partition FROM executions WHERE queue = 'terminal' AND \
     (score, partition, id) < (?1, ?2, ?3) ORDER BY score DESC, partition DESC, id DESC LIMIT ?4";
 
-/// Other executions, the youngest first. Only the claimed ones are sorted, and the workers' slots bound those.
+/// Open executions, the newest first. Only the active ones need sorting, and the workers' slots limit their number.
 pub(super) const NEWEST_UNENDED: &str = "\
     SELECT * FROM (SELECT id, record, partition, created_at FROM executions \
         WHERE queue <> 'active' AND queue <> 'terminal' AND (created_at, partition, id) < (?1, ?2, ?3) \
@@ -49,7 +50,8 @@ pub(super) const ATTEMPTS: &str = "SELECT idx, record FROM attempts \
 /// Lanes of all partitions by name.
 pub(super) const LANES: &str = "SELECT DISTINCT lane FROM lanes WHERE lane > ? ORDER BY lane LIMIT ?";
 
-/// Events of a partition in commit order. A row holds up to 64, so the numbers show how many rows fill the page.
+/// Events of a partition in commit order. A row holds up to 64 events, so the subquery uses the event numbers to work
+/// out how many rows fill the page.
 pub(super) const EVENTS: &str = "WITH f AS MATERIALIZED (SELECT epoch, number FROM events \
         WHERE partition = ?1 AND (epoch, number) > (?2, ?3) ORDER BY epoch, number LIMIT 1) \
     SELECT epoch, number, record FROM events WHERE partition = ?1 AND (epoch, number) > (?2, ?3) \
@@ -58,7 +60,7 @@ pub(super) const EVENTS: &str = "WITH f AS MATERIALIZED (SELECT epoch, number FR
         WHERE partition = ?1 AND epoch = (SELECT epoch FROM f) \
         AND number BETWEEN (SELECT number FROM f) AND (SELECT number FROM f) + ?4 + 63)";
 
-/// The end of a log below an epoch.
+/// The id of the last event before an epoch.
 pub(super) const LAST_EVENT: &str =
     "SELECT epoch, number FROM events WHERE partition = ? AND epoch < ? ORDER BY epoch DESC, number DESC LIMIT 1";
 

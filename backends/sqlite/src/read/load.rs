@@ -1,8 +1,7 @@
-//! Loading records and blobs by key.
+//! Loads records and blobs by key.
 //!
-//! Keys of several kinds are looked up by one statement, so that all of them
-//! come from one snapshot in one trip. The join is a `CROSS JOIN`, which keeps
-//! SQLite from visiting the table and looking its rows up among the keys.
+//! One statement looks up keys of several kinds, so that all come from one snapshot. Each key is sent with its position
+//! in the request, which the result row repeats. `CROSS JOIN` makes SQLite loop over the keys, not over the table.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;
@@ -15,15 +14,14 @@ use leasehold_macros::async_impl;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-/// The most keys one statement looks up; six values each stay below SQLite's
-/// limit.
+/// The most keys in one load. Even six values per key stay below SQLite's limit of 32,766.
 const KEYS_MAX: usize = 4096;
 
 /// The columns that [`Kind::query`] selects.
 const LAYOUT: parse::Layout =
     parse::Layout { record: 2, execution: 2, execution_partition: 3, expires_at: 4, state: 2, registered_at: 3 };
 
-/// The kind of a result row.
+/// The kind of a key. Its discriminant is the first column of a result row.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Execution,
@@ -38,7 +36,7 @@ impl Kind {
     pub(super) const ALL: [Self; 6] =
         [Self::Execution, Self::Attempt, Self::Idempotency, Self::Lane, Self::Blob, Self::Kept];
 
-    /// Returns the number of values that identify one row.
+    /// Returns the number of values that are bound for one key, including its position.
     pub(super) const fn columns(self) -> usize {
         match self {
             Self::Execution | Self::Lane | Self::Kept => 2,
@@ -46,27 +44,32 @@ impl Kind {
         }
     }
 
-    /// The answer's columns and how they are found. Each answer is (kind,
-    /// position, four columns of that kind).
+    /// Returns the SQL before and after the rows of keys. A result row has the kind, the position and three more
+    /// columns.
     pub(super) const fn query(self) -> (&'static str, &'static str) {
         match self {
             Self::Execution => (
                 "SELECT 0, v.column1, t.record, NULL, NULL FROM (VALUES ",
                 ") AS v CROSS JOIN executions AS t ON t.partition = ?1 AND t.id = v.column2",
             ),
+
             Self::Attempt => (
                 "SELECT 1, v.column1, t.record, NULL, NULL FROM (VALUES ",
                 ") AS v CROSS JOIN attempts AS t ON t.execution = v.column2 AND t.partition = ?1 AND t.idx = v.column3",
             ),
+
             Self::Idempotency => (
                 "SELECT 2, v.column1, t.execution, t.execution_partition, t.expires_at FROM (VALUES ",
                 ") AS v CROSS JOIN idempotency AS t \
                  ON t.partition = ?1 AND t.namespace = v.column2 AND t.key = v.column3",
             ),
+
             Self::Lane => (
                 "SELECT 3, v.column1, t.state, t.registered_at, NULL FROM (VALUES ",
                 ") AS v CROSS JOIN lanes AS t ON t.lane = v.column2 AND t.partition = ?1",
             ),
+
+            // Blobs from before format 5 are in the table `blobs`.
             Self::Blob => (
                 "SELECT 4, v.column1, coalesce(n.bytes, t.bytes), NULL, NULL FROM (VALUES ",
                 ") AS v \
@@ -74,6 +77,7 @@ impl Kind {
                  LEFT JOIN blobs AS t ON t.execution = v.column2 AND t.partition = ?1 AND t.kind = v.column3 \
                  WHERE coalesce(n.kind, t.kind) IS NOT NULL",
             ),
+
             Self::Kept => (
                 "SELECT 5, v.column1, t.record, NULL, NULL FROM (VALUES ",
                 ") AS v CROSS JOIN kept AS t ON t.partition = ?1 AND t.name = v.column2",
@@ -105,10 +109,12 @@ impl Loads for SqliteBackend {
         if keys.is_empty() && blobs.is_empty() {
             return Ok(loaded);
         }
+
         let (sql, binds) = statement(partition, keys, blobs)?;
         for row in &self.read(sql, binds).await? {
             let column = Column::of(row, "load", &partition);
-            let (kind, at) = (column.count(0, "kind")?, column.count(1, "position")? as usize);
+            let kind = column.count(0, "kind")?;
+            let at = column.count(1, "position")? as usize;
             if kind == Kind::Blob as u64 {
                 if let Some(place) = loaded.blobs.get_mut(at) {
                     *place = Some(column.bytes(2, "bytes")?.to_vec().into());
@@ -121,9 +127,8 @@ impl Loads for SqliteBackend {
     }
 }
 
-/// One `SELECT` per kind that is asked for, as one statement. Positions are
-/// written into the text of a size, so that few texts exist: position `n` of
-/// a kind is bound beside its key.
+/// Builds a statement with one `SELECT` for each requested kind. The number of keys is padded to a standard size, so
+/// that prepared statements are reused.
 fn statement(partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<(Arc<str>, Binds)> {
     let mut binds = Binds::with_capacity(1 + (keys.len() + blobs.len()) * 6);
     binds.partition(partition);
@@ -138,6 +143,7 @@ fn statement(partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> Sto
         if count == 0 {
             continue;
         }
+
         let size = size_beyond(count);
         let (head, tail) = kind.query();
         sql.push_str(if sql.is_empty() { "" } else { " UNION ALL " });
@@ -152,6 +158,7 @@ fn statement(partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> Sto
             sql.push(')');
         }
         sql.push_str(tail);
+
         match kind {
             Kind::Blob => blobs.iter().enumerate().for_each(|(at, key)| bind_blob(at, key, &mut binds)),
             _ => keys
@@ -165,7 +172,7 @@ fn statement(partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> Sto
     Ok((sql.into(), binds))
 }
 
-/// Beyond the sizes of writes, whole multiples of the largest one.
+/// Returns the standard size for a number of keys. Above the largest size for writes, it is a multiple of that.
 fn size_beyond(count: usize) -> usize {
     use crate::texts::ROWS_MAX;
     if count <= ROWS_MAX { size_for(count) } else { count.next_multiple_of(ROWS_MAX) }

@@ -1,7 +1,7 @@
-//! Reads: short pages on connections of their own.
+//! Implements the reads, on the pool of reading connections.
 //!
-//! Every read is one statement and therefore one snapshot. A long read would
-//! keep the log from being emptied, so nothing returns more than a page.
+//! Each read is one statement, so it sees one snapshot. A long read would keep the log from restarting, so each returns
+//! at most a page.
 
 mod inbox;
 mod lists;

@@ -1,4 +1,7 @@
 //! Reads the executions that are ready to be claimed.
+//!
+//! A *group* is a lane together with a set of required capabilities. Each group is one queue, ordered by *rank*, lowest
+//! first, which is in the column `score`.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;
@@ -13,10 +16,9 @@ use leasehold_macros::async_impl;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Groups with something ready, jumping from one to the next in the index
-/// instead of reading all entries between them. The next one is looked for in
-/// the same lane first, since SQLite compares a pair of columns with another
-/// row's by the index on the first column only.
+/// Lists the groups that have ready executions. It jumps from one group to the next in the index, instead of reading
+/// all entries. It searches the same lane and the later lanes separately, because SQLite would use only the index's
+/// first column to compare a pair of columns with another row's.
 pub(super) const GROUPS: &str = "\
     WITH RECURSIVE jump (row) AS ( \
         SELECT (SELECT rowid FROM executions WHERE queue = 'ready' AND partition = ?1 \
@@ -31,7 +33,7 @@ pub(super) const GROUPS: &str = "\
         LIMIT ?4 + 1) \
     SELECT e.lane, e.requirements FROM jump JOIN executions AS e ON e.rowid = jump.row LIMIT ?4";
 
-/// The same within one lane.
+/// Lists the groups of one lane in the same way.
 pub(super) const LANE_GROUPS: &str = "\
     WITH RECURSIVE jump (row) AS ( \
         SELECT (SELECT rowid FROM executions WHERE queue = 'ready' AND partition = ?1 \
@@ -96,8 +98,7 @@ impl Queues for SqliteBackend {
         self.read(READY.into(), binds).await?.iter().map(|row| parse::execution(row, partition)).collect()
     }
 
-    /// The groups of a lane are each in rank order; their first entries, merged,
-    /// are the first of the lane. A lane has few groups, usually one.
+    /// Merges the first entries of each of the lane's groups. A lane has few groups, usually one.
     async fn scan_eligible(&self, partition: Partition, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>> {
         let limit = limit.min(PAGE_MAX);
         let mut found: Vec<(i64, Uuid)> = Vec::new();
@@ -127,9 +128,9 @@ fn group(row: &Row) -> StoreResult<ReadyGroup> {
     Ok(ReadyGroup { lane_id, requirements })
 }
 
+/// Returns the requirements of a lane's groups, always starting with the empty set.
 async fn groups_of(store: &SqliteBackend, partition: Partition, lane: &LaneId) -> StoreResult<Vec<CapabilitySet>> {
-    // Nothing precedes the empty set, so the search goes on from it and never
-    // finds it.
+    // The query finds only the sets after a cursor, and no cursor precedes the empty set.
     let mut sets = vec![CapabilitySet::EMPTY];
     loop {
         let mut binds = Binds::with_capacity(4);

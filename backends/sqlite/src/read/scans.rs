@@ -23,8 +23,8 @@ pub(super) const ACTIVE: &str = "SELECT id, record FROM executions \
 pub(super) const KEPT: &str =
     "SELECT name, record FROM kept WHERE partition = ? AND name >= ? AND name < ? ORDER BY name LIMIT ?";
 
-/// The same for several partitions. Their numbers arrive as one text, eight characters each, so one statement serves
-/// any number of them without the JSON functions that an older SQLite may lack.
+/// Kept records of one kind in several partitions. The partitions arrive as one text, with eight characters each. One
+/// statement can thus take any number of them, without the JSON functions that an older SQLite may lack.
 pub(super) const KEPT_MANY: &str = "WITH RECURSIVE p (at) AS ( \
         SELECT 1 WHERE ?1 != '' UNION ALL SELECT at + 8 FROM p WHERE at + 8 < length(?1)) \
     SELECT t.name, t.record, t.partition FROM p CROSS JOIN kept AS t WHERE t.rowid IN ( \

@@ -1,4 +1,7 @@
-//! Compares the derived columns with the records, and finds rows without an execution.
+//! Implements the store's part of `leasehold doctor --deep`.
+//!
+//! An audit makes one pass over each of [`TABLES`]. In `executions`, it compares the derived columns with the records.
+//! In the others, it looks for *orphans*: rows whose execution no longer exists.
 
 use super::executions::bind_all_columns;
 use super::rows::EncodedExecution;
@@ -22,9 +25,10 @@ const TABLES: [&str; 4] = ["executions", "blobs", "attempts", "blob_rows"];
 const PAGE: &str = "SELECT id, record, partition FROM executions \
     WHERE (partition, id) > (?1, ?2) ORDER BY partition, id LIMIT ?3";
 
+/// True if the execution of the row `t` exists.
 const OWNED: &str = "EXISTS (SELECT 1 FROM executions AS e WHERE e.partition = t.partition AND e.id = t.execution)";
 
-/// Sets the derived columns beside their due values.
+/// Joins the derived columns and their expected values with an operator, to compare or to assign them.
 macro_rules! derived {
     ($operator:literal) => {
         concat!(
@@ -62,6 +66,7 @@ impl Audits for SqliteBackend {
         binds.int(from.partition.into());
         binds.bytes(from.after.clone());
         binds.int(AUDIT_PAGE as i64);
+
         let mut flaws = Vec::new();
         let rows;
         if from.pass == 0 {
@@ -80,6 +85,8 @@ impl Audits for SqliteBackend {
             }
             flaws.dedup();
         }
+
+        // Only a full page can be followed by another one in this pass.
         let last = rows.get(AUDIT_PAGE - 1).map(|row| key(row, table)).transpose()?;
         Ok(AuditPage { checked: rows.len(), flaws, next: from.next(last, TABLES.len() as u8) })
     }
@@ -103,6 +110,7 @@ impl Audits for SqliteBackend {
             }
             _ => return Ok(false),
         };
+
         let mut writer = self.writer().await?;
         writer.run_plain("BEGIN IMMEDIATE").await?;
         let changed = writer.run(Trip::new(sql, binds)).await?.first().map_or(0, |answer| answer.changes);
@@ -113,18 +121,23 @@ impl Audits for SqliteBackend {
 }
 
 impl SqliteBackend {
-    /// Derives the columns as a commit does. A row whose record has changed meanwhile is passed over.
+    /// Derives the columns as a commit does, and lets SQLite compare them with the stored ones. Skips a row whose
+    /// record has changed meanwhile.
     async fn misindexed(&self, rows: &[Row]) -> StoreResult<Vec<Flaw>> {
-        let (table, mut flaws, mut binds) = (TABLES[0], Vec::new(), Binds::default());
+        let table = TABLES[0];
+        let mut flaws = Vec::new();
+        let mut binds = Binds::default();
         for row in rows {
             let key = key(row, table)?;
             match parse::execution(row, key.0) {
                 Ok(execution) => {
-                    bind_all_columns((key.0, EncodedExecution { execution, record: record(row)? }), &mut binds)
+                    bind_all_columns((key.0, EncodedExecution { execution, record: record(row)? }), &mut binds);
                 }
                 Err(_) => flaws.push(Flaw::of(FlawKind::Unreadable, table, key)),
             }
         }
+
+        // The statement always has a full page of rows. Unreadable records were not bound.
         binds.pad((AUDIT_PAGE - rows.len() + flaws.len()) * DIFFERING.columns);
         for row in &self.read(DIFFERING.text(AUDIT_PAGE, ""), binds).await? {
             flaws

@@ -3,7 +3,7 @@
 use super::rows::InPartition;
 use crate::binds::Binds;
 use crate::texts::Shape;
-use crate::writer::{Trip, Writer};
+use crate::writer::{RowCount, Trip, Writer};
 use leasehold_core::record::BlobKey;
 
 /// Writes blobs, over what was there.
@@ -31,7 +31,7 @@ pub(super) static DELETE_OLD: Shape = Shape {
 };
 
 pub(super) fn put(writer: &mut Writer, rows: Vec<InPartition<(BlobKey, Vec<u8>)>>) -> Vec<Trip> {
-    writer.trips(&PUT, rows, false, |(partition, (key, bytes)), binds| {
+    writer.trips(&PUT, rows, RowCount::Any, |(partition, (key, bytes)), binds| {
         binds.uuid(key.execution);
         binds.partition(partition);
         binds.text(key.kind.as_str());
@@ -45,7 +45,7 @@ pub(super) fn delete(writer: &mut Writer, rows: Vec<InPartition<BlobKey>>) -> Ve
         binds.partition(partition);
         binds.text(key.kind.as_str());
     };
-    let mut trips = writer.trips(&DELETE_OLD, rows.clone(), false, bind);
-    trips.extend(writer.trips(&DELETE, rows, false, bind));
+    let mut trips = writer.trips(&DELETE_OLD, rows.clone(), RowCount::Any, bind);
+    trips.extend(writer.trips(&DELETE, rows, RowCount::Any, bind));
     trips
 }

@@ -1,4 +1,4 @@
-//! Replaces a row of the log for an erasure.
+//! Blanks the values of one event for an erasure.
 
 use super::number;
 use crate::SqliteBackend;
@@ -24,12 +24,15 @@ fn place(partition: Partition, id: EventId) -> StoreResult<Binds> {
     Ok(binds)
 }
 
+/// Rewrites the row that holds the event. Other events share that row, so this compares and swaps, and retries on a
+/// conflict.
 pub(super) async fn blank_event(store: &SqliteBackend, partition: Partition, id: EventId) -> StoreResult<()> {
     for _ in 0..log::BLANK_TRIES {
         let Some(row) = store.read(ROW.into(), place(partition, id)?).await?.pop() else { return Ok(()) };
         let last = parse::event_id(&row, partition)?;
         let old = Column::of(&row, "events", &partition).bytes(2, "record")?.to_vec();
         let Some(new) = log::blanked(log::numbered(last, &old)?, id)? else { return Ok(()) };
+
         let mut binds = place(partition, last)?;
         binds.bytes(new);
         binds.bytes(old);

@@ -2,7 +2,7 @@
 
 use super::rows::{InPartition, LogRow};
 use crate::texts::Shape;
-use crate::writer::{Trip, Writer};
+use crate::writer::{RowCount, Trip, Writer};
 
 /// Appends events.
 pub(super) static APPEND: Shape = Shape {
@@ -13,7 +13,7 @@ pub(super) static APPEND: Shape = Shape {
 };
 
 pub(super) fn append(writer: &mut Writer, rows: Vec<InPartition<LogRow>>) -> Vec<Trip> {
-    writer.trips(&APPEND, rows, false, |(partition, event), binds| {
+    writer.trips(&APPEND, rows, RowCount::Any, |(partition, event), binds| {
         binds.partition(partition);
         binds.int(event.epoch);
         binds.int(event.number);
@@ -33,7 +33,7 @@ pub(super) static TRIM: Shape = Shape {
 };
 
 pub(super) fn trim(writer: &mut Writer, rows: Vec<InPartition<(i64, i64)>>) -> Vec<Trip> {
-    writer.trips(&TRIM, rows, false, |(partition, (epoch, number)), binds| {
+    writer.trips(&TRIM, rows, RowCount::Any, |(partition, (epoch, number)), binds| {
         binds.partition(partition);
         binds.int(epoch);
         binds.int(number);

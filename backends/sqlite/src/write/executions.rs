@@ -3,7 +3,7 @@
 use super::rows::{EncodedExecution, InPartition};
 use crate::binds::Binds;
 use crate::texts::Shape;
-use crate::writer::{Trip, Writer};
+use crate::writer::{RowCount, Trip, Writer};
 use leasehold_core::ids::WorkerInstanceId;
 use leasehold_core::index::{self, Queue};
 use leasehold_core::record::Execution;
@@ -20,7 +20,7 @@ pub(super) static INSERT: Shape = Shape {
     tail: ") WHERE column1 IS NOT NULL",
 };
 
-/// Writes what of an execution can change.
+/// Updates the columns that can change.
 pub(super) static UPDATE: Shape = Shape {
     name: "update executions",
     head: "UPDATE OR ROLLBACK executions SET lane = v.column3, priority = v.column4, lifecycle_phase = v.column5, \
@@ -40,10 +40,9 @@ pub(super) static DELETE: Shape = Shape {
 };
 
 pub(super) fn insert(writer: &mut Writer, mut rows: Vec<InPartition<EncodedExecution>>) -> Vec<Trip> {
-    // Rows lie in the order of their insertion, and what was made in a row is
-    // mostly claimed in a row.
+    // Rows are stored in insertion order. Executions are mostly claimed in id order, so neighbours then share pages.
     rows.sort_unstable_by_key(|(_, row)| row.execution.id.uuid());
-    writer.trips(&INSERT, rows, false, bind_all_columns)
+    writer.trips(&INSERT, rows, RowCount::Any, bind_all_columns)
 }
 
 /// Binds all columns, in the order of the table.
@@ -60,7 +59,7 @@ pub(super) fn bind_all_columns((partition, row): InPartition<EncodedExecution>, 
 }
 
 pub(super) fn update(writer: &mut Writer, rows: Vec<InPartition<EncodedExecution>>) -> Vec<Trip> {
-    writer.trips(&UPDATE, rows, true, |(partition, row), binds| {
+    writer.trips(&UPDATE, rows, RowCount::Exact, |(partition, row), binds| {
         binds.partition(partition);
         binds.uuid(row.execution.id.uuid());
         bind_changing(&row.execution, binds);
@@ -69,7 +68,7 @@ pub(super) fn update(writer: &mut Writer, rows: Vec<InPartition<EncodedExecution
 }
 
 pub(super) fn delete(writer: &mut Writer, rows: Vec<InPartition<Uuid>>) -> Vec<Trip> {
-    writer.trips(&DELETE, rows, false, |(partition, id), binds| {
+    writer.trips(&DELETE, rows, RowCount::Any, |(partition, id), binds| {
         binds.partition(partition);
         binds.uuid(id);
     })

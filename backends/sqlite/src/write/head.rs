@@ -13,7 +13,7 @@ use leasehold_core::partition::Partition;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// Advances the node's head if it is alive and at the expected place.
+/// Advances the node's head if the node is alive and has the expected sequence number.
 macro_rules! head {
     () => {
         "UPDATE nodes SET commit_seq = commit_seq + 1, time = max(time, ?), refused = NULL \
@@ -21,21 +21,21 @@ macro_rules! head {
     };
 }
 
-/// The same in a transaction that it opens.
+/// Begins a transaction and advances the head.
 macro_rules! advance {
     () => {
         concat!("BEGIN IMMEDIATE; ", head!())
     };
 }
 
-/// Lists the parts that follow as rows and pass [`elsewhere`].
+/// Starts the query for the refused parts. Their rows follow, and then [`elsewhere`].
 macro_rules! refused {
     () => {
         "SELECT v.column1 FROM (VALUES "
     };
 }
 
-/// Keeps of parts those whose partition has another owner.
+/// Keeps only the parts whose epoch or nonce does not match their partition's.
 macro_rules! elsewhere {
     () => {
         ") AS v LEFT JOIN partitions AS p \
@@ -44,31 +44,28 @@ macro_rules! elsewhere {
     };
 }
 
-/// Opens the transaction, advances the node's head if it is alive and at the
-/// expected place, and lists the parts whose partition has another owner.
+/// Begins the transaction, advances the head, and lists the parts whose partition has another owner.
 pub(super) static ADVANCE: Shape =
     Shape { name: "advance", head: concat!(advance!(), "; ", refused!()), columns: 3, tail: elsewhere!() };
 
 /// Opens the transaction and advances the head for a batch without parts.
 const ADVANCE_ONLY: &str = advance!();
 
-/// Ends the transaction where any part's partition has another owner.
+/// Rolls a program back if any part's partition has another owner.
 static NONE_ELSEWHERE: Shape =
     Shape { name: "none elsewhere", head: concat!(unexpected!(), " FROM (VALUES "), columns: 3, tail: elsewhere!() };
 
-/// Lists further parts of a batch over very many partitions.
+/// Lists the refused parts beyond the first [`PARTS_MAX`].
 pub(super) static COMPARE: Shape = Shape { name: "compare", head: refused!(), columns: 3, tail: elsewhere!() };
 
-/// Notes which parts the commit leaves out, for a committer that does not
-/// learn the outcome.
+/// Records which parts the commit leaves out, so that `landed` can resolve an unknown outcome.
 const NOTE_REFUSED: &str = "UPDATE nodes SET refused = ? WHERE node = ?";
 
 /// The most parts one statement compares.
 const PARTS_MAX: usize = crate::texts::ROWS_MAX;
 
-/// Opens the transaction and advances the head. None when the node is dead,
-/// unknown or elsewhere in its sequence; otherwise the partitions whose parts
-/// are refused.
+/// Begins the transaction and advances the head. Returns the partitions whose parts are refused, or `None` if the node
+/// is dead, unknown or out of sequence.
 pub(super) async fn advance(writer: &mut Writer, batch: &Batch) -> StoreResult<Option<HashSet<Partition>>> {
     let (first, rest) = batch.parts.split_at(batch.parts.len().min(PARTS_MAX));
     let size = size_for(first.len());
@@ -80,10 +77,13 @@ pub(super) async fn advance(writer: &mut Writer, batch: &Batch) -> StoreResult<O
         bind_parts(first, size, &mut binds)?;
         writer.texts.get(&ADVANCE, size, "")
     };
+
+    // The first answer is that of `BEGIN`, and the second that of the update.
     let answers = writer.run(Trip::new(sql, binds)).await?;
     if answers.get(1).is_none_or(|advance| advance.changes == 0) {
         return Ok(None);
     }
+
     let mut refused = HashSet::new();
     collect(answers, &mut refused)?;
     for parts in rest.chunks(PARTS_MAX) {

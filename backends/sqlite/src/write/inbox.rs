@@ -2,9 +2,9 @@
 
 use super::rows::InPartition;
 use crate::texts::Shape;
-use crate::writer::{Trip, Writer};
+use crate::writer::{RowCount, Trip, Writer};
 
-/// Takes entries away; one that is gone already is gone.
+/// Deletes entries. A missing one is not an error.
 pub(super) static LEAVE: Shape = Shape {
     name: "leave inbox",
     head: "DELETE FROM inbox WHERE number IN (SELECT * FROM (VALUES ",
@@ -13,5 +13,5 @@ pub(super) static LEAVE: Shape = Shape {
 };
 
 pub(super) fn leave(writer: &mut Writer, rows: Vec<InPartition<i64>>) -> Vec<Trip> {
-    writer.trips(&LEAVE, rows, false, |(_, number), binds| binds.int(number))
+    writer.trips(&LEAVE, rows, RowCount::Any, |(_, number), binds| binds.int(number))
 }

@@ -2,7 +2,7 @@
 
 use super::rows::InPartition;
 use crate::texts::Shape;
-use crate::writer::{Trip, Writer};
+use crate::writer::{RowCount, Trip, Writer};
 
 /// Writes kept records, over what was there.
 pub(super) static PUT: Shape = Shape {
@@ -21,7 +21,7 @@ pub(super) static DELETE: Shape = Shape {
 };
 
 pub(super) fn put(writer: &mut Writer, rows: Vec<InPartition<(Vec<u8>, Vec<u8>)>>) -> Vec<Trip> {
-    writer.trips(&PUT, rows, false, |(partition, (name, record)), binds| {
+    writer.trips(&PUT, rows, RowCount::Any, |(partition, (name, record)), binds| {
         binds.partition(partition);
         binds.bytes(name);
         binds.bytes(record);
@@ -29,7 +29,7 @@ pub(super) fn put(writer: &mut Writer, rows: Vec<InPartition<(Vec<u8>, Vec<u8>)>
 }
 
 pub(crate) fn delete(writer: &mut Writer, rows: Vec<InPartition<Vec<u8>>>) -> Vec<Trip> {
-    writer.trips(&DELETE, rows, false, |(partition, name), binds| {
+    writer.trips(&DELETE, rows, RowCount::Any, |(partition, name), binds| {
         binds.partition(partition);
         binds.bytes(name);
     })

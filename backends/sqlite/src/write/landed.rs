@@ -10,20 +10,17 @@ use leasehold_backend::{Batch, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
 use std::collections::HashSet;
 
-/// The place of a node's committer in its sequence, and what its last commit
-/// left out.
+/// Reads a node's sequence number, and the partitions that its last commit left out.
 const HEAD: &str = "SELECT commit_seq, refused FROM nodes WHERE node = ?";
 
-/// Takes back the step of a commit that wrote nothing.
+/// Undoes the increment of a commit that wrote nothing.
 const TAKE_BACK: &str = "BEGIN IMMEDIATE; UPDATE nodes SET commit_seq = ? WHERE node = ? AND commit_seq = ?; COMMIT";
 
-/// Tells part by part.
+/// Returns, for each part, whether it was applied.
 ///
-/// A committer sends one batch after the other, so the node's row stands
-/// either where this batch found it or one further; only that last commit's
-/// refusals have to be remembered. A commit that was refused for every part
-/// wrote nothing, and the committer, which counts what landed, must find the
-/// row where the batch found it.
+/// A committer sends one batch at a time, so the node's sequence number is either the batch's or one higher. The row
+/// therefore only needs to remember the refused parts of the last commit. If all parts were refused, the committer does
+/// not count the batch and will reuse its number, so the increment is undone.
 pub(crate) async fn landed(store: &SqliteBackend, batch: &Batch) -> StoreResult<Vec<bool>> {
     let seq = number("commit sequence", batch.seq)?;
     let mut binds = Binds::with_capacity(1);

@@ -24,7 +24,7 @@
 //! journal. A missing row that the engine expects also rolls it back, and is reported as corruption. The
 //! committer resolves an unknown outcome through `landed`.
 
-/// Ends the transaction of the program it stands in, if it gives a row.
+/// Starts a `SELECT` that rolls back a program's transaction if it yields a row.
 macro_rules! unexpected {
     () => {
         "SELECT RAISE(ROLLBACK, 'the store holds something else than expected')"
@@ -73,6 +73,8 @@ impl Commits for SqliteBackend {
         let rows = Rows::of(batch)?;
         let mut writer = self.writer().await?;
         let mut count = rows.counts().iter().sum();
+
+        // Try the single statement first. If it has consumed the rows without success, encode them again.
         let mut rows = Some(rows);
         let outcomes = if whole::commit(&mut writer, batch, &mut rows).await? {
             vec![PartOutcome::Applied; batch.parts.len()]
@@ -87,6 +89,7 @@ impl Commits for SqliteBackend {
             count = written;
             outcomes
         };
+
         Counters::add(&self.counters().commits, 1);
         Counters::add(&self.counters().rows_written, count as u64);
         self.after_commit(&mut writer, count as u64).await;
@@ -98,8 +101,8 @@ impl Commits for SqliteBackend {
     }
 }
 
-/// Applies a batch in one trip per statement, with how many rows it wrote.
-/// None when it is refused as a whole.
+/// Applies a batch with one trip per statement. Returns the outcomes and the number of written rows, or `None` if the
+/// whole batch is refused.
 async fn by_trips(
     writer: &mut Writer,
     batch: &Batch,
@@ -113,6 +116,7 @@ async fn by_trips(
         rows.drop_partitions(&refused);
         head::note_refused(writer, batch, &refused).await?;
     }
+
     let count = rows.counts().iter().sum();
     let mut trips = rows.into_trips(writer);
     writer.append_commit(&mut trips);
@@ -126,9 +130,8 @@ fn outcome(refused: &HashSet<Partition>, partition: Partition) -> PartOutcome {
     if refused.contains(&partition) { PartOutcome::Refused } else { PartOutcome::Applied }
 }
 
-/// Runs a step and makes sure that it changed the rows it was about. A record
-/// that the engine knows and the store does not is damage, and the batch must
-/// not become durable without it.
+/// Runs a trip, and rolls back unless it has changed the expected number of rows. A record that the engine knows but
+/// the store lacks means damage.
 async fn run_exactly(writer: &mut Writer, trip: Trip) -> StoreResult<()> {
     let expected = trip.expect_changes;
     let name = trip.name();

@@ -2,7 +2,7 @@
 
 use super::rows::InPartition;
 use crate::texts::Shape;
-use crate::writer::{Trip, Writer};
+use crate::writer::{RowCount, Trip, Writer};
 use leasehold_core::ids::LaneId;
 use leasehold_core::record::{Attempt, AttemptKey, Idempotency, IdempotencyKey, Lane};
 use std::sync::Arc;
@@ -57,7 +57,7 @@ pub(super) static DELETE_LANES: Shape = Shape {
 };
 
 pub(super) fn put_attempts(writer: &mut Writer, rows: Vec<InPartition<(Arc<Attempt>, Vec<u8>)>>) -> Vec<Trip> {
-    writer.trips(&PUT_ATTEMPTS, rows, false, |(partition, (attempt, record)), binds| {
+    writer.trips(&PUT_ATTEMPTS, rows, RowCount::Any, |(partition, (attempt, record)), binds| {
         let key = attempt.key();
         binds.uuid(key.execution);
         binds.partition(partition);
@@ -67,7 +67,7 @@ pub(super) fn put_attempts(writer: &mut Writer, rows: Vec<InPartition<(Arc<Attem
 }
 
 pub(super) fn delete_attempts(writer: &mut Writer, rows: Vec<InPartition<AttemptKey>>) -> Vec<Trip> {
-    writer.trips(&DELETE_ATTEMPTS, rows, false, |(partition, key), binds| {
+    writer.trips(&DELETE_ATTEMPTS, rows, RowCount::Any, |(partition, key), binds| {
         binds.uuid(key.execution);
         binds.partition(partition);
         binds.int(i64::from(key.index.0));
@@ -75,7 +75,7 @@ pub(super) fn delete_attempts(writer: &mut Writer, rows: Vec<InPartition<Attempt
 }
 
 pub(super) fn put_idempotency(writer: &mut Writer, rows: Vec<InPartition<Arc<Idempotency>>>) -> Vec<Trip> {
-    writer.trips(&PUT_IDEMPOTENCY, rows, false, |(partition, idempotency), binds| {
+    writer.trips(&PUT_IDEMPOTENCY, rows, RowCount::Any, |(partition, idempotency), binds| {
         binds.partition(partition);
         binds.text(idempotency.key.namespace.as_str());
         binds.shared(&idempotency.key.key);
@@ -86,7 +86,7 @@ pub(super) fn put_idempotency(writer: &mut Writer, rows: Vec<InPartition<Arc<Ide
 }
 
 pub(super) fn delete_idempotency(writer: &mut Writer, rows: Vec<InPartition<IdempotencyKey>>) -> Vec<Trip> {
-    writer.trips(&DELETE_IDEMPOTENCY, rows, false, |(partition, key), binds| {
+    writer.trips(&DELETE_IDEMPOTENCY, rows, RowCount::Any, |(partition, key), binds| {
         binds.partition(partition);
         binds.text(key.namespace.as_str());
         binds.shared(&key.key);
@@ -94,7 +94,7 @@ pub(super) fn delete_idempotency(writer: &mut Writer, rows: Vec<InPartition<Idem
 }
 
 pub(super) fn put_lanes(writer: &mut Writer, rows: Vec<InPartition<Arc<Lane>>>) -> Vec<Trip> {
-    writer.trips(&PUT_LANES, rows, false, |(partition, lane), binds| {
+    writer.trips(&PUT_LANES, rows, RowCount::Any, |(partition, lane), binds| {
         binds.text(lane.lane_id.as_str());
         binds.partition(partition);
         binds.text(lane.state.as_str());
@@ -103,7 +103,7 @@ pub(super) fn put_lanes(writer: &mut Writer, rows: Vec<InPartition<Arc<Lane>>>) 
 }
 
 pub(super) fn delete_lanes(writer: &mut Writer, rows: Vec<InPartition<LaneId>>) -> Vec<Trip> {
-    writer.trips(&DELETE_LANES, rows, false, |(partition, lane), binds| {
+    writer.trips(&DELETE_LANES, rows, RowCount::Any, |(partition, lane), binds| {
         binds.text(lane.as_str());
         binds.partition(partition);
     })

@@ -23,7 +23,7 @@ pub(super) struct EncodedExecution {
     pub(super) record: Vec<u8>,
 }
 
-/// The events of a part, under the place of the last.
+/// A row of `events`, which holds several events. The columns describe the last of them.
 pub(super) struct LogRow {
     pub(super) epoch: i64,
     pub(super) number: i64,
@@ -52,6 +52,7 @@ pub(super) struct Rows {
     /// The epoch and number up to which a log is trimmed.
     pub(super) trims: Vec<InPartition<(i64, i64)>>,
     pub(super) events: Vec<InPartition<LogRow>>,
+    /// The numbers of the inbox rows to delete.
     pub(super) left_inbox: Vec<InPartition<i64>>,
 }
 
@@ -81,6 +82,7 @@ impl Rows {
             self.trims
                 .push((partition, (number("ownership epoch", last.epoch)?, number("event number", last.number)?)));
         }
+
         let epoch = number("ownership epoch", part.expected.epoch)?;
         let mut next = part.first_event;
         for events in part.changes.events.chunks(log::ROW_EVENTS_MAX) {
@@ -103,12 +105,14 @@ impl Rows {
             Some(Record::Execution(execution)) => {
                 let row = EncodedExecution { execution: Arc::clone(execution), record: encode(&**execution)? };
                 let replaces = replaces_execution(change);
+                // An update cannot change the fixed columns, so such a row is deleted and inserted again.
                 if replaces {
                     self.deleted.push((partition, execution.id.uuid()));
                 }
                 let rows = if change.old.is_some() && !replaces { &mut self.updated } else { &mut self.created };
                 rows.push((partition, row));
             }
+
             Some(Record::Attempt(attempt)) => {
                 self.attempts.push((partition, (Arc::clone(attempt), encode(&**attempt)?)));
             }
@@ -117,7 +121,8 @@ impl Rows {
             Some(record @ (Record::Wait(_) | Record::Flow(_) | Record::Named(_))) => {
                 self.kept.push((partition, kept_row(record)?));
             }
-            // Made and deleted within the batch: the store never saw it.
+
+            // The record was created and deleted within this batch, so it was never stored.
             None if change.old.is_none() => {}
             None => match &change.key {
                 RecordKey::Execution(id) => self.deleted.push((partition, *id)),
@@ -132,7 +137,7 @@ impl Rows {
         Ok(())
     }
 
-    /// The last write of each blob, since tables are written set by set.
+    /// Adds only the last write of each blob, because grouping by statement loses the order of writes and deletes.
     fn add_blobs(&mut self, part: &Part) {
         let partition = part.expected.partition;
         let writes = &part.changes.blobs;
@@ -193,8 +198,8 @@ impl Rows {
         keep(&mut self.left_inbox, refused);
     }
 
-    /// As statements. Events come last: nothing looks at their count, so the
-    /// `COMMIT` can ride on them.
+    /// Turns the rows into trips. Executions are deleted before they are inserted, because a batch can replace one.
+    /// Events come last: their row count is not checked, so the `COMMIT` can share their trip.
     pub(super) fn into_trips(self, writer: &mut Writer) -> Vec<Trip> {
         let mut trips = Vec::with_capacity(4);
         trips.extend(executions::update(writer, self.updated));
@@ -221,7 +226,7 @@ fn encode<T: codec::Stored>(value: &T) -> StoreResult<Vec<u8>> {
     codec::encode(value).map_err(|error| StoreError::permanent(error.to_string()))
 }
 
-/// A number that SQLite can keep in order; its integers are signed.
+/// Converts a number to SQLite's signed integer. `what` names it in the error.
 pub(crate) fn number(what: &str, value: u64) -> StoreResult<i64> {
     i64::try_from(value).map_err(|_| StoreError::permanent(format!("{what} {value} is out of SQLite's range")))
 }

@@ -22,16 +22,17 @@ const PARTS_MAX: usize = 4;
 /// The most rows of a batch that goes in one trip.
 const ROWS_MAX: usize = 64;
 
-/// Fails the program unless the statement before it changed so many rows.
+/// Fails the program unless the previous statement has changed the bound number of rows.
 const EXPECT_CHANGES: &str = concat!("; ", unexpected!(), " WHERE changes() <> ?");
 
-/// Applies the batch if it is small and of a kind that keeps coming. False
-/// when it has to go trip by trip: nothing of it has happened.
+/// Applies the batch if it is small and of a recurring kind. Returns false, having written nothing, if it must be sent
+/// statement by statement. `rows` may have been taken even then.
 pub(super) async fn commit(writer: &mut Writer, batch: &Batch, rows: &mut Option<Rows>) -> StoreResult<bool> {
     let Some(kind) = rows.as_ref().and_then(|rows| kind(batch, rows)) else { return Ok(false) };
     if !writer.programs.note(&kind) {
         return Ok(false);
     }
+
     let Some(rows) = rows.take() else { return Ok(false) };
     let trips = rows.into_trips(writer);
     let sql = match writer.programs.text(&kind) {
@@ -39,7 +40,7 @@ pub(super) async fn commit(writer: &mut Writer, batch: &Batch, rows: &mut Option
         None => match writer.create_program(kind, &text(batch, &trips)).await {
             Ok(sql) => sql,
             Err(error) => {
-                // If the store is at fault, the trips say so.
+                // If the store itself is at fault, the separate statements will report it.
                 tracing::debug!(
                     %error,
                     "could not prepare a single statement for a small batch; using separate statements"
@@ -48,6 +49,7 @@ pub(super) async fn commit(writer: &mut Writer, batch: &Batch, rows: &mut Option
             }
         },
     };
+
     let mut binds = Binds::with_capacity(trips.len() * 16);
     head::bind_expected(batch, &mut binds)?;
     for trip in trips {
@@ -59,7 +61,7 @@ pub(super) async fn commit(writer: &mut Writer, batch: &Batch, rows: &mut Option
     writer.run_program(Trip::new(sql, binds)).await
 }
 
-/// The kind of a small batch.
+/// Returns the batch's kind, or `None` if it is not small.
 fn kind(batch: &Batch, rows: &Rows) -> Option<Kind> {
     let counts = rows.counts();
     let small = (1..=PARTS_MAX).contains(&batch.parts.len()) && counts.iter().sum::<usize>() <= ROWS_MAX;
@@ -67,6 +69,7 @@ fn kind(batch: &Batch, rows: &Rows) -> Option<Kind> {
     small.then(|| std::iter::once(batch.parts.len()).chain(counts.iter().map(size)).collect())
 }
 
+/// Returns the statements of the program, each followed by the check of its row count if it has one.
 fn text(batch: &Batch, trips: &[Trip]) -> String {
     let mut text = head::expected_text(batch.parts.len());
     for trip in trips {
