@@ -1,8 +1,8 @@
-//! Every error code, its kind, its class and its meaning, in one table.
+//! Lists every error code with its kind, its class and its message.
 //!
-//! A kind is named like its code. Its class is the one in brackets, else the
-//! one of its group. What stands under `beyond` has no code of the wire
-//! protocol's list; its name only labels it.
+//! Each group of the table becomes an enum. A row is `"code" Variant(Data) [Class] "message";`, where the data is
+//! optional, and the class defaults to that of the group. The rows under `beyond` are not in `ALL_CODES`, the list of
+//! the wire protocol's codes.
 
 use super::ErrorClass;
 use crate::ids::{AttemptId, FlowId, LeaseEpoch};
@@ -144,7 +144,8 @@ code_table! {
         "invalid_kid" InvalidKid "the key id is malformed";
         "invalid_secret_hex" InvalidSecretHex "the secret is not a hex text of allowed length";
         "invalid_grace_ms" InvalidGraceMs "the grace period is not valid";
-        "invalid_tag_key" InvalidTagKey "a tag key has the form namespace.name in lower case";
+        "invalid_tag_key" InvalidTagKey
+            "a tag key must be in lower case and contain a dot, such as shop.order; this key is not valid";
         "invalid_frame_type" InvalidFrameType [SoftError] "the frame type is not valid";
         "fence_required" FenceRequired "the call needs the fence of the current lease";
         "partial_fence_triple" PartialFenceTriple "a fence is given whole or not at all";
@@ -203,7 +204,7 @@ code_table! {
     /// Which state stands against the call.
     #[derive(Copy, Hash)]
     StateKind: Terminal {
-        "stale_lease" StaleLease "the lease is no longer the current one";
+        "stale_lease" StaleLease "the caller no longer holds the lease; another worker may have taken over";
         "lease_expired" LeaseExpired "the lease has expired";
         "lease_revoked" LeaseRevoked "the lease was revoked";
         "target_not_signalable" TargetNotSignalable "the execution takes no signals now";
@@ -217,7 +218,8 @@ code_table! {
         "not_runnable" NotRunnable "the execution is not runnable";
         "terminal" Terminal "the execution has ended";
         "attempt_not_started" AttemptNotStarted "the attempt has not started";
-        "execution_not_eligible_for_attempt" ExecutionNotEligibleForAttempt "the execution cannot have a new attempt now";
+        "execution_not_eligible_for_attempt" ExecutionNotEligibleForAttempt
+            "the execution cannot have a new attempt now";
         "replay_not_allowed" ReplayNotAllowed "the execution cannot be replayed";
         "max_retries_exhausted" MaxRetriesExhausted "no retries are left";
         "budget_exceeded" BudgetExceeded [Cooperative] "the budget is used up";

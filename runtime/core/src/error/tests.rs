@@ -93,7 +93,10 @@ fn every_error_begins_with_its_code() {
             ConflictKind::RotationConflict("k1".to_owned()).into(),
             "rotation_conflict: the key id is in use with another secret: k1",
         ),
-        (StateKind::StaleLease.into(), "stale_lease: the lease is no longer the current one"),
+        (
+            StateKind::StaleLease.into(),
+            "stale_lease: the caller no longer holds the lease; another worker may have taken over",
+        ),
         (
             EngineError::bug(BugKind::Panic, "index out of bounds"),
             "panic: a call ended with a panic: index out of bounds",
