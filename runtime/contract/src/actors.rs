@@ -23,7 +23,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-/// Declares arguments that begin with the address of a mailbox. `flatten` would lose the text of a user's JSON.
+/// Declares argument types that start with the address of a mailbox. Serde's `flatten` would not preserve the text of a
+/// user's JSON.
 macro_rules! addressed {
     ($($(#[$attribute:meta])* $name:ident { $($fields:tt)* })*) => {$(
         $(#[$attribute])*
@@ -71,6 +72,8 @@ addressed! {
     #[derive(Default)]
     WatchActor {}
     /// Arguments of `put_actor`. Refused with `invalid_input` for another version, and with `payload_too_large`.
+    ///
+    /// The response has `warnings` if a new state defaults to schema version 1 although workers declare a higher one.
     PutActor {
         /// The state: a JSON object of at most 1,000,000 bytes.
         #[schema(value_type = Value)]
@@ -123,7 +126,8 @@ constructors!(SendToActor ReadActor WatchActor DeleteActor DescribeMailbox Pause
 impl PutActor {
     /// Returns the arguments that give an actor its first state.
     pub fn new(name: impl Into<String>, key: impl Into<String>, state: JsonText) -> Self {
-        let (name, key) = (name.into(), key.into());
+        let name = name.into();
+        let key = key.into();
         Self { name, key, namespace: None, state, schema: None, if_version: None, force: false }
     }
 }

@@ -63,7 +63,8 @@ impl ApiKeyView {
     /// Describes a key, or returns `corruption`.
     pub fn of(key: &ApiKey, now: TimestampMs) -> EngineResult<Self> {
         let KeyTerms { is_personal: personal, groups, ceilings, .. } = key.terms()?;
-        let (max_priority, max_retention_ms) = (ceilings.priority, ceilings.retention_ms);
+        let max_priority = ceilings.priority;
+        let max_retention_ms = ceilings.retention_ms;
         Ok(Self { max_priority, max_retention_ms, personal, groups, ..Self::new(key, now) })
     }
 

@@ -40,6 +40,13 @@ pub struct AuditPage {
 }
 
 /// An audited call.
+///
+/// The log covers logins, logouts, cancellations, backups, schedule changes and triggers, reads of waitpoint tokens,
+/// and every change that needs the `approve`, `operate` or `admin` scope. An entry has the caller's address, or the
+/// proxy's.
+///
+/// Failed logins and calls without the required scope appear only in the server's log and in
+/// `leasehold_access_denials_total`. Events of the family `audit` carry the entries without their `detail`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct AuditView {

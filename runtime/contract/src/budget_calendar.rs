@@ -1,4 +1,7 @@
-//! The arguments of the operations that can give a budget a calendar for its resets, and later options.
+//! Extends the released arguments for creating and updating a budget with newer options, such as a cron expression for
+//! its resets.
+//!
+//! A released struct cannot gain fields, so each has a twin here, which the HTTP API uses under the released name.
 
 use crate::budgets::{CreateBudget, StopWork, UpdateBudget};
 use leasehold_core::ids::BudgetId;
@@ -24,8 +27,9 @@ macro_rules! with_calendar {
             /// The zone of that text, such as `Europe/Berlin`. It is UTC until one is named.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub reset_time_zone: Option<String>,
-            /// True lets executions that have already started continue while the budget is used up. Only new work then
-            /// waits.
+            /// True lets executions that have already started continue while the budget is used up, for example after a
+            /// sleep. Only new executions, new children and replays then wait. Those that continue can overspend unless
+            /// they reserve first, because a reservation over the limit is still rejected.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub finish_started: Option<bool>,
             $(#[$meaning] #[serde(skip_serializing_if = "Option::is_none")] pub $label: Option<String>,)?
@@ -69,6 +73,11 @@ macro_rules! with_calendar {
 
 with_calendar! {
     /// Arguments of `create_budget`, with a calendar. A budget has at most 64 dimensions.
+    ///
+    /// After the budget rejects spending, its executions cannot start until that amount is available, or the budget is
+    /// reset or updated. Spending over a soft limit is added to the usage, and produces the event `budget_breached`.
+    /// Creating a budget again with different limits changes nothing, and gives a warning. A stopped budget stays
+    /// stopped if you reset or update it.
     CreateBudgetWithWarnings(CreateBudget) {
         /// A UUID of the caller's choice.
         budget_id: [BudgetId],
@@ -78,7 +87,8 @@ with_calendar! {
         /// The usage above which a report is answered with a warning. 0 is no limit.
         #[serde(default)]
         soft_limits: [BTreeMap<String, u64>],
-        /// The time between resets, at least one second. 0 is never.
+        /// The time between resets, at least one second. 0 is never. It counts from the creation or the last reset, so
+        /// one manual or late reset shifts all later ones. For a billing period, use `reset_cron`.
         #[serde(default)]
         reset_interval_ms: [u64],
         /// The effect on a running execution whose reported usage exceeds a hard limit.

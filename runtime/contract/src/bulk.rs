@@ -14,6 +14,10 @@ pub use leasehold_core::bulk::{BulkAction, BulkRefusal, BulkState};
 pub const BULK_WAIT_MS_MAX: u64 = 20_000;
 
 /// Arguments of `start_bulk`. Refused with `invalid_input`, and with `resource_exhausted` while 16 jobs run.
+///
+/// The job changes each execution once. It ignores executions that were created or that finished after it started, and
+/// skips those that no longer match when it reaches them. The filter's `limit` restricts it to that many of the newest
+/// matches. `lane` and `kind` each take one name, not a list.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct StartBulk {
     /// The change.

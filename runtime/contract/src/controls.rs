@@ -122,6 +122,10 @@ pub struct LaneChange {
 }
 
 /// Arguments of `set_lane_shares`. Refused with `invalid_input` for a bad weight, or over 1,000 weights above 1.
+///
+/// A new weight, or turning fair scheduling off, affects only tasks that become ready afterwards. A task that is
+/// retried or resumes queues behind the other tasks with its key. Shares are approximate in a cluster, and after a
+/// restart until the earlier backlog is gone. A namespace-scoped API key cannot set a fair key.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct SetLaneShares {

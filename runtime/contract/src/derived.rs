@@ -1,4 +1,5 @@
-//! Declares the traits of the derived operations, and exports their types.
+//! Generates the traits of the *derived* operations from the table in `leasehold-operations`, and defines `Engine` as
+//! all traits together.
 
 pub use crate::actors::*;
 pub use crate::api_keys::*;
@@ -21,6 +22,7 @@ pub use crate::throughput::*;
 pub use crate::warnings::*;
 use crate::{Executions, Flows, Leases, Maintenance, Operator, Reads, Replayed, Suspension, Work};
 
+/// Re-exports the argument and outcome types of a `command` row from the core. Other rows define theirs in this crate.
 macro_rules! types {
     (command $name:ident $args:ident $outcome:ident) => {
         pub use leasehold_core::command::{$args, $outcome};
@@ -28,6 +30,7 @@ macro_rules! types {
     ($other:ident $name:ident $args:ident $outcome:ident) => {};
 }
 
+/// Declares one trait for each concern of the table, with one method for each row.
 macro_rules! traits {
     ($($(#[$about:meta])* $concern:ident: $trait:ident {
         $($(#[doc = $doc:literal])* $kind:ident $name:ident($args:ident) -> $outcome:ident:

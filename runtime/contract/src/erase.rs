@@ -13,6 +13,13 @@ pub const ERASE_IDS_MAX: usize = 100;
 pub const ERASE_COPIES_MAX: usize = 1000;
 
 /// Arguments of `erase_executions`. Refused with `invalid_input` for more than 100 ids.
+///
+/// An erasure removes payloads, results, step values, signals, output and the reasons of errors. The id, the outcome,
+/// the tags and the idempotency key remain until retention deletes the execution. An erased execution cannot be
+/// replayed.
+///
+/// After an error, a timeout or a crash, send the same ids again. The tag `leasehold.erased=true` only shows that an
+/// erasure has started. It is complete when you get `erased` or `already_erased`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct EraseExecutions {
@@ -103,8 +110,11 @@ impl ExecutionsErased {
 
 /// Tells an erased result from an empty one, after a read has found no result. It works with older servers too.
 ///
-/// Other readers of an erased result get the following:
+/// The execution stays `completed`, and a parent that has received the result keeps its own copy. Readers of an erased
+/// result get the following:
 ///
+/// * In Rust, `wait` and `result` return an error whose `refusal_cause()` is `RefusalCause::ResultErased`.
+/// * Over HTTP, `result?wait_ms` returns 204 with the header `Leasehold-Erased: true`.
 /// * An `ask` that repeats the idempotency key gets the same error as `result`.
 /// * Django's `get_result` and `refresh` raise `TaskResultDoesNotExist`.
 /// * `leasehold wait`, `submit --wait` and `actor ask` print an error, and exit with code 1.

@@ -27,12 +27,19 @@ pub const SUBSCRIPTIONS_MAX: usize = 1000;
 /// - `too_many_connections` if feeds already use three quarters of the HTTP server's connections.
 /// - `partition_unavailable` if the node is not in a cluster and does not own every partition, as on a standby.
 /// - `stream_disconnected` if the node stops, or its store fails for 30 s. Subscribe again from your cursor.
+///
+/// Retention causes `cursor_too_old` even if your filter excludes the deleted events, so keep saving the cursor when no
+/// events arrive. A store that was restored or lost writes causes `cursor_rolled_back`, in open subscriptions too. Both
+/// have HTTP status 410.
+///
+/// Ignore event types that you do not recognise. A submit sends no event, apart from `tag_attached` if the execution
+/// has tags. A slow subscriber does not slow down your tasks, and can catch up later.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Subscribe {
     /// The place after which events are delivered; `now` by default.
     #[serde(default)]
     pub cursor: EventCursor,
-    /// Selects one family.
+    /// Selects one family. The `audit` family is delivered only if you select it, and needs the `admin` scope.
     pub family: Option<EventFamily>,
     /// Selects a namespace.
     pub namespace: Option<Namespace>,

@@ -13,15 +13,13 @@ use leasehold_core::ids::ExecutionId;
 /// Operations on executions that need no lease, and progress.
 #[async_trait]
 pub trait Executions: Send + Sync {
-    /// Creates an execution, or finds the one its key or id stands for.
+    /// Creates an execution, or returns the existing one with the same idempotency key or id.
     async fn create_execution(&self, args: CreateExecution) -> EngineResult<CreateOutcome>;
 
-    /// Creates many; an outcome per item, in order. Atomic per partition: of
-    /// the items that fall on one partition, either all that pass validation
-    /// become durable together or none does. At most
-    /// [`BULK_MAX`] items.
+    /// Creates up to [`BULK_MAX`] executions, and returns an outcome for each, in order.
     ///
-    /// The items of one mailbox join it in their order, and may take several commits.
+    /// The valid items that belong to one partition are stored atomically. The items of one mailbox join it in their
+    /// order, and may take several commits.
     async fn create_executions(&self, args: Vec<CreateExecution>) -> EngineResult<Vec<EngineResult<CreateOutcome>>>;
 
     /// As [`Executions::create_execution`], for an id that was generated for this call and so needs no read.
@@ -36,7 +34,7 @@ pub trait Executions: Send + Sync {
         self.create_executions(args).await
     }
 
-    /// Cancels, whatever it does.
+    /// Cancels an execution, whatever its state.
     async fn cancel_execution(&self, args: CancelExecution) -> EngineResult<Cancelled>;
 
     /// Cancels under a lease.
@@ -54,7 +52,7 @@ pub trait Executions: Send + Sync {
     /// Changes the priority of an eligible or delayed execution.
     async fn change_priority(&self, args: ChangePriority) -> EngineResult<Changed>;
 
-    /// Notes how far a worker is; none leaves a part as it was.
+    /// Reports a worker's progress. `None` leaves that part unchanged.
     async fn progress(
         &self,
         handle: &Handle,

@@ -1,4 +1,8 @@
-//! Flows: executions that depend on one another.
+//! Defines the operations on flows, which are graphs of executions (*members*) in which downstreams depend on
+//! upstreams.
+//!
+//! A member's *join* decides when it may run. `submit_flow` creates a whole flow. To build one piece by piece instead,
+//! first *stage* each dependency, which adds it to the graph, and then *apply* it, which makes the downstream wait.
 
 mod digest;
 mod spec;
@@ -23,9 +27,8 @@ use leasehold_core::partition::Partition;
 
 /// Operations on flows.
 ///
-/// A flow lives in the partition that its id hashes to, and so do its members.
-/// The engine does by itself what resolving, cascading, draining and
-/// reconciling do; these operations repeat it safely.
+/// A flow and its members live in the partition that its id hashes to. The engine resolves dependencies and cancels
+/// leftover members by itself, so the operations that do so by hand are optional, and safe to repeat.
 #[async_trait]
 pub trait Flows: Send + Sync {
     /// Creates a flow; one that exists is left as it is. `invalid_input` for
@@ -37,12 +40,11 @@ pub trait Flows: Send + Sync {
         namespace: Namespace,
     ) -> EngineResult<CreateFlowOutcome>;
 
-    /// Builds a whole flow: its executions, their joins and their
-    /// dependencies. None of its members runs before all of it exists; one
-    /// that is not finished within ten minutes is cancelled. A large one takes
-    /// several commits; repeating the call goes on where it stopped. Refused
-    /// as [`FlowSpec::check`] and
-    /// [`leasehold_core::command::flow::BuildFlow`] say.
+    /// Creates a whole flow with its executions, joins and dependencies. No member runs before all of it is stored.
+    ///
+    /// A large flow takes several commits, and repeating the call continues where it stopped. A flow that is not
+    /// complete within ten minutes is cancelled. [`FlowSpec::check`] and [`leasehold_core::command::flow::BuildFlow`]
+    /// list the errors.
     async fn submit_flow(&self, spec: FlowSpec) -> EngineResult<SubmitFlowOutcome>;
 
     /// Makes an execution a member, for life. Refused, in this order, with
@@ -78,10 +80,10 @@ pub trait Flows: Send + Sync {
     /// Checks whether an execution's dependencies allow it to run. Never refused.
     async fn evaluate_flow_eligibility(&self, execution_id: ExecutionId) -> EngineResult<FlowEligibility>;
 
-    /// Cancels a flow and ends the members that the policy selects; waits for
-    /// them if asked to. `flow_not_found`; `timeout` when the wait ends first,
-    /// and the cancellation stands all the same. A repeat answers what the
-    /// first call stored.
+    /// Cancels a flow and the members that the policy selects, and optionally waits for them.
+    ///
+    /// Fails with `flow_not_found`, or with `timeout` if the wait ends first, in which case the flow is still
+    /// cancelled. A repeat returns what the first call stored.
     async fn cancel_flow(&self, args: CancelFlow, wait: CancelWait) -> EngineResult<CancelFlowOutcome>;
 
     /// Marks a flow as cancelled and notes the members to be ended; the caller
@@ -89,15 +91,15 @@ pub trait Flows: Send + Sync {
     /// [`CancelFlowHeader`] says.
     async fn cancel_flow_header(&self, args: CancelFlowHeader) -> EngineResult<CancelHeaderOutcome>;
 
-    /// Notes that a member of a cancelled flow needs no ending any more. One
-    /// that has not ended is ended by the engine all the same. Never refused.
+    /// Records that the caller has dealt with a member of a cancelled flow. If the member has not finished, the engine
+    /// still cancels it.
     async fn ack_cancel_member(&self, flow_id: FlowId, execution_id: ExecutionId) -> EngineResult<()>;
 
     /// Drops the list of upstreams that a fired join cancels. Never refused.
     async fn drain_sibling_cancel_group(&self, flow_id: FlowId, downstream: ExecutionId) -> EngineResult<DrainOutcome>;
 
-    /// Drops that list if it is done with or stale; cancels nothing. Never
-    /// refused.
+    /// Drops the list of upstreams that a fired join cancels, if that list is finished or outdated. It cancels nothing,
+    /// and is never rejected.
     async fn reconcile_sibling_cancel_group(
         &self,
         flow_id: FlowId,

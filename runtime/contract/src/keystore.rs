@@ -1,4 +1,4 @@
-//! Defines what a node's gate needs from its own engine to check and record callers.
+//! Defines what a node's access control needs from its own engine to check and record callers.
 
 use crate::{EngineError, EngineResult};
 use async_trait::async_trait;

@@ -1,4 +1,8 @@
-//! Grants, claims, leases and what ends them.
+//! Defines the operations that start, renew and end leases.
+//!
+//! A *grant* reserves an execution for one worker, which claims it in a second call. Our own workers use
+//! `Work::poll_tasks` instead, which needs one call. A *reclaim* is the claim of an execution whose lease has expired
+//! or was revoked.
 
 use crate::EngineResult;
 use async_trait::async_trait;

@@ -54,7 +54,8 @@ impl SearchExecutions {
     pub fn filter(&self) -> EngineResult<Filter> {
         let Self { state, lane: lane_id, kind, namespace, tag, flow_id, error, since, until, .. } = self.clone();
         let states = state.as_deref().map(Filter::parse_states).transpose()?.unwrap_or_default();
-        let (since, until) = (since.map(|at| at.0), until.map(|at| at.0));
+        let since = since.map(|at| at.0);
+        let until = until.map(|at| at.0);
         let filter = Filter { states, lane_id, kind, namespace, tag, flow_id, error, since, until };
         filter.check().map(|()| filter)
     }
@@ -64,7 +65,8 @@ impl From<Filter> for SearchExecutions {
     fn from(Filter { states, lane_id: lane, kind, namespace, tag, flow_id, error, since, until }: Filter) -> Self {
         let names: Vec<_> = states.into_iter().map(PublicState::as_str).collect();
         let state = (!names.is_empty()).then(|| names.join(","));
-        let (since, until) = (since.map(Rfc3339), until.map(Rfc3339));
+        let since = since.map(Rfc3339);
+        let until = until.map(Rfc3339);
         Self { state, lane, kind, namespace, tag, flow_id, error, since, until, cursor: None, limit: None }
     }
 }
@@ -72,6 +74,9 @@ impl From<Filter> for SearchExecutions {
 /// Arguments of `find_executions`. All conditions must hold.
 ///
 /// The time of an ended execution is its end, and that of any other its creation.
+///
+/// To speed up a search, filter by `tag`, `slot_of` or a time range, or ask for only open or only finished executions.
+/// To find one actor's messages, use the tag `mailbox.address=NAME/KEY` and a namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct FindExecutions {
@@ -99,10 +104,10 @@ pub struct FindExecutions {
     pub cursor: Option<String>,
     /// The most executions, from 1 to 1,000; 50 by default.
     pub limit: Option<u32>,
-    /// Only those attached to this budget.
+    /// Only those attached to this budget. Add the state `rate_limited` to see only those that are waiting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub budget: Option<BudgetId>,
-    /// Only those attached to this quota policy.
+    /// Only those attached to this quota policy. Add the state `rate_limited` to see only those that are waiting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota: Option<QuotaPolicyId>,
     /// Only those that hold a slot of this quota policy.
@@ -111,7 +116,8 @@ pub struct FindExecutions {
     /// Only unfinished executions that an operator has put on hold.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub held: bool,
-    /// Only those whose `waits_for` is this cause, such as `sleeping` or `waits_for_message`.
+    /// Only those whose `waits_for` is this cause, such as `sleeping` or `waits_for_message`. The causes that concern
+    /// lanes, workers and limits appear as `queued` or `limit_queue`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<String>,
 }
@@ -141,6 +147,9 @@ impl TryFrom<FindExecutions> for SearchExecutions {
 }
 
 /// A page of a search. It may be short or empty although more follow.
+///
+/// Pages are not a consistent snapshot. You can miss an execution that finishes between two calls, or see a replayed
+/// one twice.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct SearchPage {

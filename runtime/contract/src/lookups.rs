@@ -81,8 +81,11 @@ impl ExecutionTerms {
     /// `corruption`.
     #[doc(hidden)]
     pub fn of(execution: &Execution) -> EngineResult<Self> {
-        let (spec, extras, parent) = (&execution.spec, execution.extras.get(), execution.parent()?);
-        let (quota_policy_id, quota_key) = (execution.quota_policy_id(), execution.quota_key()?);
+        let spec = &execution.spec;
+        let extras = execution.extras.get();
+        let parent = execution.parent()?;
+        let quota_policy_id = execution.quota_policy_id();
+        let quota_key = execution.quota_key()?;
         let quota_key = quota_key.map(|key| key.name.to_string());
         let retry = spec.policy.as_ref().and_then(|policy| policy.retry_policy.as_ref());
         Ok(Self {
@@ -130,6 +133,8 @@ impl ExecutionTerms {
 ///
 /// If you submit in your own transaction, the server creates the execution shortly after you commit, so this lookup may
 /// not find it immediately.
+///
+/// You cannot find an execution that was submitted with `ordered_by` this way.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct FindExecution {

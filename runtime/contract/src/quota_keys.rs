@@ -128,7 +128,8 @@ impl QuotaKeyStatus {
     /// `corruption`.
     #[doc(hidden)]
     pub fn of(key: &QuotaKey, quota: &Quota, now: TimestampMs) -> Result<Self, EngineError> {
-        let (terms, own) = (quota.terms, quota.own_terms()?);
+        let terms = quota.terms;
+        let own = quota.own_terms()?;
         let own = [
             ("window_seconds", own.window_seconds),
             ("max_requests_per_window", own.rate),

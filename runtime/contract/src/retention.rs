@@ -38,6 +38,11 @@ pub struct SetRetention {
 }
 
 /// Arguments of `set_retention_rule`. Refused with `invalid_input` unless they hold limits, `forever` or `inherit`.
+///
+/// An execution's payload, result, attempts, tags, waitpoints, signals and stream frames are deleted with it. Its
+/// events follow the rule for events. A submit that repeats its idempotency key is a duplicate until the key expires,
+/// with `differs` set to `["unknown"]`. An SDK's automatic retry of a submit never runs the task twice, even if the
+/// first execution has been deleted.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[schema(as = SetRetention)]
 #[non_exhaustive]
@@ -49,11 +54,12 @@ pub struct SetRetentionRule {
     /// Set the rule of the event log.
     #[serde(default)]
     pub events: bool,
-    /// The time to keep each one after it finishes, at least one second.
+    /// The time to keep each one after it last finished, at least one second. A replay restarts the period.
     pub max_age_ms: Option<u64>,
-    /// The number of the newest to keep, at least 1.
+    /// The number of the newest to keep, at least 1. Up to about 3 % more executions are kept. Replayed executions and
+    /// those with their own `retention_ms` are not counted.
     pub max_count: Option<u64>,
-    /// The least time to keep failed and expired executions, whatever the limits say.
+    /// The minimum time to keep failed and expired executions. The rule must also have an age or a count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_failed_ms: Option<u64>,
     /// Keep everything.
@@ -153,6 +159,13 @@ pub struct LaneRetention {
 }
 
 /// Arguments of `set_flow_retention`. Refused with `invalid_input` and `flow_not_found`.
+///
+/// A flow is deleted together with its members, once all of them have finished and are due for deletion. So if one
+/// failed member is kept for longer, the whole flow is kept. An empty flow is never deleted.
+///
+/// After the deletion, a submit of a whole flow with the same `flow_id` is still a duplicate for one day after the
+/// original submit, or for the `dedup_window_ms` of its first member. Reusing the id of a flow that was built one
+/// member at a time creates a new flow.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct SetFlowRetention {
     /// The flow.

@@ -24,7 +24,8 @@ pub const BACKFILL_TIMES_MAX: u32 = 1000;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct PutSchedule {
-    /// The name: at most 256 bytes, without a colon.
+    /// The name, which is unique in its namespace: at most 256 bytes, without a colon. Colons are reserved for declared
+    /// schedules.
     pub name: String,
     /// The namespace of the schedule and of its runs.
     pub namespace: Option<Namespace>,
@@ -93,6 +94,8 @@ by_name! {
     /// Arguments of `get_schedule`.
     GetSchedule {}
     /// Arguments of `delete_schedule`. Refused with `invalid_input` for a schedule that a set declares.
+    ///
+    /// Deleting a schedule that does not exist is not an error.
     DeleteSchedule {}
     /// Arguments of `pause_schedule`.
     PauseSchedule {}
@@ -109,6 +112,9 @@ by_name! {
 }
 
 /// Arguments of `backfill_schedule`.
+///
+/// One request starts up to 1,000 runs. Send another from the response's `next`, as the command line and the Rust
+/// client do.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct BackfillSchedule {
@@ -226,7 +232,8 @@ const fn ids(run: Option<RunId>) -> (Option<ExecutionId>, Option<FlowId>) {
 impl From<&PastRun> for ScheduleRun {
     fn from(run: &PastRun) -> Self {
         let (execution_id, flow_id) = ids(Some(run.id));
-        let (scheduled_at, created_at) = (Rfc3339(run.time), Rfc3339(run.created_at));
+        let scheduled_at = Rfc3339(run.time);
+        let created_at = Rfc3339(run.created_at);
         Self { scheduled_at, created_at, cause: run.cause, execution_id, flow_id }
     }
 }
@@ -291,16 +298,18 @@ impl ScheduleView {
     #[doc(hidden)]
     pub fn new(schedule: &Schedule, now: TimestampMs) -> Self {
         let Schedule { address, timing, conduct, .. } = schedule;
+        let state = match schedule.timer_at {
+            _ if schedule.is_retired => ScheduleState::Retired,
+            _ if schedule.is_paused => ScheduleState::Paused,
+            Some(_) => ScheduleState::Active,
+            None => ScheduleState::Ended,
+        };
+
         Self {
             name: address.name.clone(),
             namespace: address.namespace.clone(),
             owner: address.owner().map(str::to_owned),
-            state: match schedule.timer_at {
-                _ if schedule.is_retired => ScheduleState::Retired,
-                _ if schedule.is_paused => ScheduleState::Paused,
-                Some(_) => ScheduleState::Active,
-                None => ScheduleState::Ended,
-            },
+            state,
             cron: timing.cron.clone(),
             time_zone: timing.time_zone.clone(),
             every_ms: timing.every_ms,

@@ -19,7 +19,8 @@ pub use leasehold_core::steps::{
 ///
 /// `invalid_input` if no step has this name or scope, and those of [`Streams::list_steps`].
 pub async fn find_step(engine: &dyn Streams, execution_id: ExecutionId, name: &str) -> EngineResult<u64> {
-    let (mut args, mut runs) = (ListSteps::new(execution_id), Runs::default());
+    let mut args = ListSteps::new(execution_id);
+    let mut runs = Runs::default();
     loop {
         let page = engine.list_steps(args).await?;
         page.items.into_iter().for_each(|entry| runs.add(entry, name));
@@ -32,14 +33,17 @@ pub async fn find_step(engine: &dyn Streams, execution_id: ExecutionId, name: &s
     }
 }
 
-/// The steps that a name matches.
+/// Tracks where the latest run of each matching step starts, while the journal is read in order.
+///
+/// A step matches if it has the wanted name, or is in the scope of that name, as in `NAME/STEP`.
 #[derive(Default)]
 struct Runs {
     /// The first `seq` of each step that is not forgotten.
     kept: BTreeMap<String, u64>,
-    /// The same names in the order of those numbers. A name may be outdated.
+    /// The same names in the order of those numbers, to find the ones that a `forget` with `from` covers. It may also
+    /// have outdated entries.
     order: Vec<(u64, String)>,
-    /// The steps whose number is that of a try that is retried. Their next entry replaces it.
+    /// The steps whose number is that of a failed try that will be retried. Their next entry replaces it.
     retried: BTreeSet<String>,
     /// The first `seq` of the steps that were forgotten last.
     forgotten: Option<u64>,
@@ -64,6 +68,8 @@ impl Runs {
         }
     }
 
+    /// Returns the first entry of the matching steps. If all are forgotten, it returns that of the steps forgotten
+    /// last.
     fn first(&self) -> Option<u64> {
         self.kept.values().copied().min().or(self.forgotten)
     }

@@ -1,4 +1,7 @@
 //! Operations on suspensions, signals and the keys that sign waitpoint tokens.
+//!
+//! In a *suspension*, an execution waits without a lease until signals satisfy its condition. A signal is sent to a
+//! *waitpoint*, and must present that waitpoint's token.
 
 mod approval;
 mod args;
@@ -26,9 +29,8 @@ use leasehold_core::wait_lists::SuspendedCursor;
 
 /// Operations on suspensions, waitpoints, signals and the key ring.
 ///
-/// Times are Unix ms, durations ms. Whole tokens leave by
-/// [`Suspension::suspend`], [`Suspension::create_waitpoint`] and
-/// [`Suspension::read_waitpoint_token`] only; secrets never.
+/// Times are Unix milliseconds. Only [`Suspension::suspend`], [`Suspension::create_waitpoint`] and
+/// [`Suspension::read_waitpoint_token`] return whole tokens, and no operation returns a signing secret.
 #[async_trait]
 pub trait Suspension: Send + Sync {
     /// Makes a waitpoint before suspending, so that its token can be handed
@@ -42,10 +44,10 @@ pub trait Suspension: Send + Sync {
         expires_in_ms: u64,
     ) -> EngineResult<PendingWaitpoint>;
 
-    /// Gives the lease back until a condition is met; or keeps it, when
-    /// signals that came before meet it already. Refused as
-    /// [`leasehold_core::command::Suspend`] says. A repeat with the same
-    /// idempotency key answers what the first call answered.
+    /// Releases the lease until a condition is met. If earlier signals already meet it, the caller keeps the lease.
+    ///
+    /// [`leasehold_core::command::Suspend`] lists the errors. A repeat with the same idempotency key gets the same
+    /// response.
     async fn suspend(&self, handle: &Handle, args: SuspendArgs) -> EngineResult<SuspendOutcome>;
 
     /// As [`Suspension::suspend`], for a caller who knows the fence and has
@@ -57,16 +59,15 @@ pub trait Suspension: Send + Sync {
         args: SuspendArgs,
     ) -> EngineResult<SuspendOutcome>;
 
-    /// The signals that resumed the handle's attempt, in order: those that
-    /// brought the condition further, and the one a deadline left. Empty
-    /// unless the last suspension was of this attempt and ended with a
+    /// Returns the signals that resumed the handle's attempt: those that counted toward the condition, in order, and
+    /// then the timeout's signal. The list is empty unless the last suspension was of this attempt and ended with a
     /// resume.
     async fn observe_signals(&self, handle: &Handle) -> EngineResult<Vec<ResumeSignal>>;
 
-    /// The suspension that goes on, or the last that ended, with what resumed
-    /// it; none when the execution never waited, or is not there. It is also
-    /// none if it [no longer applies](SuspensionView::still_applies) after a retry or a replay,
-    /// except that a retry keeps the wait of a workflow.
+    /// Returns the open suspension, or else the last one with the signals that resumed it.
+    ///
+    /// Returns `None` if the execution never waited or does not exist, or if the wait [no longer
+    /// applies](SuspensionView::still_applies) after a retry or a replay. A retry keeps the wait of a workflow.
     async fn read_suspension(&self, execution_id: ExecutionId) -> EngineResult<Option<SuspensionView>>;
 
     /// Sends a signal. Refused as [`DeliverSignal`] says; nothing is revealed
@@ -84,9 +85,8 @@ pub trait Suspension: Send + Sync {
         deliver_approval(DeliverApproval) -> SignalOutcome
     }
 
-    /// Lets a suspended execution go on, whatever its condition says.
-    /// `execution_not_found`; `execution_not_suspended`, which a repeat gets
-    /// as well.
+    /// Resumes a suspended execution, whatever its condition says. Fails with `execution_not_found`, or with
+    /// `execution_not_suspended`, which a repeat also gets.
     async fn resume_execution(&self, args: ResumeExecution) -> EngineResult<Resumed>;
 
     /// The token of a waitpoint, for a trusted caller; none when there is no
@@ -119,16 +119,16 @@ pub trait Suspension: Send + Sync {
     /// what does not apply is an outcome.
     async fn expire_suspension(&self, execution_id: ExecutionId) -> EngineResult<ExpireSuspensionOutcome>;
 
-    /// Installs the first key in every partition. `Seeded` when a partition
-    /// had none; `same_secret` says whether the secret given is the one in use
-    /// everywhere. The first partition's refusal is the answer when one
-    /// refuses; the others are seeded all the same.
+    /// Installs the first signing key in every partition.
+    ///
+    /// Returns `Seeded` if any partition had none. `same_secret` is true if all partitions use the given secret. If a
+    /// partition rejects the key, the call returns the first such error, but still seeds the others.
     async fn seed_waitpoint_hmac_secret(&self, args: SeedHmacSecret) -> EngineResult<Seeded>;
 
-    /// Makes another key current in every partition and lets the one before
-    /// verify for `grace_ms` more. An outcome per partition, by its number; a
-    /// partition that fails does not keep the others from it. Repeating it is
-    /// safe.
+    /// Makes another signing key current in every partition. The previous key still verifies tokens for `grace_ms`.
+    ///
+    /// Returns an outcome for each partition, since one that fails does not stop the others. The call is safe to
+    /// repeat.
     async fn rotate_waitpoint_hmac_secret_all(&self, args: RotateHmacSecret) -> EngineResult<Vec<PartitionRotation>>;
 
     /// Which keys mint and verify in one partition; never their secrets.

@@ -1,4 +1,4 @@
-//! The limits that a task brings to its worker.
+//! Defines the *terms* of a task: the retry, time and quota limits that its worker needs to know.
 
 use leasehold_core::backoff::{FailureClass, should_retry};
 use leasehold_core::ids::{BudgetId, QuotaPolicyId};
@@ -38,8 +38,10 @@ pub struct TaskTerms {
     /// The time at which this attempt times out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempt_timeout_at: Option<TimestampMs>,
-    /// True if the timeout does not keep the task from being prefetched. The worker makes up for the wait before the
-    /// start by sending no renewal for that long after `attempt_timeout_at`.
+    /// True if the task may be prefetched although it has a timeout. It may then wait in the worker for up to a second.
+    ///
+    /// Add that wait to its time limit, and send no renewals from 3 s before the original limit until the extended
+    /// limit. That pause must not exceed half of the lease.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub timeout_allows_prefetch: bool,
     /// The time at which the execution expires.
@@ -91,7 +93,7 @@ impl TaskTerms {
         self.attempt_timeout_at.is_none() && self.may_wait_briefly()
     }
 
-    /// Returns true if the task may wait in an earned prefetch, which holds it for a fraction of a second.
+    /// Returns true if the task may be prefetched automatically, which makes it wait for a fraction of a second.
     pub(crate) const fn may_wait_briefly(&self) -> bool {
         self.quota_policy_id.is_none()
             && (self.attempt_timeout_at.is_none() || self.timeout_allows_prefetch)

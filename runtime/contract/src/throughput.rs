@@ -46,7 +46,8 @@ pub struct ThroughputSeries {
 impl ThroughputSeries {
     /// Returns a series of zeros.
     pub fn new(start_at: Rfc3339, known_since_at: Rfc3339, minutes: usize) -> Self {
-        let (missing_nodes, total) = (Vec::new(), vec![Throughput::default(); minutes]);
+        let missing_nodes = Vec::new();
+        let total = vec![Throughput::default(); minutes];
         Self { start_at, known_since_at, missing_nodes, is_partial: false, total, items: Vec::new(), next: None }
     }
 

@@ -1,4 +1,8 @@
-//! Folds the items of a followed execution into its text. `tests/sdks/vectors/transcripts.json` has the cases.
+//! Assembles the output of a followed execution into its text, leaving out what a retry has replaced.
+//!
+//! A frame's `correlation_id` names the step that wrote it. A step's output is withdrawn when the step is retried or
+//! writes again in a later attempt. Output outside steps is withdrawn by any new attempt, because that code runs again.
+//! `tests/sdks/vectors/transcripts.json` has the cases.
 
 use crate::{EngineResult, FollowItem, StreamCloseReason, StreamFrame, StreamMode};
 use leasehold_core::ids::AttemptIndex;
@@ -13,10 +17,14 @@ pub const STEP_RETRY: &str = "step_retry";
 ///
 /// After a replay, the old output of a repeated step normally disappears with the first new frame. If the handler
 /// writes only JSON frames, the old output stays until that step writes again.
+///
+/// A transcript keeps the text of finished steps, and does not interleave the text of parallel steps.
 #[derive(Clone, Debug, Default)]
 pub struct Transcript {
     parts: Vec<Part>,
+    /// The attempt of the last frame.
     attempt: Option<AttemptIndex>,
+    /// The reason for which the last attempt with frames ended.
     closed_by: Option<StreamCloseReason>,
 }
 
@@ -35,6 +43,7 @@ impl Transcript {
             FollowItem::Frame(frame) => self.add_frame(frame)?,
             FollowItem::Closed { reason, .. } => self.closed_by = Some(*reason),
             FollowItem::Ended(end) => {
+                // If a later attempt completed without writing a frame, no frame has withdrawn the earlier output.
                 let is_superseded = self.closed_by.is_some_and(|reason| reason != StreamCloseReason::AttemptSuccess);
                 if is_superseded && end.public_state == PublicState::Completed {
                     self.withdraw(None);
@@ -68,6 +77,7 @@ impl Transcript {
         if self.attempt.replace(attempt) != Some(attempt) {
             self.withdraw(None);
         }
+
         let is_mark = frame.frame_type == STEP_RETRY;
         if is_mark || self.open_part(step).is_some_and(|part| part.attempt != attempt) {
             self.withdraw(step);
@@ -75,6 +85,7 @@ impl Transcript {
         if is_mark || frame.mode == StreamMode::Summary {
             return Ok(());
         }
+
         let bytes = frame.bytes()?;
         match self.open_part(step) {
             Some(part) => part.bytes.extend(bytes),
@@ -83,6 +94,7 @@ impl Transcript {
         Ok(())
     }
 
+    /// Returns the part to which the next frame of a step is appended. `None` stands for the output outside steps.
     fn open_part(&mut self, step: Option<&str>) -> Option<&mut Part> {
         match step {
             Some(_) => self.parts.iter_mut().rfind(|part| part.step.as_deref() == step),
@@ -90,6 +102,7 @@ impl Transcript {
         }
     }
 
+    /// Removes all output of a step, or with `None` all output outside steps.
     fn withdraw(&mut self, step: Option<&str>) {
         self.parts.retain(|part| part.step.as_deref() != step);
     }

@@ -1,4 +1,7 @@
-//! The types of the operations that add warnings to the answers of budgets and quota policies.
+//! Defines the arguments and responses of the budget and quota operations that also return warnings.
+//!
+//! The released responses cannot gain a field, so each such operation has a twin on the same route. A warning reports a
+//! likely mistake that is not an error.
 
 use crate::budgets::{RecordSpend, ReportUsage, ReportUsageAdmin, ReserveBudget, SettleBudget};
 use crate::quotas::CreateQuotaPolicy;
@@ -147,6 +150,8 @@ impl From<LimitOutcome> for LimitAnswer {
 }
 
 /// The response to counting or reserving amounts.
+///
+/// A budget that rejects an amount still responds with status 200, so check the outcome for `hard_breach`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct UsageAnswer {

@@ -1,4 +1,7 @@
-//! Taking work: claims that wait, and the task they hand out.
+//! Defines how a worker polls for tasks, and how a caller waits for a result.
+//!
+//! A poll has one *credit* for each task that the worker can accept. With *prefetch*, some credits are for tasks that
+//! will wait in the worker until a slot is free. `may_be_prefetched` says for which executions that wait is harmless.
 
 use crate::terms::PREFETCH_TIMEOUT_MS_MIN;
 use crate::{ActorTask, EngineError, EngineResult, SuspensionView, TaskSteps, TaskTerms};
@@ -107,7 +110,8 @@ impl Assignment {
         Self { fair, ..self }
     }
 
-    /// Returns true if a worker may hold it in an earned prefetch. [`may_be_prefetched`] judges it before its claim.
+    /// Returns true if a worker may prefetch this task automatically. The function [`may_be_prefetched`] decides the
+    /// same before the claim.
     #[doc(hidden)]
     pub fn may_be_prefetched(&self) -> bool {
         let is_plain = |terms: &TaskTerms| {
@@ -131,11 +135,11 @@ impl Assignment {
     }
 }
 
-/// Returns true if a ready execution has the same outcome when it waits in a worker for a slot.
+/// Returns true if a ready execution can wait in a worker for a free slot without any change to its outcome.
 ///
-/// Limits and deadlines count from the claim, fair turns end there, and a message keeps its mailbox waiting.
-/// A member of a group could start after the cancel of its group has returned.
-/// One with a [timeout](next_timeout_ms) also needs a worker that makes up for the wait.
+/// Limits and deadlines count from the claim, a fair lane orders only claims, and a waiting message blocks its mailbox.
+/// A member of a group could start after the group's cancellation has returned. An execution with a
+/// [timeout](next_timeout_ms) also needs a worker that makes up for the wait.
 #[doc(hidden)]
 pub fn may_be_prefetched(execution: &Execution) -> bool {
     next_timeout_ms(execution).is_none_or(|ms| ms >= PREFETCH_TIMEOUT_MS_MIN)
@@ -158,7 +162,8 @@ pub fn next_timeout_ms(execution: &Execution) -> Option<u64> {
     }
 }
 
-/// The kill of a worker costs each of its waiting tasks a reclaim. That must happen once at most, and never fail one.
+/// Returns true if an execution can afford a reclaim, which each prefetched task costs when its worker is killed. That
+/// must happen at most once, and never fail it.
 const fn spares_a_reclaim(used: u32, most: u32) -> bool {
     used == 0 && most >= DEFAULT_MAX_RECLAIM_COUNT
 }
@@ -200,10 +205,10 @@ pub struct PollTasks {
 }
 
 impl PollTasks {
-    /// Returns the poll without so many of its credits, unless none is left.
+    /// Removes the credits for prefetch from the poll. Returns `None` if it has no others.
     #[doc(hidden)]
     pub fn without(self, prefetch: u32) -> Option<Self> {
-        // A poll without any credit stays, so that it is refused.
+        // A poll that never had a credit is kept, so that `validate` rejects it.
         (self.credits > prefetch || prefetch == 0).then(|| Self { credits: self.credits - prefetch, ..self })
     }
 
@@ -221,6 +226,7 @@ impl PollTasks {
                 self.credits
             )));
         }
+
         if self.lease_ttl_ms < LEASE_TTL_MS_MIN {
             return Err(EngineError::invalid_input(format!(
                 "lease_ttl_ms: must be at least {LEASE_TTL_MS_MIN}, but is {}",
@@ -234,6 +240,7 @@ impl PollTasks {
             );
             return Err(EngineError::invalid_input(detail));
         }
+
         CapabilitySet::parse_offered(self.capabilities.iter())?;
         if self.max_wait > POLL_WAIT_MAX {
             return Err(EngineError::invalid_input(format!(

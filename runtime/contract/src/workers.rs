@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// Arguments of `list_workers`. Refused with `invalid_input` for a malformed cursor or a limit out of range.
+///
+/// The call reads the leases of every partition, so do not repeat it in a tight loop.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ListWorkers {
     /// Lists only this namespace.

@@ -66,7 +66,9 @@ pub const fn waits_for_people(reason: &SuspensionReason) -> bool {
     matches!(reason, SuspensionReason::WaitingForApproval | SuspensionReason::WaitingForOperatorReview)
 }
 
-/// Orders by deadline. A review is due from its start. Those without a deadline come last, oldest first.
+/// Returns the position of an approval in the list, which is ordered by deadline.
+///
+/// A review counts as due from its start. Approvals without a deadline come last, oldest first.
 pub fn place(execution: &Execution, suspension: &Suspension) -> SearchCursor {
     /// Lies beyond every date.
     const NEVER_MS: u64 = 1 << 62;

@@ -8,7 +8,9 @@ use crate::policy::{Backoff, RetryPolicy};
 /// because the handler never ran, and a newer worker may decode the payload.
 pub(crate) const UNDECODABLE_PAYLOAD: &str = "extractor_payload_decode";
 
-/// The kind of failure that a worker reports.
+/// The kind of failure that a worker reports. `transient`, `timeout` and `infra_crash` can be retried.
+///
+/// The category of a failure defaults to its class.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode,
 )]
@@ -55,7 +57,7 @@ pub fn delay_ms(backoff: &Backoff, retry_count: u32, random: f64) -> u64 {
         Backoff::Fixed { delay_ms } => delay_ms,
         Backoff::Exponential { initial_delay_ms, max_delay_ms, multiplier, jitter } => {
             let full = initial_delay_ms as f64 * multiplier.powf(f64::from(retry_count));
-            // A number that is none (0 times infinity) cannot be compared, and waits the longest.
+            // An initial delay of 0 times an infinite factor is NaN, which gets the maximum delay.
             let bounded = if full.is_nan() || full >= max_delay_ms as f64 { max_delay_ms } else { full as u64 };
             if jitter { uniform(bounded, random) } else { bounded }
         }
@@ -64,7 +66,7 @@ pub fn delay_ms(backoff: &Backoff, retry_count: u32, random: f64) -> u64 {
 
 /// A whole number between 0 and `top`, both included.
 fn uniform(top: u64, random: f64) -> u64 {
-    // The cast of a float saturates, and takes what is no number for zero.
+    // Casting a float saturates, and turns NaN into 0.
     ((random * (top as f64 + 1.0)) as u64).min(top)
 }
 

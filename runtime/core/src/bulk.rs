@@ -1,4 +1,5 @@
-//! Bounds bulk jobs and checks their orders. Their records are in [`crate::record::bulk`].
+//! Validates the request for a bulk job (its `Order`), and defines the limits of such jobs. Their records are in
+//! [`crate::record::bulk`].
 
 use crate::error::EngineError;
 use crate::ids::BulkId;
@@ -22,7 +23,8 @@ pub const KEPT_MAX: usize = 100;
 pub const EXAMPLES_MAX: usize = 20;
 
 impl Order {
-    /// Refuses an order that is incomplete or probably a slip. Without states, selects all that the action applies to.
+    /// Rejects a request that is incomplete or probably a mistake, and narrows its filter to the states that the action
+    /// applies to.
     pub fn checked(mut self) -> Result<Self, EngineError> {
         let refuse = |detail: &str| Err(EngineError::invalid_input(detail));
         let action = self.action;
@@ -36,6 +38,7 @@ impl Order {
                 )
             }
         };
+
         self.filter.check()?;
         text::optional(text::reason, "reason", self.reason.as_deref())?;
         match (action, self.priority) {
@@ -46,6 +49,8 @@ impl Order {
         if self.limit == Some(0) {
             return refuse("limit: must be at least 1; leave it out for no limit");
         }
+
+        // A filter without states means all states, unless that could change far more than the caller meant.
         if self.filter.states.is_empty() {
             if action == BulkAction::Replay {
                 return refuse("state: name the states to replay, such as failed; `ended` includes completed ones");
@@ -58,6 +63,7 @@ impl Order {
             }
             self.filter.states = PublicState::ALL.to_vec();
         }
+
         self.filter.states.retain(applies);
         if self.filter.states.is_empty() {
             return refuse(&format!(

@@ -17,14 +17,13 @@ pub struct Context {
     pub now: TimestampMs,
     /// A number in `[0, 1)`, for jitter.
     pub random: f64,
-    /// Until when the owner promised the lease of the execution at hand,
-    /// where that is later than what is stored. Renewals are answered from
-    /// memory and stored with a later commit.
+    /// The lease expiry that the partition's owner has promised to the worker, if it is later than the stored one.
+    /// Renewals are confirmed from memory, and stored with a later commit.
     pub promised_until: Option<TimestampMs>,
 }
 
 impl Context {
-    /// When a lease lapses, as its owner promised.
+    /// Returns the time at which a lease expires, counting a renewal that is not stored yet.
     pub fn lease_expires_at(&self, lease: &Lease) -> TimestampMs {
         self.promised_until.map_or(lease.expires_at, |until| until.max(lease.expires_at))
     }
@@ -90,12 +89,13 @@ impl ChangeSet {
     }
 }
 
-/// Change sets that go out together: a record changed twice is written once.
+/// Combines the change sets of several decisions into one commit. A record that changes twice is written once.
 #[derive(Debug, Default)]
 pub struct Merged {
     set: ChangeSet,
+    /// The index of each record's change in `set`.
     position: HashMap<RecordKey, usize, foldhash::fast::RandomState>,
-    /// The changes and the events of the last set, up to a bound. The next one starts with room for as many.
+    /// The numbers of changes and of events in the previous commit, at most 64. The next one preallocates as many.
     room: [usize; 2],
 }
 
@@ -139,7 +139,8 @@ impl Merged {
     }
 }
 
-/// A refusal. Usually nothing is written; a few refusals leave a mark.
+/// The error with which a rule ends. The rule's staged changes are discarded unless the rejection keeps them, for
+/// example to record that a lease has expired.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Rejection {
     /// The error returned to the caller.

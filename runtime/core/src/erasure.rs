@@ -1,7 +1,20 @@
-//! Defines what an erasure removes from each kind of record, and the mark that it leaves on an execution.
+//! Defines what an erasure removes from each kind of record, and how it marks an execution.
 //!
-//! Values go, and each text that a person or a handler gave as a reason becomes [`ERASED`]. Ids, names, tags, keys,
-//! categories and times stay, so every reader still finds the records that it expects.
+//! An *erasure* removes the values of a settled execution before retention deletes it. It removes:
+//!
+//! - The payload, the result, the progress message, and the stream frames and summaries of all attempts.
+//! - The values of steps and messages, and the payloads, tags and policies of the steps' undos.
+//! - The payloads and correlation ids of signals, and a wait's subject and saved data.
+//! - The reasons for errors, retries, holds, revocations, cancellations and replays. They become [`ERASED`], including
+//!   in the event log and in the findings.
+//! - Those reasons in the audit log, whose entries keep their caller, time and target.
+//! - The sample messages that `leasehold errors` shows, on all nodes.
+//!
+//! Ids, names, tags, keys, categories, times and the outcome remain. So every reader still finds the records that it
+//! expects, and a repeated submit is still a duplicate. Replaying an erased execution fails with `invalid_input`.
+//!
+//! An erasure also lists the executions that may hold copies of the values. For that, an actor's message records the
+//! *tells* that it sent: the messages and tasks that it started without waiting for them.
 
 use crate::access::{AuditDetail, AuditEntry};
 use crate::error::{EngineError, RefusalCause};
@@ -36,7 +49,8 @@ impl Extension for Erasure {
     const TAG: u16 = Tag::Erasure as u16;
 }
 
-/// The tells of a finished message. Their uuids derive from the lease, so each takes only its partition here.
+/// The executions that a finished actor message started. Their uuids derive from the lease, so only their partitions
+/// are stored.
 #[derive(Encode, Decode)]
 struct Told {
     lease: LeaseId,
@@ -47,7 +61,7 @@ impl Extension for Told {
     const TAG: u16 = Tag::Told as u16;
 }
 
-/// The message of another mailbox that has told this execution.
+/// The message of another actor that started this execution.
 #[derive(Encode, Decode)]
 pub(crate) struct ToldBy(pub ExecutionId);
 
@@ -60,7 +74,7 @@ pub fn result_erased(id: ExecutionId) -> EngineError {
     RefusalCause::ResultErased.error(&[&id])
 }
 
-/// Returns the uuid of a message's tell.
+/// Returns the uuid of the execution that a message starts with its tell number `index`.
 pub(crate) fn tell_uuid(lease: LeaseId, sender: ExecutionId, index: usize) -> Uuid {
     digest(&[lease.as_uuid().as_bytes(), sender.uuid().as_bytes(), &(index as u64).to_be_bytes()])
 }
@@ -105,19 +119,19 @@ impl Execution {
         self.set_extension(&Told { lease, partitions })
     }
 
-    /// Returns the messages and the tasks that it has told, unless it finished before format 6.
+    /// Returns the messages and tasks that this message started. The list is empty if it finished before format 6.
     pub fn tells(&self) -> Result<Vec<ExecutionId>, EngineError> {
         let Some(Told { lease, partitions }) = self.extension()? else { return Ok(Vec::new()) };
         let id = |(index, partition)| ExecutionId::from_parts(partition, tell_uuid(lease, self.id, index));
         Ok(partitions.into_iter().enumerate().map(id).collect())
     }
 
-    /// Returns the message of another mailbox that has told it, unless that was before format 7.
+    /// Returns the message of another actor that started this execution, unless that was before format 7.
     pub fn told_by(&self) -> Result<Option<ExecutionId>, EngineError> {
         Ok(self.extension()?.map(|ToldBy(sender)| sender))
     }
 
-    /// Returns the id of the hook that a failure after so many replays starts.
+    /// Returns the id of the `after_failure` task that starts if this execution fails after `replays` replays.
     pub fn hook_id(&self, replays: u32) -> ExecutionId {
         let created_at = self.spec.created_at.0.to_be_bytes();
         let uuid = digest(&[b"hook", self.id.uuid().as_bytes(), &created_at, &replays.to_be_bytes()]);
@@ -171,11 +185,13 @@ impl StepEntry {
 }
 
 impl StoredStep {
-    /// Returns its entry as an erasure leaves it. That needs none of the further parts.
+    /// Returns the entry as an erasure leaves it. It has no value, so the further parts of a large value need not be
+    /// loaded.
     pub fn shown_blank(&self) -> StepEntry {
         self.entry.blanked()
     }
 
+    /// Returns the erased record. It keeps what the parent knows about a child in another partition.
     fn blanked(&self, owner: ExecutionId) -> Result<Option<Record>, EngineError> {
         let first = Self::records(owner, self.shown_blank(), self.before).pop();
         match first.as_ref().and_then(Record::named::<Self>).zip(self.posted()?) {
@@ -259,6 +275,7 @@ impl LogEntry {
             | Notice::PostRefused { message: reason, .. } => Some(reason),
             _ => None,
         });
+
         let mut has_changed = false;
         for reason in of_facts.chain(of_notices).filter(|reason| !["", ERASED].contains(&reason.as_str())) {
             blank(reason);

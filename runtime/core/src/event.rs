@@ -1,7 +1,7 @@
-//! Defines the events that a change publishes.
+//! Defines *facts*, the things that happen to an execution and that its partition's event log stores.
 //!
-//! One event row carries everything one change has to tell, so that a
-//! completion and the release of its lease cost one row together.
+//! All facts of one decision about one execution share an `Event`, so a completion and the release of its lease cost
+//! one row. Newer kinds of events are in `log::Notice`, which is also the form that subscribers receive.
 
 use crate::ids::{
     AttemptId, AttemptIndex, ExecutionId, FlowId, LeaseEpoch, LeaseId, SignalId, WaitpointId, WorkerInstanceId,
@@ -110,7 +110,7 @@ pub enum Fact {
         message: String,
     },
     /// A signal was accepted and looked at by the open suspension. One that is
-    /// merely kept for later is not told.
+    /// merely kept for later is not logged.
     SignalDelivered {
         /// The signal.
         signal_id: SignalId,

@@ -1,9 +1,7 @@
-//! The format of a create in a store's inbox.
+//! Encodes a submit for the *inbox*, the table through which an application submits work in its own transaction.
 //!
-//! An outside writer leaves it there inside a transaction of its own; the
-//! owner of the partition reads it when that transaction has committed, maybe
-//! after a restart under a newer version. A version byte opens the bytes; the
-//! rest is bincode with a size limit.
+//! The partition's owner reads the entry after that transaction has committed, possibly after an upgrade. So the first
+//! byte is a version, and the rest is bincode with a size limit.
 
 use crate::command::{CreateExecution, PAYLOAD_BYTES_MAX};
 use crate::error::EngineError;

@@ -140,9 +140,10 @@ pub fn queue(execution: &Execution) -> Queue {
     }
 }
 
-/// The earliest timer of an execution that nobody has claimed. What is claimed
-/// is loaded whole by who takes over its partition, and its timers with it, so
-/// that a claim and its completion write no entry for them.
+/// Returns the earliest timer that the store must index for an execution.
+///
+/// A claimed execution has none, which saves a write on each claim and completion. A partition's new owner loads all
+/// claimed executions anyway, and finds their timers then.
 pub fn stored_due(execution: &Execution) -> Option<TimestampMs> {
     next_due(execution).filter(|_| !execution.vector().is_active()).map(|(at, _)| at)
 }
@@ -153,10 +154,12 @@ pub fn next_due(execution: &Execution) -> Option<(TimestampMs, DueKind)> {
     if vector.is_terminal() {
         return None;
     }
+
     let delay = (vector.eligibility_state() == EligibilityState::NotEligibleUntilTime)
         .then_some(execution.delay_until)
         .flatten()
-        // A retry waits for the handler that has timed out. The command that follows reports a damaged tag.
+        // A retry waits until the timed-out handler has stopped. If that time is unreadable, the timer's command
+        // reports it.
         .map(|at| (execution.lingers_until().ok().flatten().map_or(at, |until| until.max(at)), DueKind::Delay));
     let timeout_at = execution.attempt_timeout_at().filter(|_| execution.timeout_on_call().is_none());
     let attempt = timeout_at.map(|at| (at, DueKind::AttemptTimeout));
@@ -164,6 +167,8 @@ pub fn next_due(execution: &Execution) -> Option<(TimestampMs, DueKind)> {
     // A grant is void only after its last millisecond.
     let grant = execution.grant.as_ref().map(|grant| (grant.expires_at.plus(1), DueKind::Grant));
     let waits = execution.waits.and_then(|mark| mark.due_at).map(|at| (at, DueKind::Waits));
+
+    // No timer fires during the grace period after an outage.
     let (at, kind) = [delay, attempt, deadline, grant, waits].into_iter().flatten().min()?;
     Some((execution.grace_until().map_or(at, |until| until.max(at)), kind))
 }

@@ -1,9 +1,11 @@
-//! Partitions: how many there are, which one a key belongs to, and the tag
-//! that names one.
+//! Defines partitions, and the hash that assigns a key to one.
 //!
-//! The counts are fixed for the life of a store. The partition of an execution
-//! is written into its id, so nothing here is ever asked twice for the same
-//! execution.
+//! A partition is identified by a *family* and an index. The families hold flows and executions, budgets, quotas, and
+//! the global records of the system partition. The number of partitions in each family is fixed for the life of a
+//! store.
+//!
+//! A key belongs to the partition given by its CRC-16 modulo that number. A CRC can be steered: the last two bytes of
+//! the input can give it any value. `beside` and `moved` use that to put a uuid into a chosen partition.
 
 use std::fmt;
 
@@ -48,10 +50,10 @@ pub fn crc16(bytes: &[u8]) -> u16 {
     })
 }
 
-/// The two bytes that, behind bytes of this CRC, make it `wanted`.
+/// Returns the two bytes that must follow an input with the CRC `before`, so that the whole has the CRC `wanted`.
 fn crc16_ending(before: u16, wanted: u16) -> [u8; 2] {
-    // Two bytes of input turn the remainder sixteen times; back again, the low
-    // bit tells whether the polynomial was taken off.
+    // Two input bytes shift the remainder 16 times, so undo 16 shifts. The low bit shows whether a shift applied the
+    // polynomial.
     let turned_back = (0..16).fold(wanted, |crc, _| match crc & 1 {
         0 => crc >> 1,
         _ => (crc ^ CRC16_POLYNOMIAL) >> 1 | 0x8000,
@@ -154,12 +156,14 @@ impl PartitionConfig {
         Partition { family, index }
     }
 
-    /// The uuid with other last two bytes, so that it hashes to this partition
-    /// of flows. What they were chooses among those that do.
+    /// Replaces the last two bytes of a uuid so that it hashes to this flow partition.
+    ///
+    /// Several CRC values map to that partition. The old bytes choose among them, which keeps some of their randomness.
     pub(crate) fn moved(&self, uuid: uuid::Uuid, partition: u16) -> uuid::Uuid {
         let count = u32::from(self.num_flow_partitions.max(1));
         let mut bytes = uuid.into_bytes();
         let (before, ending) = bytes.split_at_mut(14);
+
         let choice = u32::from(u16::from_be_bytes([ending[0], ending[1]]));
         let choices = (u32::from(u16::MAX) - u32::from(partition)) / count + 1;
         let hash = u32::from(partition) + choice % choices * count;

@@ -1,4 +1,6 @@
-//! Selects executions by a filter, and orders them for a search.
+//! Defines the filter of searches and bulk jobs, and the order of their results.
+//!
+//! An execution's *place* in that order is the time at which it finished, or else was created, and then its id.
 
 mod group;
 mod mask;
@@ -69,10 +71,10 @@ impl FromStr for SearchCursor {
     }
 }
 
-/// Opens a text to search for in any letter case, as it does a regular expression.
+/// A prefix of the `error` filter that makes it ignore letter case, as in a regular expression.
 pub const IGNORE_CASE: &str = "(?i)";
 
-/// Opens the id of a [`Group`] in place of a text to search for.
+/// A prefix of the `error` filter, followed by the id of a [`Group`] instead of a text to search for.
 pub const IN_GROUP: &str = "(?group)";
 
 /// Stands for any key in the filter of a tag.
@@ -93,7 +95,8 @@ pub struct Filter {
     pub tag: Option<String>,
     /// The flow.
     pub flow_id: Option<FlowId>,
-    /// A part of its [error](shown_error) or of that error's category. It may open with [`IGNORE_CASE`] or [`IN_GROUP`].
+    /// A part of its [error](shown_error) or of that error's category. It may start with [`IGNORE_CASE`] or
+    /// [`IN_GROUP`].
     pub error: Option<String>,
     /// The earliest time of its place.
     pub since: Option<TimestampMs>,
@@ -124,13 +127,15 @@ impl Filter {
         Ok(states.into_iter().collect())
     }
 
-    /// Refuses conditions that nothing can meet. An empty text is one: it is mostly an unset variable of a script.
+    /// Rejects conditions that nothing can match. That includes an empty text, which is usually an unset variable in a
+    /// script.
     pub fn check(&self) -> Result<(), EngineError> {
         self.lane_id.as_ref().map(|lane| lane.as_str().parse::<LaneId>()).transpose()?;
         self.namespace.as_ref().map(|name| name.as_str().parse::<Namespace>()).transpose()?;
         text::optional(text::name, "kind", self.kind.as_deref())?;
         text::optional(text::name, "error", self.error_parts().map(|(part, _)| part))?;
         text::optional(text::reason, "tag", self.tag.as_deref())?;
+
         let keyed = self.tag_parts().filter(|parts| !matches!(parts, (ANY_KEY, Some(_))));
         keyed.map(|(key, _)| validate_tag_key(key)).transpose()?;
         if self.group().is_some_and(|id| id.len() != 16 || !id.bytes().all(|byte| byte.is_ascii_hexdigit())) {
@@ -174,7 +179,7 @@ impl Filter {
         shown_error(execution).into_iter().chain(category).any(has_part)
     }
 
-    /// Returns true if an execution can match that has `ended`, or has not.
+    /// Returns true if the states of the filter include a finished one (for `ended`), or an open one (otherwise).
     pub fn admits(&self, ended: bool) -> bool {
         self.states.is_empty() || self.states.iter().any(|state| is_end(*state) == ended)
     }
@@ -184,9 +189,9 @@ impl Filter {
         self.matches_by(execution, |name, wanted| name == wanted)
     }
 
-    /// Returns true if a search shows the execution. There the lane and the kind may be [lists](is_listed).
+    /// Like [`Self::matches`], but the lane and the kind may be [lists](is_listed).
     ///
-    /// A change must not use it: a name may contain a comma, and would reach the work of other names.
+    /// Only searches may use it. A name can contain a comma, so a bulk change would also affect other lanes or kinds.
     pub fn finds(&self, execution: &Execution) -> bool {
         self.matches_by(execution, is_listed)
     }

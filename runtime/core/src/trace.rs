@@ -1,7 +1,7 @@
 //! Carries a W3C trace context from a submit to its handler.
 //!
-//! It enters as the member `trace_context` of the policy's JSON. It leaves among the tags of a task, under keys
-//! that the grammar of tags excludes.
+//! The released types have no field for it. So a submit carries it as the field `trace_context` of the policy's JSON,
+//! and a task carries it among its tags, under keys that no user's tag can have.
 
 use crate::error::EngineError;
 use crate::policy::Members;
@@ -29,6 +29,13 @@ const ENTRY_BYTES_LONG: usize = 128;
 type Tags = Arc<BTreeMap<String, String>>;
 
 /// The span that submitted an execution, in the form of W3C Trace Context.
+///
+/// All attempts of an execution use the context of the submit that created it. In Rust, set it with `.trace(..)` on a
+/// submit, and read it with the handler argument `Trace`.
+///
+/// Over HTTP, a malformed `traceparent` or `tracestate` header is ignored. `policy.trace_context` in the body overrides
+/// the headers, and is rejected if it is malformed. Make a claimed task's `trace_context` the parent of your span if
+/// `terms.continues_trace` is true.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode, utoipa::ToSchema)]
 #[serde(try_from = "Unchecked")]
 pub struct TraceContext {
@@ -61,6 +68,7 @@ impl TryFrom<Unchecked> for TraceContext {
         if !(known && id(trace, 32) && id(span, 16) && hex(flags, 2)) {
             return Err(FORM);
         }
+
         let state = given.tracestate.unwrap_or_default().trim().replace('\t', " ");
         if !state.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
             return Err("tracestate: expected printable ASCII characters");
@@ -119,7 +127,9 @@ impl TraceContext {
         self.traceparent.split('-').nth(2).unwrap_or_default()
     }
 
-    /// Adds itself to the JSON of a policy, unless that has the member or is malformed.
+    /// Adds this context to the JSON of a policy, unless the policy already has one or is malformed.
+    ///
+    /// The field is spliced in at the front, so that `untraced` can restore the caller's exact bytes.
     pub fn attach(&self, policy: &mut Option<Bytes>) {
         let mut json = opening(&json!(self)).into_bytes();
         match policy.as_deref().map(|given| (given.trim_ascii_start(), Members::split(given))) {
@@ -171,6 +181,7 @@ fn object(json: &[u8]) -> Option<Map<String, Value>> {
     serde_json::from_slice(json).ok()
 }
 
+/// Returns the text with which `attach` starts a policy.
 fn opening(context: &Value) -> String {
     format!("{{\"{MEMBER}\":{context}")
 }
@@ -184,6 +195,7 @@ pub fn untraced(policy: Option<&[u8]>) -> Option<Cow<'_, [u8]>> {
 pub(crate) fn without_trace<'a>(json: &'a [u8], members: &Members<'_>) -> Option<Cow<'a, [u8]>> {
     let context = members.texts(MEMBER).last().and_then(|text| serde_json::from_str::<Value>(text).ok());
     let Some(context) = context else { return Some(json.into()) };
+    // The first two cases undo `attach` byte for byte. A context that the caller wrote itself is removed by parsing.
     match json.strip_prefix(opening(&context).as_bytes()) {
         Some([b',', rest @ ..]) => Some([b"{", rest].concat().into()),
         Some(b" }") => Some(b"{}".as_slice().into()),

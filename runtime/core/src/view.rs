@@ -1,13 +1,11 @@
-//! The overlay a command works on.
+//! Defines `View`, the overlay through which a rule reads and stages records.
 //!
-//! Reads go through to the records as staged by earlier commands; writes stay
-//! in the overlay until the command succeeds. A refused or panicking command
-//! leaves no trace.
+//! A read returns the rule's own changes, or else the record as earlier commands staged it. Writes stay in the overlay
+//! until the rule has finished, so a rejected or panicking rule leaves no trace.
 //!
-//! A command often discovers the records it needs only as it reads: a suspension names
-//! its waitpoints, a dependency the member it leads to. So a record that is
-//! not in memory reads as absent and is noted as missing, and a decision that
-//! missed anything counts for nothing: it is made again once that is loaded.
+//! A rule often discovers which records it needs only as it reads: a suspension names its waitpoints, and a dependency
+//! names a member. So a record that is not in memory reads as absent, and is noted as *missing*. If anything was
+//! missing, `finish` discards the decision, and the rule runs again after the load.
 
 use crate::decision::{BlobWrite, Change, ChangeSet};
 use crate::error::EngineError;
@@ -50,11 +48,11 @@ impl Need {
 
 /// A source of current records: the versions that earlier commands staged, or else those in the store.
 pub trait Source {
-    /// The current version of a record, or the knowledge that there is none;
-    /// nothing while neither is in memory.
+    /// Returns the current version of a record: `Some(None)` if it is known not to exist, and `None` if it must be
+    /// loaded first.
     fn find(&self, key: &RecordKey) -> Option<Option<Record>>;
 
-    /// Bytes beside an execution, in the same way.
+    /// Returns a payload or a result, with the same meaning of `None` as [`Self::find`].
     fn find_blob(&self, key: &BlobKey) -> Option<Option<Blob>>;
 
     /// Returns the partition counts of the store.
@@ -63,7 +61,7 @@ pub trait Source {
     }
 }
 
-/// All records there are, without blobs: for whoever decides without a store.
+/// A complete set of records without blobs, for deciding commands without a store.
 impl<S: BuildHasher> Source for HashMap<RecordKey, Record, S> {
     fn find(&self, key: &RecordKey) -> Option<Option<Record>> {
         Some(self.get(key).cloned())
@@ -74,7 +72,7 @@ impl<S: BuildHasher> Source for HashMap<RecordKey, Record, S> {
     }
 }
 
-/// Up to so many keys a walk along a list is faster than a table.
+/// Up to this many keys, a linear search is faster than a hash table.
 const FEW: usize = 16;
 
 /// An overlay over a [`Source`] for the time of one command.
@@ -84,9 +82,11 @@ pub struct View<'a> {
     set: ChangeSet,
     /// The index of each key's change, once there are more than a few.
     position: HashMap<RecordKey, usize, RandomState>,
+    /// The records that the rule has read or written. Its response must wait until earlier changes to them are durable.
     touched: Vec<RecordKey>,
     /// The keys in `touched`, once there are more than a few.
     known: HashSet<RecordKey, RandomState>,
+    /// The records and blobs that must be loaded before the rule can be decided.
     missing: Vec<Need>,
 }
 
@@ -126,8 +126,7 @@ impl<'a> View<'a> {
     /// Returns the items that were not in memory. They must be loaded before the decision is made again.
     pub fn finish(mut self) -> Result<(ChangeSet, Vec<RecordKey>), Vec<Need>> {
         if self.missing.is_empty() {
-            // Records of flows are staged by whoever looks at them, changed
-            // or not.
+            // Flow rules stage the records that they look at even if nothing has changed, so drop those.
             self.set.changes.retain(|change| !matches!(change.key, RecordKey::Flow(_)) || change.old != change.new);
             return Ok((self.set, self.touched));
         }
@@ -141,7 +140,7 @@ impl<'a> View<'a> {
         !self.missing.is_empty()
     }
 
-    /// Notes what is not in memory of things that are about to be looked at.
+    /// Marks those of `needs` that are not in memory as missing, so that one load fetches them all.
     pub(crate) fn expect(&mut self, needs: impl IntoIterator<Item = Need>) {
         for need in needs {
             let known = match &need {
@@ -159,6 +158,7 @@ impl<'a> View<'a> {
         &self.set
     }
 
+    /// Returns the index of the staged change to a record.
     fn change_of(&self, key: &RecordKey) -> Option<usize> {
         if self.set.changes.len() <= FEW {
             return self.set.changes.iter().position(|change| change.key == *key);
@@ -166,6 +166,7 @@ impl<'a> View<'a> {
         self.position.get(key).copied()
     }
 
+    /// Adds a key to `touched`, unless it is there already.
     fn touch(&mut self, key: &RecordKey) {
         if self.touched.len() <= FEW {
             if self.touched.contains(key) {
@@ -181,6 +182,7 @@ impl<'a> View<'a> {
         self.touched.push(key.clone());
     }
 
+    /// Reads a record from the source, and marks it as missing if it is not in memory.
     fn look(&mut self, key: &RecordKey) -> Option<Record> {
         self.source.find(key).unwrap_or_else(|| {
             self.missing.push(Need::Record(key.clone()));
@@ -197,7 +199,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Returns the current version of a record if it is in memory. The decision must not rest on it.
+    /// Returns a record if it is in memory, without requesting a load. The decision must not depend on the result.
     pub(crate) fn peek(&self, key: &RecordKey) -> Option<Record> {
         self.change_of(key).map_or_else(|| self.source.find(key).flatten(), |at| self.set.changes[at].new.clone())
     }
@@ -212,8 +214,8 @@ impl<'a> View<'a> {
         self.push(key, old, new);
     }
 
-    /// Stages a record that other records prove to be new where it is not in
-    /// memory, or its deletion.
+    /// Stages a record or its deletion without a load. The caller must know from other records that the record does not
+    /// exist unless it is in memory.
     pub(crate) fn set_proven(&mut self, key: RecordKey, new: Option<Record>) {
         if let Some(at) = self.change_of(&key) {
             self.set.changes[at].new = new;
@@ -228,8 +230,8 @@ impl<'a> View<'a> {
         self.set_proven(record.key(), Some(record));
     }
 
-    /// Stages the change of a record that is derived from another one, whose
-    /// change tells both versions.
+    /// Stages the change of a derived record, such as an index entry, without a load. The caller computes both
+    /// versions, which may have different keys.
     pub(crate) fn set_derived(&mut self, old: Option<Record>, new: Option<Record>) {
         for (old, new) in [(old, None), (None, new)] {
             let Some(key) = old.as_ref().or(new.as_ref()).map(Record::key) else { continue };
@@ -240,7 +242,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Deletes a kept record that other records prove to exist, without loading it. `stand_in` has its key.
+    /// Deletes a record that is known to exist, without loading it. `stand_in` is any record with the same key.
     pub(crate) fn delete_unread(&mut self, stand_in: Record) {
         self.set_derived(self.source.find(&stand_in.key()).flatten().or(Some(stand_in)), None);
     }
@@ -257,8 +259,8 @@ impl<'a> View<'a> {
         self.set.changes.push(Change { key, old, new });
     }
 
-    /// An execution, or none. One whose stored id carries another partition
-    /// is a different execution.
+    /// Returns an execution, even one that is being deleted. A record with the same uuid but another partition in its
+    /// id does not count.
     pub fn find_execution(&mut self, id: ExecutionId) -> Option<Arc<Execution>> {
         match self.get(&RecordKey::Execution(id.uuid())) {
             Some(Record::Execution(execution)) if execution.id == id => Some(execution),
@@ -337,8 +339,8 @@ impl<'a> View<'a> {
         self.set.changes.iter()
     }
 
-    /// Takes back everything staged so far, for a command that answers a
-    /// refusal instead of being refused.
+    /// Discards everything staged so far, for a command that reports a failure as its outcome instead of as a
+    /// rejection.
     pub fn take_back(&mut self) {
         self.set = ChangeSet::default();
         self.position.clear();

@@ -134,7 +134,8 @@ impl View<'_> {
                 self.put_execution(Arc::new(execution));
             }
             let record = |entry| Record::Wait(WaitRecord::Suspended(Arc::new(entry)));
-            let (before, after) = (old.and_then(|waits| entry(&waits)), entry(&new));
+            let before = old.and_then(|waits| entry(&waits));
+            let after = entry(&new);
             if before != after {
                 self.set_derived(before.map(record), after.map(record));
             }

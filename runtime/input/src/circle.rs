@@ -1,4 +1,4 @@
-//! Names the members of a flow that wait for each other.
+//! Finds a cycle among the dependencies of a flow, so that the error can name its members.
 
 use crate::shown;
 use std::collections::BTreeMap;
@@ -14,8 +14,10 @@ pub fn circle(dependencies: &[(&str, &str)]) -> Option<(usize, String)> {
     for (index, (_, downstream)) in dependencies.iter().enumerate() {
         unwalked.entry(downstream).or_default().push(index);
     }
+    // A depth-first search. `places` has the position of each member on the current path.
     for &(_, start) in dependencies {
-        let (mut path, mut places) = (vec![start], BTreeMap::from([(start, 0)]));
+        let mut path = vec![start];
+        let mut places = BTreeMap::from([(start, 0)]);
         while let Some(&name) = path.last() {
             let Some(index) = unwalked.get_mut(name).and_then(Vec::pop) else {
                 places.remove(name);

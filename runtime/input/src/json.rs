@@ -44,7 +44,9 @@ impl std::error::Error for JsonError {}
 
 impl JsonError {
     fn new(path: &str, error: &serde_json::Error) -> Self {
-        let (line, column, text) = (error.line(), error.column(), error.to_string());
+        let line = error.line();
+        let column = error.column();
+        let text = error.to_string();
         let message = text.strip_suffix(&format!(" at line {line} column {column}")).unwrap_or(&text);
         Self {
             path: path.trim_end_matches(['.', '?']).chars().take(FOUND_MAX).flat_map(char::escape_debug).collect(),
@@ -105,7 +107,8 @@ fn read<'de>(json: &'de [u8], ignored: &[&str], reader: &mut Reader<'_, 'de>) ->
 
 /// Reads a refused document again, for the path and the kind of its error. A good document pays for neither.
 fn locate<'de>(json: &'de [u8], error: &serde_json::Error, reader: &mut Reader<'_, 'de>) -> JsonError {
-    let (mut parser, mut track) = (serde_json::Deserializer::from_slice(json), serde_path_to_error::Track::new());
+    let mut parser = serde_json::Deserializer::from_slice(json);
+    let mut track = serde_path_to_error::Track::new();
     let is_tracked = erased::read(serde_path_to_error::Deserializer::new(&mut parser, &mut track), reader).is_err();
     let mut located = JsonError::new(&if is_tracked { track.path().to_string() } else { String::new() }, error);
     // An error is one of syntax if a reader without a type stops at the same place.

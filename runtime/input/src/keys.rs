@@ -1,4 +1,8 @@
 //! Turns a singleton, a replacement or a debounce into an idempotency key and members of a policy.
+//!
+//! Such a key is sent as `KIND:KEY`, with a `dedup_window_ms` of 1. An HTTP client must do the same to share keys with
+//! the SDKs, and must not send `execution_id` or `partition_id`. A debounce puts its start time in `delay_until`, and
+//! its `at_most` and `after_end` become `debounce_max_ms` and `debounce_waits`.
 
 use crate::InputError;
 use leasehold_core::command::KIND_BYTES_MAX;

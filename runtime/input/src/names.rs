@@ -43,6 +43,7 @@ pub fn nearest<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Opt
         let words = name.split(|c: char| !c.is_alphanumeric()).map(folded);
         let shared: usize = words.filter(|word| word.len() > 2 && given.contains(word)).map(|word| word.len()).sum();
         let is_close = is_typo || shared > 0 || strsim::jaro_winkler(&given, &candidate) > 0.85;
+        // Lower ranks win: typos first, then names that share more letters of whole words, then the edit distance.
         is_close.then_some(((!is_typo, if is_typo { 0 } else { usize::MAX - shared }, distance), name))
     };
     known.into_iter().filter_map(rank).min_by_key(|(rank, _)| *rank).map(|(_, name)| name)

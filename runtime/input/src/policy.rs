@@ -40,6 +40,9 @@ pub fn policy(json: &[u8]) -> Result<Vec<u8>, EngineError> {
     }
     Extras::check_members(&json)?;
     Duplicates::from_policy(&json)?;
+
+    // The engine's parser checks the values, and the strict parser finds unknown fields. If both fail, the strict
+    // parser's message is used, except for capabilities, which have their own error code.
     match (ExecutionPolicy::from_json(&json), from_json_ignoring::<ExecutionPolicy>(&json, Extras::POLICY_MEMBERS)) {
         (Err(error @ EngineError::Validation { kind: ValidationKind::InvalidCapabilities, .. }), _)
         | (Err(error), Ok(_)) => Err(error),
@@ -79,7 +82,9 @@ fn has_nul(value: &Value) -> bool {
     }
 }
 
+/// Rewrites the accepted shorthands into the form that the engine reads, and rejects values of the wrong shape.
 fn normalize(policy: &mut Map<String, Value>) -> Result<(), EngineError> {
+    // Move the retry options first, so that the loop below also checks their backoff.
     for name in RETRY_MEMBERS {
         let Some(value) = policy.remove(name) else { continue };
         let retry = object("retry_policy", policy.entry("retry_policy").or_insert_with(|| json!({})))?;
@@ -87,6 +92,7 @@ fn normalize(policy: &mut Map<String, Value>) -> Result<(), EngineError> {
             return Err(invalid(format!("{name} and retry_policy.{name}: give one of them")));
         }
     }
+
     for (name, value) in policy.iter_mut().filter(|(_, value)| !value.is_null()) {
         if has_nul(value) {
             return Err(invalid(format!("{}: a string contains the NUL character; remove it", shown(name))));
@@ -114,6 +120,7 @@ fn normalize(policy: &mut Map<String, Value>) -> Result<(), EngineError> {
     Ok(())
 }
 
+/// Expands an `after_failure` that is only a kind, and checks the hook's own policy.
 fn normalize_hook(value: &mut Value) -> Result<(), EngineError> {
     if value.is_string() {
         *value = json!({"execution_kind": value.take()});
@@ -130,12 +137,14 @@ fn normalize_hook(value: &mut Value) -> Result<(), EngineError> {
     Ok(())
 }
 
+/// Sets the `type` of a backoff, inferring it from the other fields if necessary, and rejects fields of the other type.
 fn normalize_backoff(value: &mut Value) -> Result<(), EngineError> {
     const PATH: &str = "retry_policy.backoff";
     if value.is_string() {
         *value = json!({"type": value.take()});
     }
     let backoff = object(PATH, value)?;
+
     let is_set = |name: &&str| backoff.get(*name).is_some_and(|value| !value.is_null() && *value != false);
     let (kind, members) = match backoff.get("type").filter(|given| !given.is_null()) {
         None => BACKOFFS.into_iter().find(|(_, members)| members.iter().any(is_set)).unwrap_or(BACKOFFS[0]),
@@ -145,6 +154,7 @@ fn normalize_backoff(value: &mut Value) -> Result<(), EngineError> {
             BACKOFFS.into_iter().find(|(kind, _)| kind.eq_ignore_ascii_case(&given)).ok_or_else(refuse)?
         }
     };
+
     let mut all = BACKOFFS.iter().flat_map(|(_, members)| members.iter());
     if let Some(unread) = all.find(|name| is_set(name) && !members.contains(name)) {
         return Err(invalid(format!(

@@ -2,8 +2,11 @@
 //!
 //! This crate is machinery of `leasehold`. Only what the stable crates need of it is meant for applications.
 //!
-//! Permits, capabilities, spans, routes, test coverage and `docs/operations.md` derive from it.
-//! [`all`] returns the rows as data. [`operations!`] and [`derived_operations!`] pass them to a macro.
+//! Permits, capabilities, spans, routes, test coverage and `docs/openapi.json` derive from it.
+//!
+//! The older operations in `written.rs` have hand-written trait methods and wire types. For the *derived* operations in
+//! `table/`, the trait method, route, client method and CLI command are generated from the row.
+//!//! [`all`] returns the rows as data. [`operations!`] and [`derived_operations!`] pass them to a macro.
 
 mod needs;
 mod operation;

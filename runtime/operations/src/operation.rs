@@ -1,15 +1,16 @@
-//! The columns of the table.
+//! Defines `Operation`, one row of the table. Each attribute in a row calls the builder method of the same name, which
+//! sets the field that documents it.
 
 use crate::{Scope, Subject};
 
-/// The bound on commands in flight that an operation counts against.
+/// The pool of permits that an operation uses. Permits bound the commands in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// No bound.
+    /// It needs no permit.
     Free,
-    /// The reserve of lease holders.
+    /// It uses the permits reserved for lease holders, so that a flood of submits cannot block it.
     Holder,
-    /// The bound of all other callers.
+    /// It uses the permits of all other callers.
     Outside,
 }
 
@@ -91,12 +92,14 @@ pub struct Operation {
     pub and_scope: Option<Scope>,
     /// True if a caller without `payloads` gets the answer without the users' values in it.
     pub redacts: bool,
-    /// True if the handler of another route may make this read without its scope. It passes no user's value on.
+    /// True if the handler of another route may call this read internally without its scope. It returns no user's
+    /// value.
     pub is_further_read: bool,
     /// True if its answer holds the secret of an API key.
     pub issues_key: bool,
     /// True if the audit and denials call it by the name that it extends.
     pub keeps_released_name: bool,
+    /// Overrides whether calls are audited, which otherwise follows from the scope.
     audit: Option<bool>,
     topic: &'static str,
 }
@@ -143,7 +146,7 @@ impl Operation {
         }
     }
 
-    /// Returns true for a command, and for a read that running work waits for. A busy store refuses neither as surplus.
+    /// Returns true for a write, and for a read that running work depends on. Neither is shed when the store is busy.
     pub fn is_needed(&self) -> bool {
         !self.reads || self.scope == Scope::Work || matches!(self.name, "list_steps" | "read_actor" | "read_suspension")
     }

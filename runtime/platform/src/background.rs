@@ -2,6 +2,8 @@
 //!
 //! A task or a socket belongs to the runtime that creates it, and the application calls in from its own runtime.
 //! So code that creates them on demand keeps the [`Background`] on which it was built, and creates them there.
+//!
+//! Handlers and live actors stay on the application's runtime, so a handler that blocks cannot cost a lease.
 
 use crate::{Clock, SystemClock};
 use std::cell::OnceCell;

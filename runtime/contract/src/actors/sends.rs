@@ -120,7 +120,8 @@ impl SentMessage {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SentToActor {
-    /// One for each message, in order.
+    /// One item for each message, in order. A rejected message has an error. An ask that finishes within `wait_ms` has
+    /// its `result`, or the `reason` and `category` of its failure.
     pub items: Vec<EngineResult<SentMessage>>,
 }
 

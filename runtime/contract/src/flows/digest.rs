@@ -1,4 +1,8 @@
-//! Computes the digests by which a repeated declaration of a flow is recognised.
+//! Computes the digest by which a repeated submit of a flow is recognised.
+//!
+//! The same flow can have several digests. An encrypted payload has one digest for each of the codec's keys, and format
+//! 6 changed from hashing a payload's bytes to hashing its value. A submit stores the first, and is a repeat if any of
+//! them matches.
 
 use super::spec::FlowSpec;
 use leasehold_core::command::CreateExecution;
@@ -9,10 +13,10 @@ use leasehold_core::partition::fnv1a64;
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
 
-/// The bytes of a member's payload that count as they are, and the digests of the rest.
+/// A payload's share of the digest: bytes that are hashed directly, and alternative digests of the rest.
 type Summary<'a> = (Cow<'a, [u8]>, Vec<String>);
 
-/// Counts the value of a payload, whatever its spelling and its place.
+/// Summarises a payload by its value, so that its JSON formatting and its offloading do not matter.
 fn by_value(create: &CreateExecution) -> Summary<'_> {
     let own = own_payload(create);
     let mut values = serde_json::Deserializer::from_slice(own).into_iter::<IgnoredAny>();
@@ -21,7 +25,7 @@ fn by_value(create: &CreateExecution) -> Summary<'_> {
     (own[length..].into(), Fingerprint::of(&own[..length]).digests)
 }
 
-/// Counts the bytes of a payload without keyed digests, as the flows from before format 6 do.
+/// Summarises a payload as formats before 6 do: by its bytes, unless it has keyed digests.
 fn by_bytes(create: &CreateExecution) -> Summary<'_> {
     let digests = envelope::digests(own_payload(create));
     match digests.first() {
@@ -34,7 +38,7 @@ fn by_bytes(create: &CreateExecution) -> Summary<'_> {
     }
 }
 
-/// Returns true for an envelope without digests, as an SDK of 0.3.0 writes it. A newer one repeats only its bytes.
+/// Returns true for an envelope without digests, as a 0.3.0 SDK writes it. Only its bytes can match a later submit.
 fn hides_value(create: &CreateExecution) -> bool {
     let own = own_payload(create);
     own.starts_with(envelope::MARK) && envelope::digests(own).is_empty()
@@ -50,13 +54,16 @@ impl FlowSpec {
     #[doc(hidden)]
     pub fn digests(&self, format: Format) -> Vec<u64> {
         let mut both = [self.digests_with(by_value), self.digests_with(by_bytes)];
-        // An older node knows only the latter, and another may have seen the switch already.
+        // An older node knows only the digest by bytes. The other stays in the list, because another node may already
+        // have seen the format upgrade.
         if format < Format::SIX || self.nodes.iter().any(|node| hides_value(&node.execution)) {
             both.reverse();
         }
         both.concat()
     }
 
+    /// Returns one digest for each position in the payloads' lists of digests. Stored flows depend on these exact
+    /// bytes.
     fn digests_with(&self, summary: fn(&CreateExecution) -> Summary<'_>) -> Vec<u64> {
         let mut text = Vec::new();
         let mut lists = Vec::new();
@@ -64,6 +71,8 @@ impl FlowSpec {
             text.extend_from_slice(&(bytes.len() as u64).to_be_bytes());
             text.extend_from_slice(bytes);
         };
+
+        // First hash everything apart from those lists.
         word(self.flow_kind.as_bytes());
         word(self.namespace.as_str().as_bytes());
         for node in &self.nodes {
@@ -91,6 +100,7 @@ impl FlowSpec {
                 word(&policy.k.unwrap_or_default().to_be_bytes());
             }
         }
+
         for edge in &self.edges {
             word(edge.edge_id.as_uuid().as_bytes());
             word(edge.upstream.as_bytes());
@@ -98,8 +108,9 @@ impl FlowSpec {
             word(edge.data_passing_ref.as_deref().unwrap_or_default().as_bytes());
         }
         let rest = fnv1a64(&text);
+
         let mix = |sum: u64, digest: &String| fnv1a64(&(sum ^ fnv1a64(digest.as_bytes())).to_be_bytes());
-        // Some payloads list each key twice, for two spellings. The shorter lists then begin again.
+        // Some payloads list each key twice, for two spellings of their value. Shorter lists wrap around to match.
         let places = lists.iter().map(Vec::len).fold(1, usize::max);
         (0..places).map(|at| lists.iter().filter_map(|list| list.get(at % list.len().max(1))).fold(rest, mix)).collect()
     }

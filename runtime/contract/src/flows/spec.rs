@@ -80,7 +80,7 @@ pub enum SubmitFlowOutcome {
     },
 }
 
-/// A uuid that a flow and some words stand for, always the same one.
+/// Hashes a flow's id and some words into a uuid, which is the same on every submit.
 fn derived(flow_id: FlowId, words: &[&[u8]]) -> Uuid {
     let mut text = flow_id.as_uuid().as_bytes().to_vec();
     for word in words {
@@ -96,9 +96,8 @@ fn derived(flow_id: FlowId, words: &[&[u8]]) -> Uuid {
 }
 
 impl FlowSpec {
-    /// The execution of a node whose author names none: the same one each time
-    /// the flow is submitted, so that a repeat is recognised. It begins as the
-    /// flow's id does, so that members lie together in a store's trees.
+    /// Returns the default execution id of a member. It is the same on every submit, so that a repeat is recognised,
+    /// and starts like the flow's id, so that the members are adjacent in the store.
     pub fn node_id(flow_id: FlowId, partition: u16, name: &str) -> ExecutionId {
         const SHARED: usize = 6;
         let mut id = derived(flow_id, &[b"node", name.as_bytes()]).into_bytes();
@@ -112,23 +111,23 @@ impl FlowSpec {
         derived(flow_id, &[b"edge", &(index as u64).to_be_bytes()]).into()
     }
 
-    /// Checks everything that does not depend on what exists, for a flow whose
-    /// id hashes to `partition`, and gives the graph with its nodes numbered
-    /// as they are listed, and an order in which every node follows all it
-    /// depends on.
+    /// Validates everything that needs no store, for a flow whose id hashes to `partition`.
+    ///
+    /// Returns the graph, with the members numbered as they are listed, and an order in which each member follows its
+    /// upstreams.
     ///
     /// # Errors
     ///
-    /// In this order: `invalid_input` for a size, for a node's name, for a node
-    /// outside the flow's partition or namespace or with an idempotency key,
-    /// for a join, for an end that is no node; then `self_referencing_edge` and
-    /// `cycle_detected`; last `invalid_input` for a quorum out of reach.
+    /// In this order: `invalid_input` for a size, a member's name, a member outside the flow's partition or namespace
+    /// or with an idempotency key, a join, or a dependency on an unknown member; then `self_referencing_edge` and
+    /// `cycle_detected`; and last `invalid_input` for a quorum that is larger than its join.
     pub fn check(&self, partition: u16) -> Result<(Shape, Vec<u32>), EngineError> {
         if self.nodes.is_empty() {
             return Err(EngineError::invalid_input("nodes: a flow needs at least one member"));
         }
         check_nodes(self.nodes.len())?;
         check_edges(self.edges.len())?;
+
         let refuse = |index: usize, what: &str| EngineError::invalid_input(format!("nodes[{index}]: {what}"));
         let mut numbers: HashMap<&str, u32> = HashMap::with_capacity(self.nodes.len());
         let mut policies = Vec::with_capacity(self.nodes.len());
@@ -151,6 +150,7 @@ impl FlowSpec {
             }
             policies.push(node.policy.as_ref().map(PolicySpec::check).transpose()?.unwrap_or_default());
         }
+
         let mut edges = Vec::with_capacity(self.edges.len());
         for (index, edge) in self.edges.iter().enumerate() {
             let number = |name: &str| {
@@ -159,6 +159,7 @@ impl FlowSpec {
             };
             edges.push(ShapeEdge { upstream: number(&edge.upstream)?, downstream: number(&edge.downstream)? });
         }
+
         let shape = Shape { policies, edges };
         let order = shape.check()?;
         for (index, (policy, has)) in shape.policies.iter().zip(shape.inbound_counts()).enumerate() {

@@ -1,4 +1,5 @@
-//! The types of `list_findings`.
+//! The types of `list_findings`. A *finding* is a problem that needs an operator. The dashboard, `leasehold doctor` and
+//! the alerts show the same list.
 
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Defines the audit: who called which operation on what, and how the call ended.
+//! Defines the records of the audit log: who called which operation on what, and how the call ended.
 
 use super::{ApiKeyId, ApiKeySecret};
 use crate::record::{Extension, Extensions, Kinded, Named, Record, RecordKey, RecordKind, Tag};
@@ -67,7 +67,7 @@ fn one_line(text: &str, bytes_max: usize) -> String {
 #[derive(Clone, Debug, Encode, Decode)]
 #[non_exhaustive]
 pub struct AuditDetail {
-    /// The words.
+    /// The description of the change.
     pub text: String,
 }
 
@@ -116,9 +116,10 @@ impl AuditEntry {
         RecordKind::AuditEntry.key(&[&(!id.0).to_be_bytes()])
     }
 
-    /// Returns a record that has only the key of an entry, for its deletion.
+    /// Returns an empty record with the key of an entry, so that the entry can be deleted without loading it.
     pub(crate) fn hollow(id: AuditId) -> Record {
-        let (at, call) = (TimestampMs(0), AuditCall::new("", ""));
+        let at = TimestampMs(0);
+        let call = AuditCall::new("", "");
         Arc::new(Self { id, at, call, end: None, extensions: Extensions::default() }).into_record()
     }
 

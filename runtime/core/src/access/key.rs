@@ -75,7 +75,8 @@ impl ApiKey {
         generation.filter(|generation| self.accepts(*generation, now))
     }
 
-    /// Returns true if the secret of a generation works now. A cookie or a token that names it thus ends with it.
+    /// Returns true if the secret of this generation is still valid. Cookies and tokens name a generation, so they
+    /// expire with it.
     pub fn accepts(&self, generation: u32, now: TimestampMs) -> bool {
         let is_former = generation == self.generation.wrapping_sub(1) && self.former.is_some_and(|old| now < old.until);
         !self.has_expired(now) && (generation == self.generation || is_former)
@@ -91,7 +92,7 @@ impl ApiKey {
         Some(TimestampMs(now.0 - now.0.rem_euclid(HOUR_MS))).filter(|hour| self.used_at < Some(*hour))
     }
 
-    /// Returns the end of a life that begins now.
+    /// Returns the expiry time of a key whose lifetime starts now.
     ///
     /// # Errors
     ///
@@ -169,6 +170,7 @@ pub fn lane_owner(lane: &LaneId) -> Option<&str> {
     lane.as_str().split_once(':').map(|(prefix, _)| prefix).filter(|prefix| can_confine(prefix))
 }
 
+/// Returns true if an API key can be restricted to a namespace with this name.
 pub(super) fn can_confine(namespace: &str) -> bool {
     let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-');
     (1..=32).contains(&namespace.len()) && namespace.bytes().all(is_allowed)
@@ -235,6 +237,7 @@ impl CreateApiKey {
                  operator or admin) or a list of scopes",
             );
         }
+
         let mut key = ApiKey {
             id,
             name: self.name.clone(),

@@ -1,17 +1,20 @@
-//! Defines the record of logouts. A login itself is only a signed cookie, known by its key and its expiry.
+//! Defines the record of logouts. A login is only a signed cookie, so it is identified by its API key and its expiry
+//! time.
 
 use super::ApiKeyId;
 use crate::record::{Named, RecordKey, RecordKind};
 use crate::time::TimestampMs;
 use std::collections::BTreeSet;
 
-/// The most logouts of one key that are told apart. A further one also ends all logins before the oldest.
+/// The most logouts that are listed for one API key. Beyond that, the oldest moves into `all_up_to`.
 const LOGOUTS_MAX: usize = 256;
 
 /// The logins of one key that have ended before their expiry.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct EndedLogins {
+    /// The API key, or `None` for the root key.
     issuer: Option<ApiKeyId>,
+    /// Every login that expires up to this time counts as ended.
     all_up_to: Option<TimestampMs>,
     expiries: BTreeSet<TimestampMs>,
 }

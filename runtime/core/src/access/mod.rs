@@ -20,7 +20,8 @@ pub use terms::{Ceilings, KeyTerm, KeyTerms, UpdateApiKey};
 
 use crate::error::EngineError;
 
-/// Returns a refusal of access. [`EngineError`] cannot grow, so it is `invalid_input` with its code as the context.
+/// Returns the error for a denied call. [`EngineError`] is released and can gain no variant, so this is an
+/// `invalid_input` with the denial's code as its context.
 pub fn denial(code: &str, detail: impl Into<String>) -> EngineError {
     EngineError::Contextual { source: Box::new(EngineError::invalid_input(detail)), context: code.to_owned() }
 }

@@ -1,4 +1,6 @@
-//! Defines the terms of an API key that can change, and checks them.
+//! Defines the *terms* of an API key, which are the settings that can change after its creation, and validates them.
+//!
+//! A *confined* key is restricted to one namespace. Only such a key can have shared lanes, limits and ceilings.
 
 use super::key::{can_confine, refuse};
 use super::{ApiKey, CreateApiKey, KEY_LISTS_MAX, lane_owner};
@@ -10,7 +12,7 @@ use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The most that a confined caller may give its work.
+/// The highest values that a namespace-scoped API key may give its executions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[non_exhaustive]
 pub struct Ceilings {
@@ -20,7 +22,7 @@ pub struct Ceilings {
     pub retention_ms: Option<u64>,
 }
 
-/// The tagged terms of a key.
+/// The settings of an API key that are stored in its `Extensions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct KeyTerms {
@@ -82,7 +84,7 @@ impl UpdateApiKey {
         Self { key: key.into(), ..Self::default() }
     }
 
-    /// Changes a key, with the checks of a create.
+    /// Applies the update to a key. It merges the old and the new settings, and validates them as for a new key.
     pub(crate) fn apply(self, key: &mut ApiKey, now: TimestampMs) -> Result<(), EngineError> {
         if self.expires_in_ms.is_some() && key.has_expired(now) {
             return refuse(
@@ -90,7 +92,9 @@ impl UpdateApiKey {
             );
         }
         key.expires_at = ApiKey::expiry(self.expires_in_ms, now)?.or(key.expires_at);
-        let (old, stays) = (key.terms()?, |term| !self.unset.contains(&term));
+
+        let old = key.terms()?;
+        let stays = |term| !self.unset.contains(&term);
         let personal = self.personal.unwrap_or(old.is_personal);
         let all = CreateApiKey {
             namespace: key.namespace.clone(),
@@ -123,6 +127,7 @@ fn sorted<T: Ord>(mut list: Vec<T>) -> Vec<T> {
 }
 
 impl CreateApiKey {
+    /// Validates the settings that can change later, and writes them into the key.
     pub(super) fn give_terms(self, key: &mut ApiKey) -> Result<(), EngineError> {
         self.check_confinement()?;
         if self.groups.len() > KEY_LISTS_MAX || (!self.personal && !self.groups.is_empty()) {
@@ -131,14 +136,16 @@ impl CreateApiKey {
             ));
         }
         self.groups.iter().try_for_each(|group| crate::text::name("groups", group))?;
+
         let ceilings = Ceilings { priority: self.max_priority, retention_ms: self.max_retention_ms };
         let terms = KeyTerms { is_personal: self.personal, groups: sorted(self.groups), ceilings };
-        (key.lanes, key.budget_ids) = (sorted(self.lanes), sorted(self.budget_ids));
+        key.lanes = sorted(self.lanes);
+        key.budget_ids = sorted(self.budget_ids);
         key.quota_policy_id = self.quota_policy_id;
         key.extensions.keep((terms != KeyTerms::default()).then_some(&terms))
     }
 
-    /// Refuses lanes, limits and ceilings that its namespace cannot have.
+    /// Rejects lanes, limits and ceilings on a key without a namespace, and private lanes of other namespaces.
     #[doc(hidden)]
     pub fn check_confinement(&self) -> Result<(), EngineError> {
         for (field, count) in [
@@ -158,9 +165,11 @@ impl CreateApiKey {
                 ));
             }
         }
+
         if self.max_priority.is_some_and(|most| !(0..=PRIORITY_MAX).contains(&most)) {
             return refuse(format!("max_priority: must be from 0 to {PRIORITY_MAX}"));
         }
+
         let Some(namespace) = self.namespace.as_ref().map(Namespace::as_str) else { return Ok(()) };
         if !can_confine(namespace) {
             return refuse("namespace: an API key's namespace must have 1 to 32 characters from a-z, 0-9, _ and -");

@@ -1,12 +1,15 @@
-//! Maps the clock readings that a cron text matches to instants.
+//! Finds the instants at which a cron expression matches in a time zone.
 //!
-//! `croner` sees only readings, because its own mapping skips `30 2,14 * * *` in a gap.
-//! A search visits one stretch after another. A stretch lasts from one change of the zone's offset to the next.
+//! A *reading* is the local time that a wall clock shows. The library `croner` searches only readings, and this file
+//! maps them to instants, because the library's own mapping skips runs of `30 2,14 * * *` when the clocks go forward.
 //!
-//! | the text | the readings that a stretch owns | in a gap | in a fold |
+//! A search visits one *stretch* after another, each of which lasts from one change of the zone's offset to the next.
+//! Between two stretches, the clocks skip readings (a *gap*) or repeat them (a *fold*):
+//!
+//! | The expression | A stretch owns the readings | In a gap, it fires | In a fold, it fires |
 //! |---|---|---|---|
-//! | names times of day | begin where those of the stretch before ended | once, at its end | the first pass |
-//! | follows elapsed time | are those that its clock shows | none | both passes |
+//! | Has fixed times, like `30 2 * * *` | From the end of the previous stretch | Once, at the end | The first time |
+//! | Repeats, like `*/10 * * * *` | That its clock shows | Never | Both times |
 
 use super::text::{self, Text};
 use crate::error::EngineError;
@@ -14,13 +17,13 @@ use crate::time::TimestampMs;
 use jiff::Timestamp;
 use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 
-/// The last second with a time, in the year 4900. `croner` searches until 5000.
+/// The latest instant that a search returns, in the year 4900. `croner` searches until 5000.
 const SECOND_MAX: i64 = 92_462_000_000;
 
 /// The most stretches of one search. A fifth Monday in February can be 40 years away, with up to four changes in each.
 const STRETCHES_MAX: usize = 200;
 
-/// A text must match after this instant, in 2040. Rules that a zone has given up do not count.
+/// An expression is valid only if it matches after this instant in 2040, so that a zone's abandoned rules do not count.
 const PROBE: TimestampMs = TimestampMs(2_208_988_800_000);
 
 /// A cron text in a zone. Instants and readings are seconds since 1970.
@@ -28,6 +31,12 @@ const PROBE: TimestampMs = TimestampMs(2_208_988_800_000);
 pub(super) struct Cron {
     text: Text,
     zone: TimeZone,
+}
+
+#[derive(Clone, Copy)]
+enum Direction {
+    Forward,
+    Backward,
 }
 
 /// A time during which a zone keeps its offset.
@@ -39,7 +48,7 @@ struct Stretch {
 }
 
 impl Stretch {
-    /// Returns the instant of a reading that it owns.
+    /// Returns the instant of a reading that the stretch owns. A reading in the gap before it maps to its start.
     fn instant(&self, reading: i64) -> i64 {
         (reading - self.offset).max(self.start)
     }
@@ -50,13 +59,15 @@ impl Cron {
         let (text, leading) = Text::read(text)?;
         let zone = match (leading.as_deref().map(zone).transpose()?, time_zone.map(zone).transpose()?) {
             (Some(one), Some(other)) if name(&one) != name(&other) => {
-                let (one, other) = (name(&one), name(&other));
+                let one = name(&one);
+                let other = name(&other);
                 return Err(text::refusal(&format!(
                     "the cron expression names the time zone {one}, but time_zone is {other}; give only one"
                 )));
             }
             (one, other) => one.or(other).unwrap_or(TimeZone::UTC),
         };
+
         let cron = Self { text, zone };
         if cron.next_after(PROBE).is_none() {
             return Err(text::refusal(&format!(
@@ -84,8 +95,10 @@ impl Cron {
         let mut from = (at.0.div_euclid(1000) + 1).max(0);
         for _ in 0..STRETCHES_MAX {
             let stretch = self.stretch(from)?;
+            // At the start of a stretch, the search also covers the readings that the clocks have just skipped.
             let shown = if from == stretch.start { i64::MIN } else { from + stretch.offset };
-            let found = stretch.instant(self.search(shown.max(stretch.first_reading), true)?);
+            let found = stretch.instant(self.search(shown.max(stretch.first_reading), Direction::Forward)?);
+            // If the offset changes before the match, search again in the next stretch.
             match self.zone.following(timestamp(from)?).next().map(|change| change.timestamp().as_second()) {
                 Some(end) if end <= found => from = end,
                 _ => return time(found),
@@ -98,7 +111,7 @@ impl Cron {
         let mut until = at.0.div_euclid(1000).min(SECOND_MAX);
         for _ in 0..STRETCHES_MAX {
             let stretch = self.stretch(until)?;
-            let reading = self.search(until + stretch.offset, false)?;
+            let reading = self.search(until + stretch.offset, Direction::Backward)?;
             if reading >= stretch.first_reading {
                 return time(stretch.instant(reading));
             }
@@ -119,12 +132,12 @@ impl Cron {
     }
 
     /// Returns the nearest reading that matches, which may be the given one.
-    fn search(&self, reading: i64, forward: bool) -> Option<i64> {
-        let (pattern, from) = (&self.text.pattern, Offset::UTC.to_datetime(timestamp(reading)?));
-        let found = if forward {
-            pattern.find_next_occurrence(&from, true)
-        } else {
-            pattern.find_previous_occurrence(&from, true)
+    fn search(&self, reading: i64, direction: Direction) -> Option<i64> {
+        let pattern = &self.text.pattern;
+        let from = Offset::UTC.to_datetime(timestamp(reading)?);
+        let found = match direction {
+            Direction::Forward => pattern.find_next_occurrence(&from, true),
+            Direction::Backward => pattern.find_previous_occurrence(&from, true),
         };
         // A search fails only at the end of the years that `croner` knows.
         Offset::UTC.to_timestamp(found.ok()?).ok().map(Timestamp::as_second)

@@ -20,12 +20,13 @@ pub const EVERY_MS_MIN: u64 = 1000;
 /// The most times of a cron text that [`Calendar::count_between`] counts.
 pub const COUNT_MAX: usize = 10_000;
 
-/// Returns true if a cron text that can be read names its zone.
+/// Returns true if a valid cron expression names its time zone, as in `CRON_TZ=UTC`.
 pub(crate) fn names_zone(text: &str) -> bool {
     text.lines().any(|line| line.split('#').next().is_some_and(|fields| fields.contains('=')))
 }
 
-/// Returns true if a clean text restricts both day fields, and one opens with `*`. Vixie cron then needs both to match.
+/// Returns true if a normalised expression restricts both the day and the weekday, and one of them starts with `*`.
+/// Vixie cron then needs both to match, while we need only one.
 pub(crate) fn differs_from_vixie(text: &str) -> bool {
     let [.., day, _, weekday] = text.split(' ').collect::<Vec<_>>()[..] else { return false };
     let days = [day, weekday];

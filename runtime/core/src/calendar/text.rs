@@ -1,6 +1,10 @@
-//! Reads a cron text as people paste it, and explains why one is refused.
+//! Parses a cron expression as people paste it, and explains why one is rejected.
 //!
-//! `croner` accepts some texts that it then misreads, such as a month's name among the weekdays. They are refused here.
+//! `croner` does the parsing, but accepts some expressions that it then misreads, such as a month's name among the
+//! weekdays. This file rejects those first. It also rejects the syntax of other schedulers with advice: a year field,
+//! `H`, `L-3`, `@every`, `@reboot`, `rate(…)`, descending ranges, and `?` with a numeric weekday.
+//!
+//! If both the day and the weekday are restricted, either may match.
 
 use crate::error::EngineError;
 use croner::parser::CronParser;
@@ -26,7 +30,7 @@ struct Field {
     name: &'static str,
     /// The number of its values, and so its longest step.
     values: u32,
-    /// The runs of letters that it may hold.
+    /// The words that the field may contain, separated by spaces.
     words: &'static str,
     /// Its values, for people.
     hint: &'static str,
@@ -53,18 +57,18 @@ const FIELDS: [Field; 6] = [
 const DAY: usize = 3;
 const WEEKDAY: usize = 5;
 
-/// A text that was read.
+/// A parsed cron expression.
 #[derive(Clone, Debug)]
 pub(super) struct Text {
-    /// Its clean spelling.
+    /// The expression without comments, quotes or a zone, and with uniform spaces and letter case.
     pub clean: String,
     pub pattern: croner::Cron,
-    /// True if neither the minute nor the hour opens with `*`.
+    /// True if neither the minute nor the hour starts with `*`. This decides what happens at a daylight saving change.
     pub names_times_of_day: bool,
 }
 
 impl Text {
-    /// Returns the text, and the zone that it names.
+    /// Parses an expression. Also returns the time zone, if a leading `CRON_TZ=` or `TZ=` names one.
     pub(super) fn read(pasted: &str) -> Result<(Self, Option<String>), EngineError> {
         if pasted.len() > BYTES_MAX {
             return Err(refusal(&format!(
@@ -72,15 +76,18 @@ impl Text {
                 pasted.len()
             )));
         }
+
         let plain = plain(pasted);
         let uncommented =
             plain.lines().flat_map(|line| line.split_whitespace().take_while(|word| !word.starts_with('#')));
         let mut words: Vec<&str> = uncommented.collect();
+
         let zone = words.first().and_then(|word| word.split_once('='));
         let zone = zone.filter(|(key, _)| key.eq_ignore_ascii_case("CRON_TZ") || key.eq_ignore_ascii_case("TZ"));
         if zone.is_some() {
             words.remove(0);
         }
+
         let text = Self::of_words(&words).map_err(|why| refusal(&why))?;
         Ok((text, zone.map(|(_, name)| name.to_owned())))
     }
@@ -91,12 +98,14 @@ impl Text {
             [first, rest @ ..] if first.starts_with('@') => (nickname(first, rest)?, upper.to_ascii_lowercase()),
             _ => (upper.as_str(), upper.clone()),
         };
+
         let mut fields: Vec<&str> = expanded.split_whitespace().collect();
         check_shape(&fields, words)?;
         if fields.len() == 5 {
             fields.insert(0, "0");
         }
-        // No cron takes `*/1` for a restriction of the days.
+
+        // `*/1` means every value, so it must not count as a restriction of the day or the weekday.
         fields.iter_mut().filter(|field| **field == "*/1").for_each(|field| *field = "*");
         for (index, field) in fields.iter().enumerate() {
             check_field(index, field)?;
@@ -108,6 +117,7 @@ impl Text {
                 fields[WEEKDAY]
             ));
         }
+
         let pattern = parse(&fields).ok_or_else(|| format!("`{clean}` is not a valid cron expression; {FORM}"))?;
         let names_times_of_day = !fields[1..DAY].iter().any(|field| field.starts_with(['*', '/']));
         Ok(Self { clean, pattern, names_times_of_day })
@@ -131,6 +141,7 @@ fn parse(fields: &[&str]) -> Option<croner::Cron> {
     CronParser::builder().sloppy_ranges(true).build().parse(&text).ok()
 }
 
+/// Returns the fields that a word such as `@daily` stands for. `rest` has the words after it, which must be none.
 fn nickname(word: &str, rest: &[&str]) -> Result<&'static str, String> {
     match (NICKNAMES.iter().find(|(name, _)| name.eq_ignore_ascii_case(word)), rest.first()) {
         (Some((_, fields)), None) => Ok(fields),
@@ -143,6 +154,7 @@ fn nickname(word: &str, rest: &[&str]) -> Result<&'static str, String> {
     }
 }
 
+/// Returns the error for a line of a crontab that was pasted with its command.
 fn trailing(word: &str) -> String {
     format!("`{}` follows the fields and looks like a command; give only the timing", word.escape_debug())
 }
@@ -183,7 +195,7 @@ fn letter_runs(field: &str) -> impl Iterator<Item = &str> {
     field.split(|c: char| !c.is_alphabetic()).filter(|run| !run.is_empty())
 }
 
-/// Returns true if a word has letters, and does not begin them like a weekday.
+/// Returns true if a word after the fifth field looks like a shell command: it has letters that are not a weekday.
 fn is_command(word: &str) -> bool {
     let like_weekday = |run: &str| FIELDS[WEEKDAY].words.split(' ').take(7).any(|name| run.starts_with(name));
     letter_runs(word).next().is_some_and(|run| !matches!(run, "L" | "H") && !like_weekday(run))
@@ -197,6 +209,7 @@ fn has_numeric_weekday(item: &str) -> bool {
     item.split(['#', '/']).next().is_some_and(|days| days.contains(|c: char| c.is_ascii_digit()))
 }
 
+/// Checks one field by itself, so that the error can name it. `index` is its position in `FIELDS`.
 fn check_field(index: usize, field: &str) -> Result<(), String> {
     let Field { name, values, words, hint } = FIELDS[index];
     let shown = field.escape_debug();
@@ -205,12 +218,15 @@ fn check_field(index: usize, field: &str) -> Result<(), String> {
             "H in the {name} is Jenkins syntax; write a number, and give jitter_ms to spread the load"
         ));
     }
+
     let steps = field.split(',').filter_map(|item| item.split_once('/')?.1.parse::<u32>().ok());
     if steps.max().is_some_and(|step| step > values) {
         return Err(format!(
             "the step of the {name} `{shown}` is above {values}, the number of values in that field; {INTERVAL}"
         ));
     }
+
+    // `croner` would accept these items, and give them a meaning that the author did not intend.
     let items = || field.split(',');
     let misread = |item: &str| {
         item.is_empty()
@@ -219,6 +235,8 @@ fn check_field(index: usize, field: &str) -> Result<(), String> {
             || (item.contains('W') && index == DAY && !item.ends_with('W'))
             || (item == "L" && (index == WEEKDAY || items().any(|other| other == "LW")))
     };
+
+    // Let `croner` judge the rest, in an expression that restricts only this field.
     let mut alone = ["*"; 6];
     alone[index] = field;
     let known = letter_runs(field).all(|run| words.split(' ').any(|word| word == run));

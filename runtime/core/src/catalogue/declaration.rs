@@ -49,7 +49,9 @@ impl TaskDeclaration {
         Self { execution_kind, lane_id, description: None, priority: None, policy: None, payload_schema: None }
     }
 
-    /// Returns the parts that can be stored. A refusal would leave the kind undeclared, and its executions could fail.
+    /// Returns the declaration without the parts that cannot be stored, and adds a warning for each.
+    ///
+    /// Rejecting it would leave the kind undeclared, and its executions could then fail for lack of a handler.
     pub(crate) fn fitted(&self, warnings: &mut Vec<String>) -> Self {
         let mut keep = |field: &str, json: Option<&JsonText>, check: fn(&[u8]) -> Result<(), String>| {
             let Err(fault) = check(json?.bytes()) else { return json.cloned() };

@@ -1,4 +1,8 @@
 //! The catalogue of tasks: the kinds that workers declare, and the wait of an execution whose handler is missing.
+//!
+//! A namespace has up to 4,096 kinds, and a schema up to 64 levels. Anything beyond is left out with a warning.
+//! Payloads are never validated against a schema. A namespace-scoped API key can declare tasks only in its namespace
+//! and private lanes, and lists only those.
 
 mod declaration;
 mod records;

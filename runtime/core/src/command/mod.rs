@@ -3,6 +3,25 @@
 //! Every command runs through [`decide`] or one of its variants. A command reads records and stages changes through a
 //! [`View`], and may fail with a [`Rejection`]. It never awaits, reads a clock or generates a random number. If it
 //! needs a record that is not in memory, the caller loads that record and runs the command again.
+//!
+//! # Rules
+//!
+//! A command on one execution implements `ExecutionRule`, a command on one flow `DecideFlow`, and any other
+//! `PartitionRule`. The last two get a `FlowView`, which wraps the `View` even for commands that have nothing to do
+//! with flows, and an `On`, which has the `Context` and the size `Limits` of a decision. A rule ends in one of three
+//! ways:
+//!
+//! - It succeeds, and the [`Decision`] holds its changes and its response.
+//! - It returns a `Rejection`. Its changes are discarded, unless the rejection keeps them.
+//! - It has read a record that is not in memory (`Halt::Missing`, `Verdict::Needs`). A record with a *minted* (newly
+//!   generated) id cannot exist yet, and needs no load.
+//!
+//! After each rule, the `follow` function of each feature inspects the staged changes and adds their consequences. So
+//! no rule has to remember to wake a parent, start the next message, release a quota slot or update the tag index.
+//!
+//! A decision changes only one partition, and has a bounded size. To reach another partition, a rule stores an intent.
+//! To act later, or to continue a large job, it stores a `Timer`, which is a command with a due time. Callers and
+//! intents both retry, so many rules first check whether they have already been applied.
 
 mod access;
 mod controls;

@@ -37,6 +37,7 @@ impl Reader<'_> {
         Some(text)
     }
 
+    /// Reads the next value and returns its canonical text, or `None` if it is too deep or has an invalid string.
     fn value(&mut self, depth: usize) -> Option<String> {
         if depth > DEPTH_MAX {
             return None;
@@ -72,6 +73,7 @@ fn number(word: &str) -> String {
     let (sign, unsigned) = word.split_at(usize::from(word.starts_with('-')));
     let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
     let Ok(exponent @ -9999..=9999) = exponent.parse::<i64>() else { return word.to_owned() };
+
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
     let all = [whole, fraction].concat();
     let significant = all.trim_start_matches('0');
@@ -79,6 +81,7 @@ fn number(word: &str) -> String {
     // The number of digits before the decimal point.
     let point = significant.len() as i64 - fraction.len() as i64 + exponent;
     let places = point.unsigned_abs() as usize;
+    // JavaScript writes a number without an exponent from 1e-6 up to, but not including, 1e21.
     match point {
         _ if digits.is_empty() => "0".to_owned(),
         1..=21 if digits.len() <= places => format!("{sign}{digits:0<places$}"),

@@ -20,14 +20,15 @@ pub enum PayloadComparison {
     Incomparable,
 }
 
-/// The kind of a payload's digests. The identity of a posted child holds the number.
+/// The origin of a payload's digests. Digests of different forms cannot be compared. `PostedSpawn::identity` stores the
+/// number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
-    /// An envelope without digests stands for its value.
+    /// The payload is an envelope without digests, so the digest is that of the envelope itself.
     Opaque = 0,
-    /// The writer has made one under each of its keys.
+    /// The SDK has computed one digest under each of its keys.
     Keyed = 1,
-    /// It is that of the value, which may lie in the codec's store.
+    /// The digest is an unkeyed hash of the value, which may be offloaded.
     Plain = 2,
     /// The payload is empty or `null`, which no codec changes.
     Empty,
@@ -60,7 +61,7 @@ impl Fingerprint {
         Self { form, digests: if listed.is_empty() { vec![unkeyed_digest(payload)] } else { listed } }
     }
 
-    /// Compares it with an earlier payload, of which the form and a test for a digest are known.
+    /// Compares this payload with an earlier one. `had_digest` returns true for a digest of the earlier payload.
     pub(crate) fn likeness(&self, earlier: Form, had_digest: &dyn Fn(&String) -> bool) -> PayloadComparison {
         if self.digests.iter().any(had_digest) {
             PayloadComparison::Same
@@ -74,7 +75,7 @@ impl Fingerprint {
 
 /// Compares two payloads. One shared digest suffices, so a repeat survives the rotation of a key.
 pub fn compare(earlier: &[u8], later: &[u8]) -> PayloadComparison {
-    // One envelope may stand once with digests and once without, after an upgrade of its writer.
+    // After an upgrade of the SDK, the same envelope may arrive once without digests and once with them.
     if earlier == later || parse(earlier).is_some_and(|envelope| Some(envelope) == parse(later)) {
         return PayloadComparison::Same;
     }

@@ -36,7 +36,8 @@ pub fn digests(payload: &[u8]) -> Vec<String> {
     beside.into_iter().flat_map(|beside| beside.digests).take(DIGESTS_MAX).collect()
 }
 
-/// Returns true if a new state keeps the envelope of the old one, and only changes or moves what stands beside it.
+/// Returns true if an actor's new state has the same envelope as the old one, and differs only in the public fields
+/// beside it or in their order.
 pub(crate) fn differs_only_beside(old: &[u8], new: &[u8]) -> bool {
     let content = |state| serde_json::from_slice::<Map<String, Value>>(state).ok()?.remove("$leasehold");
     let Some(kept) = content(old) else { return false };

@@ -1,8 +1,9 @@
-//! Names the refusals that share a code, and that programs must tell apart.
+//! Lets programs tell apart the errors that share the code `invalid_input`.
 //!
-//! [`EngineError`] is released. It can gain no field, and callers match `Validation` without a wrapper. So a cause
-//! travels as its sentence, which every node and client passes on, also an older one. This table both writes and reads
-//! the sentences. They never change, because released SDKs search them.
+//! [`EngineError`] is released, so it cannot gain a field, and callers match on `Validation` without expecting a
+//! wrapper. A cause therefore travels as a fixed sentence in the message, which every node and client passes on, even
+//! an older one. The table below both writes and parses these sentences. They must never change, because released SDKs
+//! search for them.
 
 use super::EngineError;
 use super::ValidationKind::{InvalidInput, InvalidPolicyJson};
@@ -52,10 +53,10 @@ causes! {
 
 const VALUE: &str = "{}";
 
-/// Ends each place before a sentence, as in `invalid JSON: members[2]: `.
+/// Ends each prefix (a *place*) that a caller puts before a sentence, as in `invalid JSON: members[2]: `.
 const PLACE_END: &str = ": ";
 
-/// The most places that are skipped. It bounds the work on a text that repeats a caller's input.
+/// The most prefixes that are skipped. It bounds the work on a message that quotes a caller's input.
 const PLACES_MAX: usize = 8;
 
 struct Row {
@@ -76,7 +77,8 @@ impl Row {
             values.push(value);
             rest = after;
         }
-        // A value that opens its sentence is one word, or it would take in the places before it.
+
+        // A value at the start of a sentence must be one word, or it would swallow the prefixes before it.
         if self.sentence.starts_with(VALUE) && values[0].contains(' ') {
             return None;
         }
@@ -120,7 +122,8 @@ impl RefusalCause {
         EngineError::invalid_input(detail)
     }
 
-    /// Reads the text of a refusal. A sentence does not count behind a quote, where a caller's own text may stand.
+    /// Finds a known sentence in an error message. It stops at the first quote, after which a caller's own text may
+    /// follow.
     #[doc(hidden)]
     pub fn read(text: &str) -> Option<Reading<'_>> {
         let unquoted = text.split(['"', '`']).next()?;

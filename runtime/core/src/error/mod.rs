@@ -137,7 +137,8 @@ pub enum EngineError {
     },
 }
 
-/// Shows an error with its context. Only a refusal of access has a validation as its source, and its code as context.
+/// Formats an error with its context. Only a denied call wraps a validation error, and its context is the denial's
+/// code.
 fn show_context(source: &EngineError, context: &str, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
     match source {
         EngineError::Validation { detail, .. } => write!(f, "{context}: {detail}"),
@@ -215,8 +216,8 @@ impl EngineError {
         }
     }
 
-    /// Says what was being done. Only errors of the machinery gain by it; the
-    /// engine's own refusals stay as they are, so that callers can match them.
+    /// Adds the action that failed to a transport, capacity or timeout error. Other errors stay unwrapped, so that
+    /// callers can match on them.
     pub fn with_context(self, context: impl Into<String>) -> Self {
         match self {
             Self::Transport { .. }
@@ -281,9 +282,9 @@ fn labelled(code: &str, meaning: &str, detail: &str) -> String {
     if detail.is_empty() { format!("{code}: {meaning}") } else { format!("{code}: {meaning}: {detail}") }
 }
 
-/// The meaning of `invalid_input` adds nothing to a detail.
+/// Formats a validation error, and leaves out the generic meaning of `invalid_input` if there is a detail.
 ///
-/// It stays before a detail that begins with it, because a client removes it once.
+/// The exception is a detail that itself starts with that meaning, because a client strips the meaning once.
 fn validation(kind: ValidationKind, detail: &str) -> String {
     if kind == ValidationKind::InvalidInput && !detail.is_empty() && !detail.starts_with(kind.meaning()) {
         return labelled(kind.code(), detail, "");
@@ -291,7 +292,7 @@ fn validation(kind: ValidationKind, detail: &str) -> String {
     labelled(kind.code(), kind.meaning(), detail)
 }
 
-/// A limit of 0 stands for one that the engine does not know.
+/// Describes an exhausted resource. A `max` of 0 means that its limit is unknown.
 fn exhausted(pool: &str, max: u64) -> String {
     match (pool, max) {
         ("draining", 0) => "the node is draining and takes no new work".to_owned(),

@@ -1,4 +1,4 @@
-//! Names the wait of an execution from its record alone, for lists and counts.
+//! Says what an execution waits for from its record alone, for lists and counts that cannot afford further reads.
 
 use super::{Cause, steps};
 use crate::envelope::WAITS;
@@ -10,9 +10,9 @@ use crate::steps::NEVER;
 use crate::time::{Rfc3339, TimestampMs};
 
 impl Cause {
-    /// Returns the nearest cause that the record shows, or `None` if the execution runs or has ended.
+    /// Returns the most direct cause that the record shows, or `None` if the execution is running or has finished.
     ///
-    /// `Queued` and `LimitQueue` stand for all causes in lanes, workers and limits. Of a suspension it knows only the reason.
+    /// The record says nothing about lanes, workers and limits, so `Queued` and `LimitQueue` stand for all such causes.
     pub fn of(execution: &Execution) -> Option<Self> {
         let vector = execution.vector();
         Some(match (vector.lifecycle_phase(), vector.eligibility_state()) {
@@ -51,12 +51,13 @@ pub(super) fn codec_fault(execution: &Execution) -> Option<String> {
     let report = execution.codec_fault()?;
     let vector = execution.vector();
     let is_leased = vector.lifecycle_phase() == LifecyclePhase::Active && !vector.is_reclaimable();
-    // A wait for a limit must not hide it. Only the next run shows whether it is mended.
+    // The fault is shown even while the execution waits for a limit, because only the next run can show that it is
+    // fixed.
     let waits = matches!(vector.public_state(), PublicState::Delayed | PublicState::RateLimited);
     (is_leased || waits).then(|| format!("{WAITS}{report}"))
 }
 
-/// Returns the cause of a delay that is no park.
+/// Tells the backoff before a retry from a requested delay. The waits of a workflow are in `steps::cause`.
 pub(super) fn of_delay(execution: &Execution) -> Cause {
     let is_backoff = execution.vector().blocking_reason() == BlockingReason::WaitingForRetryBackoff;
     if is_backoff || last_error(execution).is_some() { Cause::RetryBackoff } else { Cause::Delayed }
@@ -67,7 +68,7 @@ pub fn due_at(execution: &Execution) -> Option<TimestampMs> {
     execution.delay_until.filter(|at| *at < NEVER && execution.vector().public_state() == PublicState::Delayed)
 }
 
-/// Returns a few words for a wait that the state alone misnames, such as `waiting for a message`.
+/// Returns a label such as `waiting for a message`, for a wait that the execution's state would describe badly.
 pub fn waiting(execution: &Execution) -> Option<String> {
     let until = due_at(execution).map(|at| format!(" until {}", Rfc3339(at))).unwrap_or_default();
     Some(match Cause::of(execution)? {

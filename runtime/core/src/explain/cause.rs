@@ -1,8 +1,32 @@
-//! Lists the causes of `explain`, each with what it describes and whether it needs a person.
+//! Lists the causes that `explain` reports, each with its topic and the help that it needs.
+//!
+//! These causes are warnings about things that may need cleaning up. Except for `step_refused`, they apply only to
+//! finished executions:
+//!
+//! | Cause | Meaning |
+//! |---|---|
+//! | `step_refused` | The server rejected a step or a child |
+//! | `cancel_met_handler` | The handler was running at the cancellation, so its last side effects are unknown |
+//! | `replay_skips_steps` | A replay without `--from` may build on work that was reversed |
+//! | `undo_failed` | An undo did not succeed. The suggested command replays the undo |
+//! | `messages_untaken` | The workflow finished without reading some of its messages |
+//! | `descendant_open` | A descendant was not cancelled, because its own parent had already completed |
+//! | `descendant_unreversed` | A descendant has a failed undo |
+//! | `effect_left` | The workflow completed after abandoning a step, which took effect anyway and was not undone |
+//! | `journal_unchecked` | The journal is too long to check completely, so warnings may be missing |
+//!
+//! Some blockers also need a word:
+//!
+//! | Cause | Meaning |
+//! |---|---|
+//! | `blocked` | The application has blocked the execution, or a part of its record cannot be read |
+//! | `lease_lingers` | The attempt was cancelled or has timed out, but its handler may still be running |
+//! | `child_in_transit` | A child or its result is moving between partitions |
+//! | `waits_for_predecessor` | An earlier execution with the same key or schedule has not settled |
 
 use serde::{Deserialize, Serialize};
 
-/// The thing that the detail of a cause describes. A confined caller sees the detail only of its own things.
+/// The thing that a blocker's `detail` describes. A namespace-scoped API key sees only the details of what it may read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Topic {
     /// The execution, its relatives or its mailbox, which share its namespace.
@@ -15,14 +39,14 @@ pub enum Topic {
     Flow,
 }
 
-/// The help without which a cause lasts.
+/// The kind of help that it takes to end a cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
     /// None: time, a worker or the application ends it.
     Nobody,
-    /// Somebody wanted this wait, and a person has to end it.
+    /// The wait is intended, and a person has to end it.
     Decision,
-    /// Nobody wanted it, and a person has to mend it.
+    /// The wait is a fault, and a person has to fix it.
     Repair,
 }
 
@@ -90,7 +114,7 @@ causes! {
     FlowIncomplete "flow_incomplete" Flow Nobody,
     FlowCancelled "flow_cancelled" Flow Nobody,
 
-    // Nothing waits for an ended execution. Many failures are a finding of their own.
+    // These mostly concern finished executions. One failure needs nobody, and frequent ones have their own finding.
     Failed "failed" Own Nobody,
     Expired "expired" Own Nobody,
     Cancelled "cancelled" Own Nobody,
@@ -115,7 +139,7 @@ impl Cause {
         Self::ROWS[self as usize].0
     }
 
-    /// Reads a code. That of a later release is `None`.
+    /// Parses a code. Returns `None` for an unknown one, which a later release may have added.
     pub fn parse(code: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|cause| cause.as_str() == code)
     }

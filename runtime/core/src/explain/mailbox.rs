@@ -6,7 +6,8 @@ use crate::record::Execution;
 
 /// Returns a call of `leasehold actor` for an address.
 pub fn actor_command(words: &[&str], address: &MailboxAddress) -> String {
-    let (namespace, shown) = (format!("--namespace={}", address.namespace), address.to_string());
+    let namespace = format!("--namespace={}", address.namespace);
+    let shown = address.to_string();
     let mut words = [&["actor"][..], words].concat();
     words.extend((address.namespace.as_str() != "default").then_some(namespace.as_str()));
     words.extend(shown.starts_with('-').then_some("--"));
@@ -16,7 +17,8 @@ pub fn actor_command(words: &[&str], address: &MailboxAddress) -> String {
 
 /// Returns the pause of a mailbox, with the command that ends it.
 pub fn mailbox_pause(mailbox: &Mailbox) -> Option<Blocker> {
-    let (pause, address) = (mailbox.pause.as_ref()?, &mailbox.address);
+    let pause = mailbox.pause.as_ref()?;
+    let address = &mailbox.address;
     let (detail, words): (_, &[&str]) = match pause.poison.map(|id| id.plain()) {
         Some(id) => (
             format!("mailbox {address} is paused until its failed message {id} is retried or skipped"),
@@ -28,14 +30,15 @@ pub fn mailbox_pause(mailbox: &Mailbox) -> Option<Blocker> {
     Some(Blocker { command: Some(actor_command(words, address)), ..blocker })
 }
 
-/// Returns the waits of a message that is not free.
+/// Returns the blockers of a message that waits behind the *front* (the first message of its mailbox), or for a pause.
 pub(super) fn behind(execution: &Execution, tree: &Tree) -> Vec<Blocker> {
     let mut found = Vec::new();
     if let Some((mailbox, front)) = tree.mailbox.as_ref().zip(tree.front.as_ref()) {
         // The details of the front may describe a lane or a limit that the caller must not see.
         let causes: Vec<_> = front.blockers.iter().map(|blocker| blocker.cause.as_str()).collect();
         let state = if causes.is_empty() { front.state.to_string() } else { causes.join(", ") };
-        let (id, place) = (front.execution_id.plain(), mailbox.first.iter().position(|id| *id == execution.id));
+        let id = front.execution_id.plain();
+        let place = mailbox.first.iter().position(|queued| *queued == execution.id);
         let place = place.map_or_else(|| "one".to_owned(), |place| format!("number {}", place + 1));
         let detail = format!(
             "it is {place} of {} messages in mailbox {}, behind the first message {id} ({state})",
@@ -43,6 +46,7 @@ pub(super) fn behind(execution: &Execution, tree: &Tree) -> Vec<Blocker> {
         );
         found.push(Blocker::new(Cause::BehindInMailbox, WORKER, detail).help(&["explain", &id]));
     }
+
     found.extend(tree.mailbox.as_deref().and_then(mailbox_pause));
     if found.is_empty() {
         found.push(Blocker::new(Cause::BehindInMailbox, ENGINE, "it waits for its turn in its mailbox"));
@@ -50,10 +54,12 @@ pub(super) fn behind(execution: &Execution, tree: &Tree) -> Vec<Blocker> {
     found
 }
 
-/// Adds the pause that an execution has caused, and what it must know of its open children.
+/// Warns if the execution's failure has paused its mailbox. If it waits for children, also says which actor it has
+/// asked, and which child is still in transit between partitions.
 pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanation) {
     let poisoned = tree.mailbox.as_deref().filter(|mailbox| mailbox.poison() == Some(execution.id));
     explanation.warnings.extend(poisoned.and_then(mailbox_pause));
+
     let is_for_children = |blocker: &&mut Blocker| blocker.cause == Cause::WaitsForChildren.as_str();
     let Some(waits) = explanation.blockers.iter_mut().find(is_for_children) else { return };
     if let Some((id, address)) = &tree.asked {

@@ -1,6 +1,19 @@
-//! Lists all that keeps an execution from running, as a function of facts that the engine gathers.
+//! Answers the question "why does this execution not run?", for `leasehold explain`, the dashboard and the findings.
 //!
-//! Its own state comes first, then its lane, its limits and its workers.
+//! The engine loads the `Facts` and the `Tree` of an execution, and the pure function `explain_in` turns them into an
+//! `Explanation`. That lists *blockers*, which keep the execution from running, and *warnings* about what it left
+//! behind. Both have a stable `Cause`, a sentence, and usually a command that helps. The most direct blocker comes
+//! first.
+//!
+//! | File | Looks at |
+//! |---|---|
+//! | `own` | The execution's own state, its suspension and its flow |
+//! | `steps` | The sleeps, backoffs, children and messages that a workflow waits for |
+//! | `around` | Its lane, its budgets and quota, and the workers |
+//! | `mailbox` | The messages ahead of it, and a pause of its mailbox |
+//! | `tree` | Its parent, children and predecessor, and the advice on a replay |
+//! | `review` | Its journal, for undos that failed and work that a replay would skip |
+//! | `brief` | Only its record, for lists that cannot afford further reads |
 
 mod around;
 mod brief;
@@ -86,6 +99,7 @@ pub struct ReplayFrom {
 }
 
 impl ReplayFrom {
+    /// Returns the option of `leasehold replay` that starts at this step.
     fn option(&self) -> String {
         format!("--from={}", self.name)
     }
@@ -152,6 +166,7 @@ pub struct Blocker {
     pub limit_id: Option<String>,
 }
 
+// The values of `Blocker::owner`.
 const OPERATOR: &str = "operator";
 const APPROVER: &str = "approver";
 const APPLICATION: &str = "application";
@@ -178,7 +193,7 @@ impl Blocker {
         self
     }
 
-    /// Appends the number of waiters that go first.
+    /// Appends the number of executions that are ahead in the quota's queue.
     fn behind(mut self, ahead: u64) -> Self {
         self.ahead = Some(ahead);
         let ahead = match ahead {
@@ -191,14 +206,17 @@ impl Blocker {
         self
     }
 
+    /// Names the budget or quota policy that the blocker describes.
     fn of_limit(self, id: &str) -> Self {
         Self { limit_id: Some(id.to_owned()), ..self }
     }
 
+    /// Sets the time at which the blocker may end by itself.
     fn until(self, at: Option<TimestampMs>) -> Self {
         Self { changes_at: at.map(Rfc3339), ..self }
     }
 
+    /// Suggests the command `leasehold` with these arguments.
     fn help(self, words: &[&str]) -> Self {
         Self { command: Some(command_line(words)), ..self }
     }
@@ -224,7 +242,7 @@ pub struct Offer {
     pub is_resting: bool,
 }
 
-/// The facts besides the execution's own record.
+/// Everything that the engine has loaded for an explanation, apart from the execution's record and its `Tree`.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     /// The time.
@@ -278,7 +296,8 @@ pub fn explain(execution: &Execution, facts: &Facts) -> Explanation {
 /// Explains an execution with its journal and its relatives.
 #[doc(hidden)]
 pub fn explain_in(execution: &Execution, facts: &Facts, tree: &Tree) -> Explanation {
-    let (state, since) = (execution.vector().public_state(), Rfc3339(execution.last_transition_at));
+    let state = execution.vector().public_state();
+    let since = Rfc3339(execution.last_transition_at);
     let mut blockers = own::blockers(execution, facts, tree);
     let summary = match &execution.lease {
         _ if facts.needs_claim(execution) => {
@@ -290,6 +309,7 @@ pub fn explain_in(execution: &Execution, facts: &Facts, tree: &Tree) -> Explanat
         }
         _ => format!("ended as {state} at {since}"),
     };
+
     let deadline_at = execution.expires_at().filter(|_| !execution.vector().is_terminal()).map(Rfc3339);
     let budgets = execution.budget_ids().iter().copied().map(LimitId::Budget);
     let limits = budgets.chain(execution.quota_policy_id().map(LimitId::Quota));
@@ -306,6 +326,8 @@ pub fn explain_in(execution: &Execution, facts: &Facts, tree: &Tree) -> Explanat
         warnings: Vec::new(),
         replay_from: None,
     };
+
+    // These come last, because they also extend the blockers found above.
     tree::add(execution, tree, &mut explanation);
     mailbox::add(execution, tree, &mut explanation);
     explanation

@@ -14,11 +14,13 @@ use crate::state::{EligibilityState, LifecyclePhase, PublicState};
 use crate::suspension::ResumeCondition;
 use crate::time::{Rfc3339, TimestampMs};
 
+/// Returns the blockers that follow from the execution's own state, most direct first.
 pub(super) fn blockers(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
     if let Some(fault) = brief::codec_fault(execution) {
         let blocker = Blocker::new(Cause::CodecFailing, OPERATOR, fault).until(brief::due_at(execution));
         return vec![blocker.help(&["inspect", &execution.id.plain()])];
     }
+
     let mut found = match execution.vector().lifecycle_phase() {
         LifecyclePhase::Terminal => return ended(execution, facts, tree),
         LifecyclePhase::Active if facts.needs_claim(execution) => vec![lost_lease(execution, facts.now)],
@@ -26,8 +28,9 @@ pub(super) fn blockers(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec
         LifecyclePhase::Active | LifecyclePhase::Suspended => {
             facts.waits.iter().filter_map(|waits| waits.open()).map(|open| suspended(execution, open)).collect()
         }
-        LifecyclePhase::Submitted | LifecyclePhase::Runnable => parked(execution, facts, tree),
+        LifecyclePhase::Submitted | LifecyclePhase::Runnable => runnable(execution, facts, tree),
     };
+
     found.extend(execution.live_grant(facts.now).map(|grant| {
         let detail =
             format!("worker {} has reserved it with a claim grant, but has not claimed it yet", grant.worker_id);
@@ -36,6 +39,7 @@ pub(super) fn blockers(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec
     found
 }
 
+/// Explains an execution that finished without success: first how it ended, and then whether it can be replayed.
 fn ended(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
     let mut found = match execution.vector().public_state() {
         PublicState::Completed => return Vec::new(),
@@ -54,6 +58,8 @@ fn ended(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
             vec![end]
         }
     };
+
+    // Each branch but the last is a reason why a replay would be rejected, so only the last suggests one.
     let flow = facts.flow.as_ref().map(|(flow, _)| flow);
     let parent = execution.parent().ok().flatten().filter(|_| tree::is_up_to_parent(execution, tree));
     if let Some(unwinding) = tree::unwinding(execution, &tree.review) {
@@ -75,7 +81,7 @@ fn ended(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
             Some(flow) => blocker.help(&["flow", "replay", &flow.flow_id.to_string()]),
             None => blocker.help(&["replay", &execution.id.plain()]),
         };
-        return found.into_iter().map(help).chain(standing(execution, facts, "after a replay")).collect();
+        return found.into_iter().map(help).chain(saved_hold(execution, facts, "after a replay")).collect();
     }
     found
 }
@@ -87,8 +93,8 @@ fn erased_work<'a>(execution: &'a Execution, facts: &'a Facts) -> Option<&'a Exe
     std::iter::once(execution).chain(upstreams).find(|one| one.is_erased())
 }
 
-/// Returns the hold that its state does not show.
-fn standing(execution: &Execution, facts: &Facts, when: &str) -> Option<Blocker> {
+/// Returns the blocker for a hold that is saved for later, because the execution has finished or waits in a mailbox.
+fn saved_hold(execution: &Execution, facts: &Facts, when: &str) -> Option<Blocker> {
     let blocker = Blocker::new(
         Cause::Held,
         OPERATOR,
@@ -102,6 +108,7 @@ fn standing(execution: &Execution, facts: &Facts, when: &str) -> Option<Blocker>
     Some(blocker.help(&["release-hold", &execution.id.plain()]))
 }
 
+/// Explains an execution whose lease has expired or was revoked, and that no worker has reclaimed yet.
 fn lost_lease(execution: &Execution, now: TimestampMs) -> Blocker {
     let worker = execution.lease.as_ref().map_or("", |lease| lease.worker_instance_id.as_str());
     let (cause, verb) = match execution.lease_revoked_at {
@@ -119,17 +126,20 @@ fn lost_lease(execution: &Execution, now: TimestampMs) -> Blocker {
     Blocker::new(cause, WORKER, detail).because(execution.lease_revoke_reason.as_deref())
 }
 
+/// Explains an open suspension: how many signals or votes are missing, and at which waitpoints.
 fn suspended(execution: &Execution, suspension: &Suspension) -> Blocker {
-    let (id, (missing, open)) = (execution.id.plain(), lacking(suspension));
-    let places = open.iter().map(|bound| match suspension.condition.required_signal_names(&bound.waitpoint_key) {
-        // After a voter, the name `approved` would read as a vote.
+    let id = execution.id.plain();
+    let (missing, open) = lacking(suspension);
+    let waitpoints = open.iter().map(|bound| match suspension.condition.required_signal_names(&bound.waitpoint_key) {
+        // An approval leaves the signal names out, because `alice (approved)` would read as if she had voted.
         names if names.is_empty() || suspension.reason == SuspensionReason::WaitingForApproval => {
             bound.waitpoint_key.to_string()
         }
         names => format!("{} ({})", bound.waitpoint_key, names.join(", ")),
     });
-    let places = name_list(places, open.len());
-    let lacks = |what| format!("it needs {missing} more {what}{} at {places}", if missing == 1 { "" } else { "s" });
+    let waitpoints = name_list(waitpoints, open.len());
+    let lacks = |what| format!("it needs {missing} more {what}{} at {waitpoints}", if missing == 1 { "" } else { "s" });
+
     let resume = |cause, owner, detail| Blocker::new(cause, owner, detail).help(&["resume", &id]);
     let detail = execution.blocking_detail.as_deref();
     let mut blocker = match (&suspension.reason, open.first()) {
@@ -154,6 +164,7 @@ fn suspended(execution: &Execution, suspension: &Suspension) -> Blocker {
             resume(Cause::Paused, OPERATOR, "it is paused until an operator resumes it").because(Some(reason.as_str()))
         }
     };
+
     blocker.detail.extend(suspension.timeout.map(|timeout| format!("; on timeout: {}", timeout.behavior)));
     if suspension.is_notifying() {
         blocker.detail.push_str("; the worker has not finished sending this wait's notification");
@@ -161,23 +172,31 @@ fn suspended(execution: &Execution, suspension: &Suspension) -> Blocker {
     blocker.until(suspension.timeout.map(|timeout| timeout.at))
 }
 
-fn parked(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
-    let (id, vector, detail) = (execution.id.plain(), execution.vector(), execution.blocking_detail.as_deref());
+/// Explains an execution that has no lease and no suspension: it is ready, delayed, held or blocked.
+fn runnable(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
+    let id = execution.id.plain();
+    let vector = execution.vector();
+    let detail = execution.blocking_detail.as_deref();
     let held = |reason| {
         Blocker::new(Cause::Held, OPERATOR, "an operator has put it on hold")
             .because(reason)
             .help(&["release-hold", &id])
     };
+
+    // The reasons for a delay that say more than its end time.
     let waits = || {
         tree::predecessor(tree)
             .or_else(|| unhandled(execution))
             .map(|one| vec![one])
             .or_else(|| steps::parked(execution))
     };
+
+    // A delay that still applies once a hold or a wait for dependencies has ended.
     let later = |at: Option<TimestampMs>| match at.filter(|at| *at > facts.now) {
         Some(at) => waits().unwrap_or_else(|| vec![delayed(execution, Some(at))]),
         None => Vec::new(),
     };
+
     match vector.eligibility_state() {
         EligibilityState::EligibleNow | EligibilityState::NotApplicable => unhandled(execution).into_iter().collect(),
         EligibilityState::NotEligibleUntilTime => {
@@ -187,7 +206,7 @@ fn parked(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
         EligibilityState::BlockedByOperator => [held(detail)].into_iter().chain(later(execution.delay_until)).collect(),
         EligibilityState::BlockedByDependencies if execution.is_message() => mailbox::behind(execution, tree)
             .into_iter()
-            .chain(standing(execution, facts, "when it is first in its mailbox"))
+            .chain(saved_hold(execution, facts, "when it is first in its mailbox"))
             .collect(),
         EligibilityState::BlockedByDependencies => {
             let mut found = dependencies(execution, facts);
@@ -198,6 +217,7 @@ fn parked(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
             found.extend(later(beneath.and_then(Beneath::wake_at)));
             found
         }
+        // `around.rs` explains the wait for a limit.
         _ if execution.admission().waits_for.is_some() => unhandled(execution).into_iter().collect(),
         _ => {
             let text = format!(
@@ -219,6 +239,7 @@ fn unhandled(execution: &Execution) -> Option<Blocker> {
     Some(Blocker::new(Cause::HandlerMissing, OPERATOR, detail).help(&["tasks"]))
 }
 
+/// Explains a requested delay, or the backoff before a retry.
 fn delayed(execution: &Execution, until: Option<TimestampMs>) -> Blocker {
     let blocker = match brief::of_delay(execution) {
         Cause::RetryBackoff => {
@@ -230,6 +251,7 @@ fn delayed(execution: &Execution, until: Option<TimestampMs>) -> Blocker {
     blocker.until(until)
 }
 
+/// Explains a flow member that waits for its upstreams, or for the rest of its flow to be submitted.
 fn dependencies(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
     let mut found = upstreams(Cause::DependencyOpen, WORKER, "waits for", facts);
     if let Some((flow, member)) = &facts.flow
@@ -253,6 +275,7 @@ fn dependencies(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
     found
 }
 
+/// Returns a blocker for each upstream in `facts`, and one more for those that were too many to load.
 fn upstreams(cause: Cause, owner: &str, verb: &str, facts: &Facts) -> Vec<Blocker> {
     let named = facts.upstreams.iter().map(|(name, upstream)| {
         let detail = format!("it {verb} {name} ({})", upstream.vector().public_state());

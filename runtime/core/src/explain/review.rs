@@ -1,4 +1,16 @@
-//! Folds a journal into what an operator must know before a replay. It keeps no value.
+//! Summarises a workflow's journal, to warn an operator about what a replay would repeat or skip.
+//!
+//! A `Review` reads the entries in order, and tracks the state of each step without keeping its value. Its queries then
+//! find *stale* work: a step that a replay keeps, although it may depend on something that was reversed. For example, a
+//! workflow reserves a room, sends a confirmation and fails, so its undo cancels the reservation. A plain replay
+//! reserves another room, but skips the confirmation.
+//!
+//! - A step is *forgotten* if a later entry says that it must run again.
+//! - A step is *given up* if the handler continued without waiting for it, for example after a timeout.
+//! - A replay *resumes* a forgotten child, which keeps its own finished steps. So such a child has its own review.
+//!
+//! Entries are identified by their number, `seq`. In the queries, `from` is the entry from which a replay runs all
+//! steps again, and `None` stands for a plain replay.
 
 mod failures;
 
@@ -11,9 +23,10 @@ use crate::text::fitted;
 use std::cmp::min_by_key;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most steps of one list. A warning has two lists.
+/// The most steps, undos or descendants that a list in a warning names.
 pub(super) const NAMED_MAX: usize = 10;
 
+/// The length to which a warning cuts the error that it quotes.
 const REASON_BYTES: usize = 240;
 
 /// The latest try of an undo.
@@ -25,18 +38,21 @@ pub(super) struct Undo {
     pub failure: Option<String>,
 }
 
+/// A step that is not forgotten.
 #[derive(Clone, Debug)]
 struct Step {
     name: String,
-    /// The first entry of its name that no `forget` covers. `replay --from` starts there.
+    /// The step's first entry since it was last forgotten. `replay --from` starts there.
     first_seq: u64,
-    /// The first of those entries with an undo. Later steps may build on that effect, also after a plain replay.
+    /// The first of those entries that has an undo. Later steps may depend on its effect.
     reversible_at: Option<u64>,
-    /// True for the result of a body, and for a child.
+    /// True if the step ran user code or started a child, so it may have had side effects.
     has_acted: bool,
+    /// True once its undo has started, unless that undo failed.
     is_undone: bool,
     /// The steps that its result has reversed, with `undoes`.
     reverses: Vec<String>,
+    /// The entry of the message that the step has consumed.
     message: Option<u64>,
     child_id: Option<ExecutionId>,
 }
@@ -57,19 +73,23 @@ pub struct Review {
     pub(super) unread: u64,
     /// The steps that are not forgotten, by their last entry.
     steps: BTreeMap<u64, Step>,
+    /// The key in `steps` of each step name.
     names: BTreeMap<String, u64>,
-    /// The names that the handler has given up, by that entry.
+    /// The names of the steps that the handler has given up, by their `gave_up` entry.
     given_up: BTreeMap<u64, String>,
     /// The open undos by their spawn, each with the result that it reverses.
     open_undos: BTreeMap<u64, (u64, Undo)>,
     /// The failed undos, by the result that they should have reversed.
     failed_undos: BTreeMap<u64, Undo>,
-    /// The topics of messages, by their entry.
+    /// The topics of the messages that no step has consumed, by their entry.
     untaken: BTreeMap<u64, String>,
+    /// The topics of the consumed messages. Forgetting a step moves its message back to `untaken`.
     taken: BTreeMap<u64, String>,
+    /// All children since the last restart.
     children: BTreeSet<ExecutionId>,
-    /// The children without an end, by their spawn.
-    open: BTreeMap<u64, ExecutionId>,
+    /// The children that have not finished, by their `spawn` entry.
+    open_children: BTreeMap<u64, ExecutionId>,
+    /// The forgotten children, by the name of their step.
     resumed: BTreeMap<String, Resumed>,
     /// The reasons for which steps and children were refused, by name.
     refused: BTreeMap<String, String>,
@@ -85,20 +105,22 @@ impl Review {
         Self { unread, ..Self::default() }
     }
 
-    /// Folds the record of the next entry.
+    /// Applies the next entry of the journal, given as its stored record.
     pub fn read(&mut self, stored: &StoredStep) {
         self.push(&stored.entry);
     }
 
-    /// Folds the next entry.
+    /// Applies the next entry of the journal.
     pub fn push(&mut self, entry: &StepEntry) {
         match (entry.kind, &entry.name, entry.undoes) {
+            // An undo starts.
             (EntryKind::Spawn, Some(name), Some(result)) => {
                 self.set_undone(result, true);
                 self.failed_undos.remove(&result);
                 let undo = entry.child_id.map(|id| Undo { step: name.clone(), id, failure: None });
                 self.open_undos.extend(undo.map(|undo| (entry.seq, (result, undo))));
             }
+            // An undo has failed, so the step's result counts again.
             (EntryKind::Kept, _, Some(result)) => self.set_undone(result, false),
             (EntryKind::Result | EntryKind::Error | EntryKind::Sleep | EntryKind::Spawn, Some(name), _) => {
                 self.store(name, entry);
@@ -106,29 +128,38 @@ impl Review {
             (EntryKind::GaveUp, Some(name), _) => drop(self.given_up.insert(entry.seq, name.clone())),
             (EntryKind::Message, ..) => self.untaken.extend(entry.topic.clone().map(|topic| (entry.seq, topic))),
             (EntryKind::Ended, ..) => self.end(entry),
-            (EntryKind::Forget, ..) if entry.floor.is_some() => {
-                *self = Self {
-                    untaken: std::mem::take(&mut self.untaken),
-                    unread: self.unread,
-                    failure_reason: self.failure_reason.take(),
-                    ..Self::default()
-                };
-            }
-            (EntryKind::Forget, ..) => {
-                let from = entry.from.unwrap_or(u64::MAX);
-                drop(self.given_up.split_off(&from));
-                drop(entry.of.and_then(|seq| self.given_up.remove(&seq)));
-                let named = entry.names.iter().flatten().filter_map(|name| self.names.get(name));
-                let seqs: Vec<_> = named.chain(self.steps.range(from..).map(|(seq, _)| seq)).copied().collect();
-                for seq in seqs {
-                    self.forget(seq);
-                }
-                if entry.from.is_some() {
-                    self.resumed.retain(|_, child| child.seq < from);
-                    self.failures.retain(|_, seq| *seq < from);
-                }
-            }
+            (EntryKind::Forget, ..) if entry.floor.is_some() => self.restart(),
+            (EntryKind::Forget, ..) => self.apply_forget(entry),
             _ => {}
+        }
+    }
+
+    /// Drops all steps and children, because the workflow starts over. Unread messages remain.
+    fn restart(&mut self) {
+        *self = Self {
+            untaken: std::mem::take(&mut self.untaken),
+            unread: self.unread,
+            failure_reason: self.failure_reason.take(),
+            ..Self::default()
+        };
+    }
+
+    /// Applies a `forget` entry, which names steps, covers all steps `from` an entry on, or cancels a `gave_up`.
+    fn apply_forget(&mut self, entry: &StepEntry) {
+        let from = entry.from.unwrap_or(u64::MAX);
+        drop(self.given_up.split_off(&from));
+        drop(entry.of.and_then(|seq| self.given_up.remove(&seq)));
+
+        let named = entry.names.iter().flatten().filter_map(|name| self.names.get(name));
+        let seqs: Vec<_> = named.chain(self.steps.range(from..).map(|(seq, _)| seq)).copied().collect();
+        for seq in seqs {
+            self.forget(seq);
+        }
+
+        // The loop has marked the forgotten children as resumed, but those covered by `from` start afresh.
+        if entry.from.is_some() {
+            self.resumed.retain(|_, child| child.seq < from);
+            self.failures.retain(|_, seq| *seq < from);
         }
     }
 
@@ -139,6 +170,7 @@ impl Review {
         })
     }
 
+    /// Records a result, error, sleep or child as the latest state of the step `name`.
     fn store(&mut self, name: &str, entry: &StepEntry) {
         let before = self.names.get(name).copied().and_then(|seq| self.forget(seq));
         self.resumed.remove(name);
@@ -146,6 +178,7 @@ impl Review {
         if entry.category.as_deref() == Some(STEP_REFUSED) {
             self.refused.insert(name.to_owned(), entry.reason.clone().unwrap_or_default());
         }
+
         let is_result = entry.kind == EntryKind::Result;
         if is_result {
             self.failures.remove(name);
@@ -164,13 +197,15 @@ impl Review {
             message: entry.of.filter(|_| is_result),
             child_id: entry.child_id,
         };
+
         self.taken.extend(step.message.and_then(|seq| self.untaken.remove_entry(&seq)));
         self.children.extend(entry.child_id);
-        self.open.extend(entry.child_id.map(|id| (entry.seq, id)));
+        self.open_children.extend(entry.child_id.map(|id| (entry.seq, id)));
         self.names.insert(name.to_owned(), entry.seq);
         self.steps.insert(entry.seq, step);
     }
 
+    /// Removes the step whose last entry is `seq`. Its child can then be resumed, and its message is unread again.
     fn forget(&mut self, seq: u64) -> Option<Step> {
         let step = self.steps.remove(&seq)?;
         self.names.remove(&step.name);
@@ -184,11 +219,13 @@ impl Review {
         self.steps.entry(seq).and_modify(|step| step.is_undone = is_undone);
     }
 
+    /// Applies an `ended` entry, which has the outcome of a child or an undo.
     fn end(&mut self, entry: &StepEntry) {
         let Some((spawn, outcome)) = entry.of.zip(entry.outcome) else { return };
-        self.open.remove(&spawn);
+        self.open_children.remove(&spawn);
         let refusal = entry.reason.as_deref().and_then(|reason| reason.strip_prefix(NOT_STARTED));
         self.refused.extend(self.steps.get(&spawn).map(|step| step.name.clone()).zip(refusal.map(str::to_owned)));
+
         match self.open_undos.remove(&spawn) {
             Some((result, undo)) if outcome != PublicState::Completed => {
                 let reason =
@@ -196,6 +233,7 @@ impl Review {
                 let failure = Some(format!("{outcome}{}", reason.unwrap_or_default()));
                 self.failed_undos.insert(result, Undo { failure, ..undo });
             }
+            // The unwinding has cancelled this child, so a replay resumes it.
             None if entry.by_parent => drop(self.forget(spawn)),
             None => self.note_outcome(spawn, outcome, entry.seq),
             Some(_) => {}
@@ -209,7 +247,7 @@ impl Review {
 
     /// Returns the child of a step, unless the journal has its end.
     pub fn open_child(&self, name: &str) -> Option<ExecutionId> {
-        self.open.get(self.names.get(name)?).copied()
+        self.open_children.get(self.names.get(name)?).copied()
     }
 
     /// Returns the children that a replay resumes, each with the place for its own review.
@@ -227,7 +265,8 @@ impl Review {
         all
     }
 
-    /// Returns the bodies and children whose work a replay keeps, by their entries.
+    /// Returns the steps with side effects that a replay does not repeat, by their entries. A resumed child counts if
+    /// it keeps such a step.
     fn kept(&self) -> BTreeMap<u64, &str> {
         let own = self.steps.iter().filter(|(_, step)| step.has_acted && !step.is_undone);
         let keeps = |child: &Resumed| child.review.as_ref().is_some_and(|review| !review.kept().is_empty());
@@ -244,6 +283,7 @@ impl Review {
         stale.collect()
     }
 
+    /// Returns the newest undo that has not finished.
     pub(super) fn open_undo(&self) -> Option<&Undo> {
         self.open_undos.values().next_back().map(|(_, undo)| undo)
     }
@@ -254,11 +294,11 @@ impl Review {
         (!topics.is_empty()).then(|| (self.untaken.len(), listed(&Vec::from_iter(topics))))
     }
 
-    /// Returns the steps with an undo that have a result although the handler gave them up, if there are any.
-    pub(super) fn hidden(&self) -> Option<String> {
+    /// Lists the steps with an undo that took effect although the handler had given them up, if there are any.
+    pub(super) fn abandoned_effects(&self) -> Option<String> {
         let stands = |step: &Step| step.has_acted && step.reversible_at.is_some() && !step.is_undone;
-        let is_hidden = |name: &&str| self.names.get(*name).and_then(|seq| self.steps.get(seq)).is_some_and(stands);
-        let names: Vec<_> = self.given_up.values().map(String::as_str).filter(is_hidden).collect();
+        let took_effect = |name: &&str| self.names.get(*name).and_then(|seq| self.steps.get(seq)).is_some_and(stands);
+        let names: Vec<_> = self.given_up.values().map(String::as_str).filter(took_effect).collect();
         (!names.is_empty()).then(|| listed(&names))
     }
 
@@ -268,7 +308,8 @@ impl Review {
             // In a journal from before format 5, a failed undo has forgotten its step.
             let repeats = from.is_some_and(|from| from <= *seq) || self.steps.get(seq).is_some_and(|it| it.is_undone);
             let fate = if repeats { "repeats it under a new idempotency key" } else { "keeps its result" };
-            let (plain, failure) = (id.plain(), failure.as_deref().unwrap_or_default());
+            let plain = id.plain();
+            let failure = failure.as_deref().unwrap_or_default();
             (
                 *id,
                 format!("the step {step:?} is not reversed, and a replay {fate}: its undo {plain} ended as {failure}"),
@@ -293,7 +334,7 @@ impl Review {
         }
     }
 
-    /// Finds the undone steps that a replay repeats while it keeps a later body or child.
+    /// Finds the undone steps that a replay repeats while it skips a later step with side effects.
     fn undone_before_kept(&self, from: Option<u64>) -> Option<(ReplayFrom, String)> {
         let end = from.unwrap_or(u64::MAX);
         let given_up: BTreeSet<_> = self.given_up.range(..end).map(|(_, name)| name.as_str()).collect();
@@ -301,9 +342,11 @@ impl Review {
         let mut kept = self.kept();
         kept.retain(|seq, name| *seq < end && !given_up.contains(name));
         let last = *kept.last_key_value()?.0;
+
         let is_before = |step: &&Step| step.is_undone && step.reversible_at.is_some_and(|seq| seq < last);
         let undone: Vec<_> = steps().map(|(_, step)| step).filter(is_before).collect();
         let first = undone.iter().min_by_key(|step| step.first_seq)?;
+
         let later: Vec<_> = kept.range(first.first_seq..).map(|(_, name)| *name).collect();
         let undone: Vec<_> = undone.iter().map(|step| &*step.name).collect();
         let clause =
@@ -312,7 +355,7 @@ impl Review {
     }
 
     /// Returns the sentence on the entries and children that were not read, if there are any.
-    pub(super) fn gap(&self) -> Option<String> {
+    pub(super) fn unchecked(&self) -> Option<String> {
         let is_whole = |child: &Resumed| child.review.as_ref().is_some_and(|review| review.unread == 0);
         match (self.unread, self.all_resumed(None).iter().filter(|(_, child)| !is_whole(child)).count()) {
             (0, 0) => None,
@@ -329,18 +372,21 @@ impl Review {
     pub fn replay_warnings(&self, id: ExecutionId, from: Option<u64>) -> Vec<String> {
         let own = self.stale(from).map(|(first, clause)| (id, first, clause));
         let stale = own.into_iter().chain(self.stale_children(from)).map(|(id, first, clause)| {
-            let (id, option) = (id.plain(), quoted(&first.option()));
+            let id = id.plain();
+            let option = quoted(&first.option());
             let remedy = format!("cancel it and run `leasehold replay {id} {option}`");
             format!("this replay {clause}; if later steps depend on the undone work, {remedy}")
         });
+
         let children = self.all_resumed(from).into_iter().filter_map(|(_, child)| child.review.as_ref());
         let undos = self.failed_undos(from).chain(children.flat_map(|review| review.failed_undos(None)));
         let mut undos = undos.map(|(_, text)| text);
         let followed = self.followed_failures(from).into_iter().map(|clause| {
             format!("this replay {clause}; if those steps have reversed earlier work, cancel the execution")
         });
+
         let mut warnings: Vec<_> = stale.chain(followed).chain(undos.by_ref().take(NAMED_MAX)).collect();
-        warnings.extend(further_undos(undos.count()).into_iter().chain(self.gap()));
+        warnings.extend(further_undos(undos.count()).into_iter().chain(self.unchecked()));
         warnings
     }
 }
@@ -350,6 +396,7 @@ pub(super) fn further_undos(count: usize) -> Option<String> {
     (count > 0).then(|| format!("its journal lists more failed undos: {count}"))
 }
 
+/// Quotes the first few names, and counts the rest.
 fn listed(names: &[&str]) -> String {
     let shown: Vec<_> = names.iter().take(NAMED_MAX).map(|name| format!("{name:?}")).collect();
     match names.len() - shown.len() {

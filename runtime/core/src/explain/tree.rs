@@ -1,4 +1,8 @@
-//! Explains what an execution's journal and its relatives add: unwindings, predecessors and ways to replay.
+//! Explains what an execution's journal and its relatives show, and advises on how to replay it.
+//!
+//! A workflow that finishes without success *unwinds*: the engine cancels its children and runs its undos. A
+//! *predecessor* is an earlier execution with the same key or schedule, which must settle before its *successor*
+//! starts.
 
 use super::review::{NAMED_MAX, Review, further_undos};
 use super::{APPLICATION, Blocker, Cause, ENGINE, Explanation, OPERATOR, ReplayFrom, WORKER};
@@ -17,9 +21,9 @@ use std::sync::Arc;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Tree {
-    /// Its journal if [`needs_review`], or the last entries while it is parked.
+    /// A summary of its whole journal if [`needs_review`], or of the last entries while it is parked.
     pub review: Review,
-    /// The execution that has the id of its parent.
+    /// The execution that has its parent's id. After a deletion, that may be an unrelated one.
     pub parent: Option<Arc<Execution>>,
     /// The execution that it waits for as a successor, with the last entries of that one.
     pub predecessor: Option<(Arc<Execution>, Review)>,
@@ -29,26 +33,26 @@ pub struct Tree {
     pub unreversed: Vec<ExecutionId>,
     /// The other lanes in which its kind is declared or served.
     pub other_lanes: Vec<LaneId>,
-    /// The total of its quota policy.
+    /// The limits of its quota policy across all quota keys.
     pub total: Option<Total>,
     /// Its mailbox.
     pub mailbox: Option<Arc<Mailbox>>,
-    /// The explanation of the front behind which it waits.
+    /// The explanation of the first message in its mailbox, if it waits behind that message.
     pub front: Option<Explanation>,
     /// An open child that is a message, with its mailbox.
     pub asked: Option<(ExecutionId, MailboxAddress)>,
-    /// An open child whose creation or end has not arrived.
+    /// An open child in another partition whose creation or result is still on its way.
     pub in_transit: Option<ExecutionId>,
 }
 
-/// Returns true for an end after which an execution unwinds.
+/// Returns true if the execution has finished without success, which includes a cancellation and an expiry.
 pub fn has_failed(execution: &Execution) -> bool {
     execution.is_lost()
 }
 
-/// Returns true if the whole journal of an execution matters to its explanation.
+/// Returns true if an explanation needs the execution's whole journal.
 ///
-/// Also after a success it may hold untaken messages, steps that were given up and children that were refused.
+/// Even a completed execution can have unread messages, abandoned steps and rejected children.
 pub fn needs_review(execution: &Execution) -> bool {
     execution.vector().is_terminal()
 }
@@ -65,7 +69,7 @@ pub(super) fn is_up_to_parent(execution: &Execution, tree: &Tree) -> bool {
         }
 }
 
-/// Returns the unwinding of an ended execution.
+/// Returns the blocker of a finished execution that is still cancelling its children or running its undos.
 pub(super) fn unwinding(execution: &Execution, review: &Review) -> Option<Blocker> {
     let steps = |detail| Blocker::new(Cause::Unwinding, ENGINE, detail).help(&["steps", &execution.id.plain()]);
     match execution.journal() {
@@ -95,7 +99,7 @@ fn was_running_at_cancel(execution: &Execution) -> bool {
     is_foreign && execution.attempt.as_ref().is_some_and(was_running)
 }
 
-/// Returns the lease that outlasts a cancel or a timeout.
+/// Returns the blocker for a lease that outlasts a cancellation or a timeout, because its handler may still be running.
 fn lingering(execution: &Execution) -> Option<Blocker> {
     Some(match execution.lingers_until().transpose()? {
         Ok(until) => {
@@ -107,11 +111,11 @@ fn lingering(execution: &Execution) -> Option<Blocker> {
     })
 }
 
-/// Returns the wait of a successor.
+/// Returns the blocker of an execution that waits for its predecessor to settle.
 pub(super) fn predecessor(tree: &Tree) -> Option<Blocker> {
     let (holder, review) = tree.predecessor.as_ref()?;
-    let (undo, lingers_until) =
-        (review.open_undo(), lingering(holder).and_then(|lease| lease.changes_at).map(|at| at.0));
+    let undo = review.open_undo();
+    let lingers_until = lingering(holder).and_then(|lease| lease.changes_at).map(|at| at.0);
     let state = match undo {
         Some(undo) => {
             format!("is running the undo {} of step {:?}; cancel that undo to skip it", undo.id.plain(), undo.step)
@@ -127,12 +131,58 @@ pub(super) fn predecessor(tree: &Tree) -> Option<Blocker> {
 
 /// Adds the warnings, the advice on a replay, and hints at a mistyped topic or lane.
 pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanation) {
-    let (review, id) = (&tree.review, execution.id.plain());
+    let review = &tree.review;
+    let id = execution.id.plain();
+    let see_steps = |cause, owner, detail| Blocker::new(cause, owner, detail).help(&["steps", &id]);
+
+    add_hints(tree, &mut explanation.blockers);
+    explanation.warnings.extend(review.refusals().map(|text| see_steps(Cause::StepRefused, APPLICATION, text)));
+    if !execution.vector().is_terminal() {
+        explanation.blockers.extend(lingering(execution));
+        return;
+    }
+
+    if was_running_at_cancel(execution) {
+        let detail = "it was cancelled while its handler was running, \
+                      so any side effects after its last stored step are unknown";
+        explanation.warnings.push(see_steps(Cause::CancelMetHandler, APPLICATION, detail.to_owned()));
+    }
+
+    if has_failed(execution) {
+        advise(execution, tree, explanation);
+        explanation.blockers.extend(lingering(execution));
+        warn_of_failed_undos(&id, tree, &mut explanation.warnings);
+    } else if let Some(names) = review.abandoned_effects() {
+        let detail = format!(
+            "its handler gave up on {names}, which took effect anyway; \
+             nothing was undone, because the execution succeeded"
+        );
+        explanation.warnings.push(see_steps(Cause::EffectLeft, APPLICATION, detail));
+    }
+
+    // These apply whatever the outcome was.
+    explanation.warnings.extend(review.untaken().map(|(count, topics)| {
+        let detail = format!("it ended with {count} unread message{} on {topics}", if count == 1 { "" } else { "s" });
+        see_steps(Cause::MessagesUntaken, APPLICATION, detail)
+    }));
+    explanation.warnings.extend(tree.descendants.iter().take(NAMED_MAX).map(|open| {
+        let id = open.id.plain();
+        let kind = &open.spec.kind;
+        let detail = format!(
+            "its descendant {id} ({kind}) was not cancelled, because that descendant's parent had already completed"
+        );
+        Blocker::new(Cause::DescendantOpen, OPERATOR, detail).help(&["cancel", &id])
+    }));
+    explanation.warnings.extend(review.unchecked().map(|text| see_steps(Cause::JournalUnchecked, OPERATOR, text)));
+}
+
+/// Extends the blockers that a typo may have caused: a message sent to another topic, or a task sent to the wrong lane.
+fn add_hints(tree: &Tree, blockers: &mut [Blocker]) {
     let lanes = name_list(tree.other_lanes.iter().map(ToString::to_string), tree.other_lanes.len());
-    for blocker in &mut explanation.blockers {
+    for blocker in blockers {
         blocker.detail.extend(match Cause::parse(&blocker.cause) {
             Some(Cause::WaitsForMessage) => {
-                review.untaken().map(|(_, topics)| format!("; it has unread messages on {topics}"))
+                tree.review.untaken().map(|(_, topics)| format!("; it has unread messages on {topics}"))
             }
             Some(Cause::NoWorker | Cause::NoWorkerForKind) if !lanes.is_empty() => {
                 Some(format!("; workers handle this kind of task in lane {lanes}"))
@@ -140,52 +190,28 @@ pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanat
             _ => None,
         });
     }
-    let listed = |cause, owner, detail| Blocker::new(cause, owner, detail).help(&["steps", &id]);
-    explanation.warnings.extend(review.refusals().map(|text| listed(Cause::StepRefused, APPLICATION, text)));
-    if !execution.vector().is_terminal() {
-        explanation.blockers.extend(lingering(execution));
-        return;
-    }
-    if was_running_at_cancel(execution) {
-        let detail = "it was cancelled while its handler was running, \
-                      so any side effects after its last stored step are unknown";
-        explanation.warnings.push(listed(Cause::CancelMetHandler, APPLICATION, detail.to_owned()));
-    }
-    if has_failed(execution) {
-        advise(execution, tree, explanation);
-        explanation.blockers.extend(lingering(execution));
-        let replay = |(undo, text): (ExecutionId, String)| {
-            Blocker::new(Cause::UndoFailed, OPERATOR, text).help(&["replay", &undo.plain()])
-        };
-        let mut undos = review.failed_undos(None).map(replay);
-        explanation.warnings.extend(undos.by_ref().take(NAMED_MAX));
-        explanation.warnings.extend(further_undos(undos.len()).map(|text| listed(Cause::UndoFailed, OPERATOR, text)));
-        explanation.warnings.extend(tree.unreversed.iter().take(NAMED_MAX).map(|id| {
-            let detail = format!("an undo of its descendant {} has failed, so that step is not reversed", id.plain());
-            Blocker::new(Cause::DescendantUnreversed, OPERATOR, detail).help(&["explain", &id.plain()])
-        }));
-    } else if let Some(names) = review.hidden() {
-        let detail = format!(
-            "its handler gave up on {names}, which took effect anyway; \
-             nothing was undone, because the execution succeeded"
-        );
-        explanation.warnings.push(listed(Cause::EffectLeft, APPLICATION, detail));
-    }
-    explanation.warnings.extend(review.untaken().map(|(count, topics)| {
-        let detail = format!("it ended with {count} unread message{} on {topics}", if count == 1 { "" } else { "s" });
-        listed(Cause::MessagesUntaken, APPLICATION, detail)
-    }));
-    explanation.warnings.extend(tree.descendants.iter().take(NAMED_MAX).map(|open| {
-        let (id, kind) = (open.id.plain(), &open.spec.kind);
-        let detail = format!(
-            "its descendant {id} ({kind}) was not cancelled, because that descendant's parent had already completed"
-        );
-        Blocker::new(Cause::DescendantOpen, OPERATOR, detail).help(&["cancel", &id])
-    }));
-    explanation.warnings.extend(review.gap().map(|text| listed(Cause::JournalUnchecked, OPERATOR, text)));
 }
 
-/// Offers `--from` before the plain replay, if that would keep steps that may build on undone work.
+/// Adds a warning for each failed undo of the execution `id`, and for each descendant that has one.
+fn warn_of_failed_undos(id: &str, tree: &Tree, warnings: &mut Vec<Blocker>) {
+    let replay = |(undo, text): (ExecutionId, String)| {
+        Blocker::new(Cause::UndoFailed, OPERATOR, text).help(&["replay", &undo.plain()])
+    };
+    let mut undos = tree.review.failed_undos(None).map(replay);
+    warnings.extend(undos.by_ref().take(NAMED_MAX));
+    let further = further_undos(undos.len());
+    warnings.extend(further.map(|text| Blocker::new(Cause::UndoFailed, OPERATOR, text).help(&["steps", id])));
+
+    warnings.extend(tree.unreversed.iter().take(NAMED_MAX).map(|id| {
+        let detail = format!("an undo of its descendant {} has failed, so that step is not reversed", id.plain());
+        Blocker::new(Cause::DescendantUnreversed, OPERATOR, detail).help(&["explain", &id.plain()])
+    }));
+}
+
+/// Suggests `replay --from` if a plain replay would keep steps that may build on undone work.
+///
+/// The first blocker says how the execution ended, and carries the suggested command. The plain replay then moves to a
+/// warning, because `--from` runs the later steps again with new idempotency keys, which repeats their side effects.
 fn advise(execution: &Execution, tree: &Tree, explanation: &mut Explanation) {
     if execution.is_erased() {
         return;
@@ -198,12 +224,15 @@ fn advise(execution: &Execution, tree: &Tree, explanation: &mut Explanation) {
         let detail = format!("a plain replay {clause}; use it only if no later step depends on the undone work");
         Blocker::new(Cause::ReplaySkipsSteps, OPERATOR, detail)
     };
-    // Each of these children is replayed first. Its parent's replay then takes its result.
+
+    // A child with the same problem must be replayed first. The parent's replay then uses the child's new result.
     let children = tree.review.stale_children(own.as_ref().map(|(from, _)| from.seq));
     explanation.warnings.extend(children.iter().map(|(id, from, clause)| replay(skips(clause), *id, from)));
+
     let mut warning = own.as_ref().map(|(_, clause)| skips(clause));
     explanation.replay_from = own.map(|(from, _)| from);
-    // A replay is refused if the end has no command, or if the parent is still open.
+
+    // Suggest nothing if a replay would be rejected: the blocker has no command then, or the parent is still open.
     let is_awaited = is_up_to_parent(execution, tree) && !tree.parent.as_deref().is_some_and(has_failed);
     if let Some(end) = explanation.blockers.first_mut().filter(|end| end.command.is_some() && !is_awaited) {
         warning = warning.map(|warning| Blocker { command: end.command.clone(), ..warning });

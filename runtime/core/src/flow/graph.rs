@@ -1,9 +1,10 @@
-//! A stored flow in memory, and which of its members are missing.
+//! Holds a whole stored flow in memory, to find out whether it has failed.
 //!
-//! A member that ended without success is *missing* unless the flow no longer
-//! wants it. It is not wanted when all that depends on it leads to an `any_of`
-//! or `quorum` join that others satisfied. An `always` join has no say in this.
-//! Nothing of it is stored: it is derived from the members at each reading.
+//! A member that finished without success is *missing*, and fails the flow, unless the flow no longer *wants* it. That
+//! is the case if everything that depends on it leads to an `any_of` or `quorum` join that other members have
+//! satisfied, as for the loser of a race. An `always` join neither wants nor excuses its upstreams.
+//!
+//! None of this is stored. It is derived from the members on each read.
 
 use super::{EdgeGroupPolicy, GroupState, PublicFlowState, Shape, ShapeEdge, SlotState, StateCounts};
 use crate::error::EngineError;
@@ -22,11 +23,12 @@ pub fn name_list(names: impl IntoIterator<Item = String>, total: usize) -> Strin
     if total > NAMES_SHOWN { format!("{shown} and {} more", total - NAMES_SHOWN) } else { shown }
 }
 
+/// One member of the flow.
 #[derive(Debug)]
 pub(super) struct Node {
     pub member: Arc<Member>,
     pub execution: Arc<Execution>,
-    /// The upstreams of its applied dependencies, as places in the graph.
+    /// The upstreams of its applied dependencies, as indexes into `Graph::nodes`.
     pub upstreams: Vec<usize>,
 }
 
@@ -52,7 +54,7 @@ impl Node {
 #[derive(Debug)]
 pub struct Graph {
     pub(super) nodes: Vec<Node>,
-    /// Places of the nodes, upstreams first.
+    /// The indexes of the nodes, with each upstream before its downstreams.
     pub(super) order: Vec<usize>,
 }
 
@@ -93,7 +95,8 @@ impl Graph {
         }
     }
 
-    /// Returns each execution with the length of the longest path that leads to it, or else from it.
+    /// Returns each execution with the length of the longest path that leads to it if `from_upstream`, and otherwise of
+    /// the longest path that starts at it.
     pub fn distances(&self, from_upstream: bool) -> impl Iterator<Item = (&Execution, u32)> {
         let mut distances = vec![0; self.nodes.len()];
         if from_upstream {
@@ -117,7 +120,8 @@ impl Graph {
 
     /// Returns for each node whether it is missing.
     pub(super) fn missing(&self) -> Vec<bool> {
-        // None until a downstream has a say; a member without one is wanted for itself.
+        // Walk from the last downstreams back. A member stays `None` if no downstream cares, and is then wanted for
+        // itself.
         let mut wanted: Vec<Option<bool>> = vec![None; self.nodes.len()];
         for place in self.order.iter().rev() {
             let node = &self.nodes[*place];

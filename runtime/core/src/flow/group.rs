@@ -1,12 +1,13 @@
-//! The edge group: the inbound dependencies of one execution, and the state
-//! machine that decides once whether it may run or must be skipped.
+//! Defines the *join* of a flow member, `EdgeGroup`: the state machine that decides whether the member runs or is
+//! skipped.
 //!
-//! A dependency is *staged* when the graph has it and *applied* when the
-//! execution waits for it. It is resolved at most once, when its upstream
-//! ends. The group fires at most once, and whether it fires satisfied or
-//! impossible does not depend on the order in which upstreams end: every
-//! condition is a threshold over counters that only grow, and those that a
-//! dependency not yet applied could still change wait until all are applied.
+//! Each dependency has a *slot*, its index in the join, and passes through three stages. It is *staged* once the graph
+//! has it, *applied* once the member waits for it, and *resolved* once its upstream has finished. (Here, staged does
+//! not mean uncommitted.)
+//!
+//! The join *fires* at most once, as satisfied or impossible. The verdict does not depend on the order in which
+//! upstreams finish, because every condition is a threshold on counters that only grow. A verdict that a further
+//! dependency could still change waits until all staged dependencies are applied.
 
 use super::policy::EdgeGroupPolicy;
 use crate::error::EngineError;
@@ -184,7 +185,7 @@ impl EdgeGroup {
         }
     }
 
-    /// Takes note of one more dependency of the graph and gives its place.
+    /// Adds a staged dependency, and returns its slot.
     pub fn stage(&mut self) -> u32 {
         let slot = self.staged;
         self.staged += 1;
@@ -196,7 +197,7 @@ impl EdgeGroup {
     ///
     /// # Errors
     ///
-    /// `corruption` when the place is none or not free.
+    /// `corruption` if the slot does not exist or is already applied.
     pub fn apply(&mut self, slot: u32) -> Result<(), EngineError> {
         if self.slot(slot) != Some(SlotState::Staged) {
             return Err(violation("a dependency is applied once"));
@@ -255,12 +256,16 @@ impl EdgeGroup {
         matches!(self.policy(), EdgeGroupPolicy::Quorum { k, .. } if k > self.applied)
     }
 
+    /// Returns what the counters imply under the policy, without changing the group.
     fn verdict(&self) -> Resolution {
-        let (complete, lost, applied) = (self.is_complete(), self.lost(), self.applied);
+        let complete = self.is_complete();
+        let lost = self.lost();
+        let applied = self.applied;
         let (satisfied, impossible) = match self.policy() {
             EdgeGroupPolicy::AllOf => (complete && applied > 0 && self.succeeded == applied, lost > 0),
             EdgeGroupPolicy::AnyOf { .. } => (self.succeeded > 0, complete && applied > 0 && lost == applied),
             EdgeGroupPolicy::Quorum { k, .. } if applied >= k => (self.succeeded >= k, complete && lost > applied - k),
+            // The quorum is larger than the group. It is given up only when all upstreams have finished.
             EdgeGroupPolicy::Quorum { .. } => (false, complete && applied > 0 && self.running() == 0),
             EdgeGroupPolicy::Always => (complete && applied > 0 && self.running() == 0, false),
         };
@@ -271,10 +276,10 @@ impl EdgeGroup {
         }
     }
 
-    /// Opens the group again for a replay: dependencies whose upstream did
-    /// not succeed wait anew. Gives the places of those. Where every upstream
-    /// succeeded and the quorum was out of reach all the same, nothing is left
-    /// to wait for, and the replay itself lets the execution run.
+    /// Reopens the join for a replay, and returns the slots of the unsuccessful upstreams, which are awaited again.
+    ///
+    /// If all upstreams succeeded but were too few for the quorum, nothing is left to wait for, and the replay lets the
+    /// member run.
     pub fn reopen(&mut self, now: TimestampMs) -> Vec<u32> {
         let lost: Vec<u32> = (0..self.staged).filter(|slot| self.slot(*slot) == Some(SlotState::Impossible)).collect();
         for slot in &lost {
@@ -295,8 +300,11 @@ impl EdgeGroup {
                 self.set_slot(slot, SlotState::Unsatisfied);
             }
         }
-        (self.succeeded, self.failed, self.skipped) = (0, 0, 0);
-        (self.state, self.satisfied_at) = (GroupState::Pending, None);
+        self.succeeded = 0;
+        self.failed = 0;
+        self.skipped = 0;
+        self.state = GroupState::Pending;
+        self.satisfied_at = None;
     }
 
     /// Checks what holds of every group, whatever led to it.
@@ -313,6 +321,8 @@ impl EdgeGroup {
         if self.slots.len() != self.staged.div_ceil(4) as usize {
             return Err("every place is a dependency's");
         }
+
+        // The counters must agree with the slots.
         if counts[SlotState::Satisfied as usize] != self.succeeded
             || counts[SlotState::Impossible as usize] != self.lost()
         {
@@ -321,6 +331,8 @@ impl EdgeGroup {
         if counts[SlotState::Staged as usize] != self.staged.saturating_sub(self.applied) {
             return Err("the dependencies applied are counted");
         }
+
+        // The state must agree with the counters.
         let fired = match self.state {
             GroupState::Pending => self.verdict() == Resolution::Pending,
             GroupState::Satisfied if self.policy() == EdgeGroupPolicy::Always => self.running() == 0,

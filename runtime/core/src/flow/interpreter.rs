@@ -1,14 +1,10 @@
-//! Computes the expected state of a flow with a simple, slow reference algorithm.
+//! Computes the expected state of a flow with a simple, slow reference algorithm, for tests and simulations.
 //!
-//! No rule of the engine is used: after every step each member is judged
-//! anew from its definition, over all its upstreams, until nothing changes.
-//! Tests and simulations hold the engine's answer against this one; nothing in
-//! the product calls it.
+//! It shares no rule with the engine. After every change, it judges each member again from all its upstreams, until
+//! nothing changes. A member's *standing* is its expected state.
 //!
-//! Two members may be lost at the same moment for two reasons: a join that
-//! fires cancels one whose own join becomes impossible. Which reason reaches
-//! it first is a matter of order and of no consequence to anybody else, so
-//! [`ExpectedState::agrees`] lets either stand for the other.
+//! A member can be cancelled by a downstream's join at the moment when its own join becomes impossible. Which happens
+//! first affects no other member, so [`ExpectedState::agrees`] accepts either outcome.
 
 use super::{EdgeGroupPolicy, Shape};
 use crate::record::flow::CancellationPolicy;
@@ -127,11 +123,12 @@ impl Interpreter {
         while (0..self.standings.len()).any(|node| self.judge(node)) {}
     }
 
-    /// Judges one member; true when anything changed.
+    /// Fires the join of one member if its upstreams decide it. Returns true if it fired.
     fn judge(&mut self, node: usize) -> bool {
         if self.fired[node] {
             return false;
         }
+
         let upstreams: Vec<usize> = self
             .shape
             .edges
@@ -142,9 +139,10 @@ impl Interpreter {
         let all = upstreams.len();
         let of =
             |wanted: fn(ExpectedState) -> bool| upstreams.iter().filter(|node| wanted(self.standings[**node])).count();
-        let good = of(|standing| standing == ExpectedState::Ended(TerminalOutcome::Success));
+        let succeeded = of(|standing| standing == ExpectedState::Ended(TerminalOutcome::Success));
         let ended = of(ExpectedState::has_ended);
-        let (needed, patient) = match self.shape.policies[node] {
+
+        let (needed, waits_for_all) = match self.shape.policies[node] {
             EdgeGroupPolicy::AllOf => (all, false),
             EdgeGroupPolicy::AnyOf { .. } => (1, false),
             EdgeGroupPolicy::Always if ended < all => return false,
@@ -152,17 +150,19 @@ impl Interpreter {
             // A quorum larger than the group is given up when all have ended.
             EdgeGroupPolicy::Quorum { k, .. } => (k as usize, k as usize > all),
         };
-        let may_run = all > 0 && good >= needed;
-        let hopeless = all > 0 && if patient { ended == all } else { good + (all - ended) < needed };
+        let may_run = all > 0 && succeeded >= needed;
+        let hopeless = all > 0 && if waits_for_all { ended == all } else { succeeded + (all - ended) < needed };
         if !may_run && !hopeless {
             return false;
         }
+
         self.fired[node] = true;
         if self.standings[node] == ExpectedState::Blocked && may_run {
             self.standings[node] = ExpectedState::Ready;
         } else if !self.standings[node].has_ended() && hopeless {
             self.standings[node] = ExpectedState::Ended(TerminalOutcome::Skipped);
         }
+
         if self.shape.policies[node].cancels_remaining() && !self.cancelled {
             for upstream in upstreams {
                 if !self.standings[upstream].has_ended() {

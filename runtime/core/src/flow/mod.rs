@@ -1,5 +1,12 @@
-//! Models flows apart from records and commands: the graph's shape, the policies of joins, the state machine that
-//! resolves joins, and the counts of members.
+//! Models flows, independently of their records and commands.
+//!
+//! A flow is a graph of executions, its *members*. Each dependency, or *edge*, makes a *downstream* member wait for an
+//! *upstream* member. A member's *join* (`EdgeGroup`) tracks its dependencies, and its policy says how many of them
+//! must succeed. The join *fires* once, either as satisfied, which lets the member run, or as impossible, which skips
+//! it. A member is *lost* if it finished without success.
+//!
+//! `shape` validates a declared graph, and `search` keeps a growing graph free of cycles. `graph` loads a stored flow
+//! to derive its final state, and `replay` plans its replay. The rules are in `command/flow`.
 
 mod counts;
 mod graph;

@@ -1,4 +1,7 @@
 //! Plans the replay of a flow: which members run again, and in which order.
+//!
+//! The replay starts at one named member, or at all *missing* members, whose failure has failed the flow (see
+//! `graph.rs`). It then spreads to the downstreams that need the new results.
 
 use super::EdgeGroupPolicy;
 use super::graph::{Graph, Node, name_list};
@@ -6,7 +9,7 @@ use crate::error::{EngineError, StateKind, ValidationKind};
 use crate::ids::ExecutionId;
 use crate::record::flow::{Member, ReplayStep};
 
-/// Returns the refusal of a member that would be skipped again at once.
+/// Returns the error for a member that would be skipped again at once, because the upstreams in `lost` did not succeed.
 pub(crate) fn replay_first(member: &Member, lost: &str) -> EngineError {
     let detail =
         format!("{} needs {lost}; replay that first, or replay the whole flow {}", member.label(), member.flow_id);
@@ -23,35 +26,41 @@ impl Graph {
             Some(name) => self.named(name)?,
             None => self.missing(),
         };
+
+        // `reached` marks the members that the replay affects, and `replayed` those of them that run again. Upstreams
+        // come first in `order`, so both are known for a member's upstreams.
         let mut reached = starts.clone();
         let mut replayed = vec![false; self.nodes.len()];
         let mut steps = Vec::new();
-        for place in self.order.iter().copied() {
-            let node = &self.nodes[place];
+        for index in self.order.iter().copied() {
+            let node = &self.nodes[index];
             let join = &node.member.inbound;
             let follows =
                 node.upstreams.iter().any(|up| reached[*up] && follows(node, &self.nodes[*up], from.is_some()));
             let unwanted = from.is_none() && node.is_lost();
-            if !starts[place] && (!follows || unwanted) {
+            if !starts[index] && (!follows || unwanted) {
                 continue;
             }
-            reached[place] = true;
+            reached[index] = true;
+
+            // The join is evaluated again, and must be satisfiable with the upstreams that keep their outcome.
             let resets_join = follows || join.applied > 0 && !node.is_satisfied();
             let kept = || node.upstreams.iter().filter(|up| !replayed[**up]).map(|up| &self.nodes[*up]);
             if resets_join && let Err(refusal) = check_join(node, kept()) {
-                if starts[place] {
+                if starts[index] {
                     return Err(refusal);
                 }
                 continue;
             }
-            check_member(node, starts[place])?;
+
+            check_member(node, starts[index])?;
             steps.push(ReplayStep {
                 execution_id: node.execution.id,
                 replay_count: node.has_ended().then_some(node.execution.replay_count),
                 resets_join,
                 rechecks: resets_join && kept().any(Node::has_ended),
             });
-            replayed[place] = node.has_ended();
+            replayed[index] = node.has_ended();
         }
         Ok(steps)
     }
@@ -68,7 +77,7 @@ impl Graph {
     }
 }
 
-/// Returns true when a new run of `upstream` calls for a new run of `node`.
+/// Returns true if a new run of `upstream` requires a new run of `node`. `by_name` is true for a replay with `from`.
 fn follows(node: &Node, upstream: &Node, by_name: bool) -> bool {
     let regardless = match node.member.inbound.policy() {
         EdgeGroupPolicy::Always => true,
@@ -96,7 +105,7 @@ fn check_join<'g>(node: &Node, kept: impl Iterator<Item = &'g Node>) -> Result<(
     Ok(())
 }
 
-/// Refuses a member that can neither be replayed nor be made to wait.
+/// Rejects a member that can neither be replayed nor be made to wait. `is_start` is true if the replay starts at it.
 fn check_member(node: &Node, is_start: bool) -> Result<(), EngineError> {
     let execution = &node.execution;
     let (kind, why) = if node.has_ended() {

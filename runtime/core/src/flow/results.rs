@@ -39,6 +39,7 @@ fn json_or_base64(bytes: &[u8]) -> Result<Option<Box<RawValue>>, String> {
 }
 
 impl Results {
+    /// Returns an object without results around the member's own payload.
     pub fn around(own: &[u8]) -> Self {
         match json_or_base64(own) {
             Ok(payload) => Self { payload, ..Self::default() },

@@ -1,4 +1,10 @@
 //! Compares the policy of a submit with that of an existing execution, or with a task's declaration.
+//!
+//! Dates (the delay and `start_by`), the trace context, `max_reclaim_count`, and the replace and debounce settings are
+//! not compared. Nor is `start_within_ms` if the first execution predates format 7, or had none and has been replayed.
+//!
+//! If the first execution was deleted, a duplicate's `differs` is `["unknown"]`, which only `refuse_different` rejects.
+//! Submits in the application's transaction are not compared.
 
 use super::duplicates::Duplicates;
 use super::inherit::Role;

@@ -1,4 +1,7 @@
-//! Defines the options that say how a create treats its idempotency key, and the execution that holds the key.
+//! Defines the options that say what a submit does if its idempotency key already belongs to an execution, the
+//! *holder*.
+//!
+//! The rules are in `command/create/duplicates.rs`.
 
 use crate::error::EngineError;
 use crate::format::Format;
@@ -17,7 +20,7 @@ impl Extension for KeepsKey {
     const TAG: u16 = Tag::KeepsKey as u16;
 }
 
-/// The digest of a `submit_token`.
+/// The digest of a `submit_token`, which tells a retry of a submit from a new submit with the same key.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(from = "String")]
 pub(super) struct Token([u8; 20]);

@@ -1,9 +1,8 @@
-//! Handles: what a worker carries to prove and name its lease.
+//! Encodes *handles*: the opaque bytes in which a worker carries the fence of its lease.
 //!
-//! The bytes are opaque to workers, neither secret nor signed; having them is
-//! having the fence. The outer kind is informational and carries no authority.
+//! A handle is neither secret nor signed, so whoever has the bytes has the fence. Its `kind` is only informational.
 //!
-//! Version 2, integers little-endian, `str` = u32 length and UTF-8:
+//! In version 2, integers are little-endian, and a `str` is a `u32` length followed by UTF-8:
 //!
 //! ```text
 //! 02 01 backend:u8
@@ -11,7 +10,7 @@
 //! lease_epoch:u64 lease_ttl_ms:u64 lane_id:str worker_instance_id:str
 //! ```
 //!
-//! The short form has no lane and no worker.
+//! The short form has no lane and no worker:
 //!
 //! ```text
 //! 02 03 backend:u8
@@ -19,8 +18,7 @@
 //! lease_epoch:u64 lease_ttl_ms:u64
 //! ```
 //!
-//! Version 1, decoded only, has `01` in place of the first three bytes and
-//! comes from Valkey.
+//! Version 1 is only decoded. It has `01` in place of the first three bytes, and comes from Valkey.
 
 use std::fmt;
 use std::str::FromStr;
@@ -215,6 +213,7 @@ impl Handle {
             other => return Err(HandleCodecError::BadV1Version(other).into()),
         };
         require(expected, issuer)?;
+
         let is_short = self.opaque.starts_with(&[MAGIC_V2, WIRE_SHORT]);
         let payload = if is_short { HandlePayload::read_short(&mut reader) } else { HandlePayload::read(&mut reader) }?;
         match reader.rest.len() {
@@ -224,6 +223,7 @@ impl Handle {
     }
 }
 
+/// Rejects a handle that another kind of store has issued.
 fn require(expected: BackendTag, issuer: BackendTag) -> Result<(), EngineError> {
     if issuer == expected {
         return Ok(());
@@ -262,7 +262,7 @@ impl HandlePayload {
         })
     }
 
-    /// The lane and the worker are placeholders. The engine judges a lease by its fence.
+    /// Reads the short form. The lane and the worker are placeholders, because the engine checks only the fence.
     fn read_short(reader: &mut Reader<'_>) -> Result<Self, HandleCodecError> {
         let partition = u16::from_le_bytes(reader.array("execution_id")?);
         Ok(Self {

@@ -15,7 +15,7 @@ fn derive(word: &str, name: &str) -> Uuid {
     })
 }
 
-/// Refuses a damaged UUID too. As a name it would stand for a limit that does not exist, and limit nothing.
+/// Rejects an invalid name, and also a mistyped UUID, which as a name would refer to no limit and so limit nothing.
 fn check(word: &str, text: &str) -> Result<(), EngineError> {
     let is_hex = text.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit());
     let is_barred = |sign: char| sign == ',' || sign.is_whitespace() || sign.is_control();
@@ -34,7 +34,11 @@ macro_rules! named {
         impl $id {
             #[doc = concat!("Returns the id of a name: the UUID of version 5 of `", $word, "/NAME` under the nil UUID.")]
             ///
-            /// The text of a UUID stands for itself.
+            /// The text of a UUID stands for itself. Names are case-sensitive and shared by all namespaces. You cannot
+            /// rename a limit, because its id is computed from its name.
+            ///
+            /// Rust, the HTTP API, the server's configuration file and JSON policies need the id instead of the name.
+            /// `leasehold quota show` and `leasehold budget show` print it.
             pub fn named(name: &str) -> Self {
                 derive($word, name).into()
             }

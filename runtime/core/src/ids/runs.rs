@@ -1,10 +1,10 @@
-//! Chooses the partition of ids that the engine generates.
+//! Chooses the partition of the ids that the engine generates.
 //!
 //! An id determines its partition, and random ids spread evenly. But a store writes sixteen items in one partition for
-//! half the cost of sixteen separate changes. Executions created together are also claimed and completed together. So
-//! ids stay random, but sixteen in a row share a partition.
+//! half the cost of sixteen separate changes. Executions that are created together are also claimed and completed
+//! together. So ids stay random, but sixteen in a row share a partition. In this file, such a series is a *run*.
 //!
-//! In a cluster a run opens in a partition of this node, so that the work on its ids needs no other node.
+//! In a cluster, a run uses one of this node's own partitions, its *homes*, so that the work needs no other node.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -44,8 +44,7 @@ impl Homes {
 #[derive(Debug)]
 pub struct Runs {
     config: PartitionConfig,
-    /// The partition of the present run, and in the lower half how many are
-    /// still to come.
+    /// The partition of the current run in the upper 16 bits, and the number of its remaining ids in the lower 16.
     run: AtomicU32,
     homes: Option<Arc<Homes>>,
 }
@@ -69,12 +68,14 @@ impl Runs {
         }
     }
 
-    /// The uuid, its last two bytes changed so that it lies beside the one
-    /// before; or opening a run, in a home or else where it lies.
+    /// Changes the last two bytes of a uuid so that it hashes to the partition of the current run.
+    ///
+    /// If that run is used up, a new one starts in a home, or else in the partition that the uuid already hashes to.
     pub fn place(&self, uuid: Uuid) -> Uuid {
         let own = self.config.partition_of(PartitionFamily::Flow, uuid.as_bytes()).index;
         let home = || self.homes.as_ref()?.choose(uuid).filter(|home| *home < self.config.num_flow_partitions);
         let left = |run: u32| run as u16;
+
         let mut opened = own;
         let next = |run| {
             if left(run) > 0 {
@@ -84,6 +85,8 @@ impl Runs {
             Some(u32::from(opened) << 16 | (RUN - 1))
         };
         let (Ok(run) | Err(run)) = self.run.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+
+        // `run` is the value before the update, so 0 means that this call has started a run.
         match left(run) {
             0 if opened == own => uuid,
             0 => self.config.moved(uuid, opened),

@@ -1,4 +1,8 @@
-//! Checks the invariants of one decision: the execution before and after it, and the events.
+//! Checks the invariants of one decision, by comparing each execution before and after it with the events that it
+//! logged.
+//!
+//! Each private function checks one aspect, and the text passed to `rule` states the invariant. There, to *tell*
+//! something means to log it as a `Fact`.
 
 use super::{Violation, check_execution, ensure, steps};
 use crate::decision::ChangeSet;
@@ -24,9 +28,11 @@ pub fn check_changes(set: &ChangeSet) -> Result<(), Violation> {
         }
         let Some(Record::Execution(new)) = &change.new else { continue };
         check_execution(new)?;
+
         let mut events = set.events.iter().filter(|event| event.execution_id == new.id);
         let facts = events.next().map_or(&[][..], |event| &event.facts);
         ensure(new, events.next().is_none(), "a change tells everything in one event")?;
+
         match &change.old {
             None if facts.iter().any(|fact| matches!(fact, Fact::CreateRefused { .. })) => {
                 ensure(new, new.is_lost(), "a refused create is stored as failed")?;
@@ -58,7 +64,7 @@ pub fn check_change(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<
     }
     identity(old, new)?;
     if new.is_message() && new.vector().is_terminal() && new.lease_epoch > old.lease_epoch {
-        return passage(old, new, facts);
+        return unleased_attempt(old, new, facts);
     }
     steps::change(old, new)?;
     times(old, new)?;
@@ -69,8 +75,8 @@ pub fn check_change(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<
     queue(old, new, facts)
 }
 
-/// A follower, or a message that the engine rejects, has its whole attempt within one decision.
-fn passage(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violation> {
+/// Checks an actor message that starts and finishes in one decision: it ran in a batch, or the engine rejected it.
+fn unleased_attempt(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violation> {
     let rule = |holds, rule| ensure(new, holds, rule);
     let is_replayed = old.vector().is_terminal() && new.replay_count == old.replay_count + 1 && new.is_rejected();
     rule(old.is_behind_in_mailbox() || is_replayed, "only a waiting message ends without a lease")?;
@@ -80,10 +86,10 @@ fn passage(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Viola
     attempt(old, new)
 }
 
-/// An attempt is withdrawn only with the lease that began it, and nothing else changes.
+/// Checks a task that was given back before it started: its attempt is removed, and nothing else changes.
 fn withdrawal(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violation> {
     let rule = |holds, rule| ensure(new, holds, rule);
-    let unclaimed = told(facts, |what| matches!(what, LeaseFact::Released { reason } if reason == UNCLAIMED));
+    let unclaimed = lease_facts(facts, |what| matches!(what, LeaseFact::Released { reason } if reason == UNCLAIMED));
     let live = old.lease.as_ref().filter(|_| !old.vector().is_reclaimable()).map(|lease| lease.lease_id);
     rule(
         new.total_attempt_count + 1 == old.total_attempt_count && facts.len() == 1 && unclaimed == (1, live),
@@ -99,6 +105,7 @@ fn withdrawal(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Vi
     )
 }
 
+/// Returns the attempts of an execution that the change set stores as separate records.
 fn attempts(set: &ChangeSet, execution: &Execution) -> Vec<Arc<Attempt>> {
     let of_execution = |attempt: &&Arc<Attempt>| attempt.execution == execution.id.uuid().as_u128();
     set.changes
@@ -112,7 +119,7 @@ fn attempts(set: &ChangeSet, execution: &Execution) -> Vec<Arc<Attempt>> {
         .collect()
 }
 
-/// An attempt that another one follows becomes an ended record of its own.
+/// Checks that a new attempt moves the previous one, finished, into a separate record.
 fn check_followed(old: &Execution, new: &Execution, written: &[Arc<Attempt>]) -> Result<(), Violation> {
     let followed = old.attempt.as_ref().filter(|_| new.total_attempt_count > old.total_attempt_count);
     let holds = match (followed, written) {
@@ -144,13 +151,14 @@ fn times(old: &Execution, new: &Execution) -> Result<(), Violation> {
 }
 
 /// Counts the matching lease facts and returns the lease of the last one.
-fn told(facts: &[Fact], wanted: fn(&LeaseFact) -> bool) -> (usize, Option<LeaseId>) {
+fn lease_facts(facts: &[Fact], wanted: fn(&LeaseFact) -> bool) -> (usize, Option<LeaseId>) {
     facts.iter().fold((0, None), |(count, lease), fact| match fact {
         Fact::Lease { what, lease_id, .. } if wanted(what) => (count + 1, Some(*lease_id)),
         _ => (count, lease),
     })
 }
 
+/// Checks how the lease changed, and that each change was logged exactly once.
 fn lease(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violation> {
     let rule = |holds, rule| ensure(new, holds, rule);
     let before = old.lease.as_ref().map(|lease| lease.lease_id);
@@ -166,13 +174,14 @@ fn lease(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violati
     } else {
         rule(new.lease_epoch == old.lease_epoch, "the epoch moves only with a lease")?;
     }
+
     let reclaim = opened.is_some() && old.vector().is_reclaimable();
-    let acquired = told(facts, |what| matches!(what, LeaseFact::Acquired { .. }));
-    let reclaimed = told(facts, |what| matches!(what, LeaseFact::Reclaimed { .. }));
+    let acquired = lease_facts(facts, |what| matches!(what, LeaseFact::Acquired { .. }));
+    let reclaimed = lease_facts(facts, |what| matches!(what, LeaseFact::Reclaimed { .. }));
     rule(acquired == once_if(opened.filter(|_| !reclaim)), "a lease that is acquired says so once")?;
     rule(reclaimed == once_if(opened.filter(|_| reclaim)), "a lease that is reclaimed says so once")?;
     rule(
-        told(facts, |what| matches!(what, LeaseFact::Released { .. })) == once_if(closed),
+        lease_facts(facts, |what| matches!(what, LeaseFact::Released { .. })) == once_if(closed),
         "a lease that is given back says so once",
     )?;
 
@@ -190,7 +199,8 @@ fn lease(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violati
         )?;
         rule(was_live || (old.vector() == new.vector() && unrenewed), "a lost lease is never revived")?;
     }
-    let lapses = told(facts, |what| *what == LeaseFact::Expired).0;
+
+    let lapses = lease_facts(facts, |what| *what == LeaseFact::Expired).0;
     let lapsed = was_live && new.vector().ownership_state() == OwnershipState::LeaseExpiredReclaimable;
     rule(
         lapses == usize::from(lapsed) || (lapses == 1 && was_live && closed.is_some()),
@@ -198,11 +208,12 @@ fn lease(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violati
     )?;
     let revoked = was_live && new.vector().ownership_state() == OwnershipState::LeaseRevoked;
     rule(
-        told(facts, |what| matches!(what, LeaseFact::Revoked { .. })).0 == usize::from(revoked),
+        lease_facts(facts, |what| matches!(what, LeaseFact::Revoked { .. })).0 == usize::from(revoked),
         "a lease that is revoked says so once",
     )
 }
 
+/// Returns what `lease_facts` must find: one fact about this lease, or none.
 fn once_if(lease: Option<LeaseId>) -> (usize, Option<LeaseId>) {
     (usize::from(lease.is_some()), lease)
 }
@@ -223,6 +234,7 @@ fn attempt(old: &Execution, new: &Execution) -> Result<(), Violation> {
             _ => rule(false, "an attempt comes only by being counted"),
         };
     }
+
     let ids = (old.attempt.as_ref().map(|a| a.attempt_id), new.attempt.as_ref().map(|a| a.attempt_id));
     rule(
         new.total_attempt_count == old.total_attempt_count + 1 && ids.0 != ids.1,
@@ -239,13 +251,15 @@ fn counters(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Viol
         facts.iter().filter(|fact| matches!(fact, Fact::Replayed { .. })).count() == usize::from(replayed),
         "a replay says so once",
     )?;
+
     let retried = new.vector().attempt_state() == AttemptState::PendingRetryAttempt && old.vector().is_active();
     rule(
         new.retry_count == if replayed || steps::restarts(old, new) { 0 } else { old.retry_count + u32::from(retried) },
         "retries are counted one at a time and start over with a replay",
     )?;
-    let reclaimed = told(facts, |what| matches!(what, LeaseFact::Reclaimed { .. })).0 == 1;
-    let starts_over = replayed || told(facts, |what| matches!(what, LeaseFact::Acquired { .. })).0 == 1;
+
+    let reclaimed = lease_facts(facts, |what| matches!(what, LeaseFact::Reclaimed { .. })).0 == 1;
+    let starts_over = replayed || lease_facts(facts, |what| matches!(what, LeaseFact::Acquired { .. })).0 == 1;
     let starts_over = starts_over || (new.lease_reclaim_count == 0 && steps::stores_step(old, new));
     rule(
         new.lease_reclaim_count
@@ -288,6 +302,7 @@ fn queue(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violati
             || (old.has_stream() && old.attempt.as_ref().is_some_and(Attempt::was_cut_off)),
         "an interrupted attempt goes on, it is not replaced",
     )?;
+
     let delayed = old.vector().eligibility_state() == EligibilityState::NotEligibleUntilTime;
     let woke = (delayed || old.delay_until.is_some()) && new.vector().is_eligible();
     rule(
@@ -297,6 +312,7 @@ fn queue(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violati
             || steps::is_held_back(old),
         "nothing wakes before its time",
     )?;
+
     let moved = facts.iter().filter(|fact| matches!(fact, Fact::PriorityChanged { .. })).count();
     rule(moved == usize::from(old.priority != new.priority), "a change of priority is told once")
 }

@@ -68,7 +68,9 @@ pub fn check_flow<'m>(
     members: impl IntoIterator<Item = &'m Member>,
 ) -> Result<(), FlowViolation> {
     let rule = |holds, rule| ensure(flow.flow_id, holds, rule, || format!("{flow:?} {summary:?}"));
-    let (mut count, mut staged, mut out) = (0_u32, 0_u32, 0_u32);
+    let mut count = 0_u32;
+    let mut staged = 0_u32;
+    let mut out = 0_u32;
     for member in members {
         rule(member.ordinal < flow.node_count, "members are numbered as they join")?;
         rule(member.execution_id.partition() == flow.partition, "members live where the flow does")?;
@@ -87,7 +89,7 @@ pub fn check_flow<'m>(
     rule(flow.cancelled.is_some() || !summary.cancels_pending, "only a cancelled flow has members to end")
 }
 
-/// Checks everything one step writes of flows.
+/// Checks every flow record that one decision writes against its previous version.
 ///
 /// # Errors
 ///
@@ -97,6 +99,7 @@ pub fn check_flow_changes(set: &ChangeSet) -> Result<(), FlowViolation> {
         let RecordKey::Flow(key) = &change.key else { continue };
         let rule = |holds, rule| ensure(key.flow_id(), holds, rule, || format!("{change:?}"));
         rule(change.new.as_ref().is_none_or(|new| new.key() == change.key), "a record keeps its key")?;
+
         match (of_flow(change.old.as_ref()), of_flow(change.new.as_ref())) {
             (Some(FlowRecord::Flow(old)), Some(FlowRecord::Flow(new))) => header(old, new)?,
             (old, Some(FlowRecord::Member(new))) => {
@@ -105,6 +108,7 @@ pub fn check_flow_changes(set: &ChangeSet) -> Result<(), FlowViolation> {
                     member(old, new)?;
                 }
             }
+            // Retention may delete any record of a finished flow.
             (Some(_), None) if removes(set, key.flow_id()) => {}
             (Some(FlowRecord::Edge(_)), _) => rule(false, "a dependency never changes")?,
             (old, Some(FlowRecord::MemberPage(new))) => {
@@ -132,6 +136,7 @@ pub fn check_flow_changes(set: &ChangeSet) -> Result<(), FlowViolation> {
             (_, Some(FlowRecord::PendingCancels(new))) => {
                 rule(!new.members.is_empty(), "members that are left to end are some")?;
             }
+            // Otherwise only records of unfinished work may be deleted.
             (Some(old), None) => {
                 let is_work = matches!(
                     old,
@@ -174,7 +179,7 @@ fn header(old: &Flow, new: &Flow) -> Result<(), FlowViolation> {
     )
 }
 
-/// Whatever counts on a member's own list finds it there.
+/// Checks that a member's own record lists its first `OWN_EDGES` dependencies in each direction.
 fn lists_its_first(member: &Member) -> Result<(), FlowViolation> {
     let own = |count: u32, listed: usize| count.min(OWN_EDGES) as usize == listed;
     let holds = own(member.out_edges, member.first_out.len()) && own(member.inbound.staged(), member.first_in.len());
@@ -191,7 +196,8 @@ fn member(old: &Member, new: &Member) -> Result<(), FlowViolation> {
             && new.first_in.starts_with(&old.first_in),
         "dependencies are never taken back",
     )?;
-    let (was, is) = (old.inbound.state, new.inbound.state);
+    let was = old.inbound.state;
+    let is = new.inbound.state;
     let opened = is == GroupState::Pending || is == GroupState::Satisfied && new.inbound.running() == 0;
     rule(
         was == GroupState::Pending || was == is || opened && new.inbound.lost() == 0,

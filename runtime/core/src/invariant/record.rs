@@ -1,4 +1,4 @@
-//! Checks the invariants of one execution at rest.
+//! Checks the invariants that need only the record of one execution. The text passed to `rule` states each invariant.
 
 use super::{Violation, ensure};
 use crate::policy::DEFAULT_MAX_REPLAY_COUNT;
@@ -60,9 +60,11 @@ fn lease(execution: &Execution) -> Result<(), Violation> {
         "the revocation is dated exactly while revoked",
     )?;
     rule(execution.lease_revoke_reason.is_some() == execution.lease_revoked_at.is_some(), "a revocation has a reason")?;
+
     let Some(lease) = &execution.lease else { return Ok(()) };
     // A reclaim that was given back leaves the lost lease behind the last epoch.
     let is_behind = vector.is_reclaimable() && lease.lease_epoch < execution.lease_epoch;
+
     rule(lease.lease_epoch == execution.lease_epoch || is_behind, "the lease has the last epoch issued")?;
     rule(
         lease.expires_at == lease.last_renewed_at.plus(lease.ttl_ms) && lease.expires_at > lease.last_renewed_at,
@@ -74,6 +76,7 @@ fn lease(execution: &Execution) -> Result<(), Violation> {
     )
 }
 
+/// Checks that the current attempt agrees with the counters, the lease and the state vector.
 fn attempt(execution: &Execution) -> Result<(), Violation> {
     use AttemptLifecycle as L;
     use AttemptState as S;
@@ -87,6 +90,7 @@ fn attempt(execution: &Execution) -> Result<(), Violation> {
         "the first claim starts the execution, its first attempt and its epochs",
     )?;
     rule(execution.lease_epoch.0 >= u64::from(execution.total_attempt_count), "every attempt had a lease")?;
+
     let Some(attempt) = &execution.attempt else {
         return rule(
             matches!(state, S::PendingFirstAttempt | S::PendingReplayAttempt),
@@ -98,6 +102,7 @@ fn attempt(execution: &Execution) -> Result<(), Violation> {
         attempt.index.0.checked_add(1) == Some(execution.total_attempt_count),
         "the current attempt is the last of all",
     )?;
+
     // The last lease may have been withdrawn together with a later attempt.
     let is_behind = state != S::RunningAttempt && attempt.lease_epoch < execution.lease_epoch;
     rule(attempt.lease_epoch == execution.lease_epoch || is_behind, "the last lease drove the last attempt")?;
@@ -110,6 +115,7 @@ fn attempt(execution: &Execution) -> Result<(), Violation> {
             "lease and attempt agree on each other and on the worker",
         )?;
     }
+
     rule(attempt.ended_at.is_some() == attempt.lifecycle.is_terminal(), "an attempt is dated when it ends")?;
     let fits = match state {
         S::RunningAttempt => attempt.lifecycle == L::Started,
@@ -146,7 +152,7 @@ fn counters(execution: &Execution) -> Result<(), Violation> {
     let policy = execution.spec.policy.as_ref();
     let replays = policy.map_or(DEFAULT_MAX_REPLAY_COUNT, |policy| policy.max_replay_count);
     rule((0..=PRIORITY_MAX).contains(&execution.priority), "a priority lies between 0 and 9000")?;
-    // A parent adopts its child, and an operator retries poison, as often as it takes.
+    // The limit does not apply to a child that its parent adopts again, or to a message that an operator retries.
     let is_spared = execution.has_parent() || execution.is_message();
     rule(execution.replay_count <= replays || is_spared, "replays stay within their limit")?;
     rule(

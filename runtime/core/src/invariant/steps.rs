@@ -9,8 +9,10 @@ use crate::steps::{Awaiting, Journal, Linger, NEVER, Predecessor, STEPS_2_CAPABI
 
 /// Checks the head of a journal and the link to a parent against the execution that holds them.
 pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
-    let (vector, journal) = (execution.vector(), readable(execution, execution.journal())?);
+    let vector = execution.vector();
+    let journal = readable(execution, execution.journal())?;
     let rule = |holds, rule| ensure(execution, holds, rule);
+
     let is_settled = readable(execution, execution.is_settled())?;
     let is_cut_off = execution.is_lost() || vector.attempt_state() == AttemptState::PendingRetryAttempt;
     rule(is_cut_off || !execution.has_extension::<Linger>(), "a lease lingers only after a lost end or a timeout")?;
@@ -18,6 +20,7 @@ pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
     rule(!readable(execution, execution.owes_hook())?, "a settled failure has started its hook")?;
     let may_run = vector.is_eligible() || vector.is_active();
     rule(!may_run || !execution.has_extension::<Predecessor>(), "a successor runs after its predecessor")?;
+
     if let Some(link) = readable(execution, execution.parent())? {
         // The replay of a failed undo makes a child unwind again.
         let unwinds_again = vector.is_terminal() && execution.spec.requirements.contains(STEPS_2_CAPABILITY);
@@ -26,6 +29,7 @@ pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
             "a child's first end is passed on once it has unwound",
         )?;
     }
+
     let Some(journal) = journal else { return Ok(()) };
     rule(
         journal.trimmed < journal.floor && journal.floor <= journal.length + 1,
@@ -35,6 +39,7 @@ pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
         journal.last_write.is_none() || execution.spec.requirements.contains(STEPS_CAPABILITY),
         "a worker's write requires workers with steps",
     )?;
+
     let rests = journal.park.as_ref().is_none_or(|park| match vector.eligibility_state() {
         EligibilityState::NotEligibleUntilTime => journal.length < park.until_length,
         state => matches!(state, EligibilityState::BlockedByOperator | EligibilityState::BlockedByDependencies),
@@ -47,7 +52,7 @@ pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
     rule(journal.has_timer || !execution.has_work(&journal), "a journal with work left has a timer")
 }
 
-/// Returns true if the entries of a journal explain the difference between two specs.
+/// Returns true if the two specs differ only in the capabilities that a journal makes an execution require.
 pub(super) fn gains_capability(old: &Execution, new: &Execution) -> bool {
     let second = Some(STEPS_2_CAPABILITY).filter(|name| new.spec.requirements.contains(name));
     let gained = CapabilitySet::parse_required(old.spec.requirements.iter().chain([STEPS_CAPABILITY]).chain(second));
@@ -82,6 +87,7 @@ pub(super) fn fills_park(old: &Execution, new: &Execution) -> bool {
 pub(super) fn change(old: &Execution, new: &Execution) -> Result<(), Violation> {
     let marks =
         |journal: Option<Journal>| journal.map_or([0; 3], |journal| [journal.length, journal.floor, journal.trimmed]);
-    let (before, after) = (marks(readable(old, old.journal())?), marks(readable(new, new.journal())?));
+    let before = marks(readable(old, old.journal())?);
+    let after = marks(readable(new, new.journal())?);
     ensure(new, before.iter().zip(after).all(|(before, after)| *before <= after), "a journal is only appended to")
 }

@@ -1,4 +1,7 @@
-//! Checks the invariants of suspensions, waitpoints and signals, at rest and over one change.
+//! Checks the invariants of suspensions, waitpoints and signals, in one record and across one change.
+//!
+//! The text passed to `rule` states each invariant. There, a *satisfier* is a signal that counted toward the condition,
+//! the *closer* is the one that completed it, and to *tell* means to log an event.
 
 use super::Violation;
 use crate::command::{BUFFERED_SIGNALS_MAX, OPEN_WAITPOINTS_MAX};
@@ -41,6 +44,7 @@ fn check_suspension(id: ExecutionId, suspension: &Suspension) -> Result<(), Viol
     let rule = |holds, rule| ensure(id, holds, rule, suspension);
     rule((1..=BINDINGS_MAX).contains(&suspension.waitpoints.len()), "a suspension has waitpoints, and not too many")?;
     rule(suspension.progress.fits(&suspension.condition), "progress is that of the condition")?;
+
     let known = |key| suspension.waitpoints.iter().any(|bound| Some(&*bound.waitpoint_key) == key);
     let satisfiers = suspension.progress.satisfiers();
     rule(
@@ -52,6 +56,8 @@ fn check_suspension(id: ExecutionId, suspension: &Suspension) -> Result<(), Viol
         "satisfaction is dated exactly when the condition holds",
     )?;
     rule(suspension.buffered.matched <= suspension.buffered.signals, "what matched was heard")?;
+
+    // The remaining rules concern how it was closed.
     let Some(closed) = &suspension.closed else {
         return rule(suspension.satisfied_at.is_none(), "a satisfied suspension is closed");
     };
@@ -72,6 +78,7 @@ fn check_suspension(id: ExecutionId, suspension: &Suspension) -> Result<(), Viol
         closed.timeout_signal_id.is_some() == (closed.reason == CloseReason::TimedOutAutoResume),
         "a deadline that resumes leaves a signal, and no other close does",
     )?;
+
     let by_deadline = matches!(
         closed.reason,
         CloseReason::TimedOutFail
@@ -186,7 +193,7 @@ pub fn check_wait_changes(set: &ChangeSet) -> Result<(), Violation> {
     ended(set)
 }
 
-/// The entry in the list of suspended executions moves with the suspension.
+/// Checks that the list of suspended executions changes together with the suspension.
 fn listed(set: &ChangeSet, old: Option<&Record>, new: &Waits) -> Result<(), Violation> {
     let old = match old {
         Some(Record::Wait(WaitRecord::Waits(old))) => old.open().map(|suspension| suspension.created_at),
@@ -253,7 +260,7 @@ fn waitpoint_step(old: &Waitpoint, new: &Waitpoint) -> Result<(), Violation> {
     rule(old.signal_count <= new.signal_count, "evaluated signals are only added")
 }
 
-/// Every accepted signal that was evaluated is told once, with its effect.
+/// Checks that each evaluated signal is logged exactly once, with its effect.
 fn told(set: &ChangeSet) -> Result<(), Violation> {
     let accepted = set.changes.iter().filter_map(|change| match &change.new {
         Some(Record::Wait(WaitRecord::Signal(signal)))

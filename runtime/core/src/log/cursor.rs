@@ -1,4 +1,8 @@
-//! Names one event, and a place in the logs of all partitions.
+//! Defines the id of an event, and a subscriber's position in the event logs of all partitions.
+//!
+//! Each partition has its own log, and an *entry* of a log holds all events of one decision about one subject. A
+//! position therefore has a *place* for each partition: an entry, and the index of an event within it. To keep its text
+//! short, adjacent partitions with the same place are encoded as one `Run`.
 
 use crate::error::{EngineError, RefusalCause};
 use crate::event::EventId;
@@ -19,7 +23,7 @@ pub struct EventKey {
     pub partition: Partition,
     /// The entry in its log.
     pub entry: EventId,
-    /// The place within the entry. The last has `WHOLE`, so a cursor behind it no longer needs the entry.
+    /// The index of the event in its entry. The last event has `WHOLE`, so a cursor after it no longer needs the entry.
     index: u16,
 }
 
@@ -59,7 +63,13 @@ const WHOLE: u16 = u16::MAX;
 /// Opens the bytes of a cursor.
 const VERSION: u8 = 1;
 
-/// A run of adjacent partitions at equal places: distance to the run before, length, change of epoch, number, index.
+/// Adjacent partitions that have the same place. The fields are, in order:
+///
+/// 1. The number of partitions skipped since the previous run.
+/// 2. The number of partitions in this run.
+/// 3. The entry's epoch, minus that of the previous run.
+/// 4. The entry's number.
+/// 5. The event's index plus 1, which turns the common `WHOLE` into a 0 that takes one byte.
 type Run = (u32, u8, i64, u64, u16);
 
 /// A subscriber's position in the event logs of all partitions. It stays valid if the subscriber or the server
@@ -84,7 +94,9 @@ impl EventCursor {
     /// Begins with the oldest event that the store still has. Its text is `start`.
     pub const START: Self = Self { store: Some(Uuid::nil()), places: BTreeMap::new() };
 
-    /// Ties it to a store whose logs end at `heads`. Refuses a cursor that this store did not issue.
+    /// Validates the cursor for a store whose logs end at `heads`, and resolves `now` to that position.
+    ///
+    /// Rejects a cursor of another store, and one that is ahead of the logs.
     pub fn bound(mut self, store: Uuid, heads: &BTreeMap<Partition, EventId>) -> Result<Self, EngineError> {
         match self.store.replace(store) {
             None => self.places = heads.iter().map(|(partition, head)| (*partition, (*head, WHOLE))).collect(),
@@ -129,29 +141,39 @@ impl EventCursor {
         self.pass(EventKey { partition, entry, index: WHOLE });
     }
 
+    /// Compresses the places. `next` and `epoch` are the partition and the epoch at which the previous run ended.
     fn runs(&self) -> Vec<Run> {
-        let (mut runs, mut next, mut epoch) = (Vec::<Run>::new(), 0, 0_u64);
+        let mut runs = Vec::<Run>::new();
+        let mut next = 0;
+        let mut epoch = 0_u64;
         for (partition, (entry, index)) in &self.places {
             let at = partition.number() as u32;
             let run = (at - next, 1, entry.epoch.wrapping_sub(epoch) as i64, entry.number, index.wrapping_add(1));
             match runs.last_mut() {
+                // No partition was skipped and the place is the same, so the previous run grows.
                 Some(last) if run == (0, 1, 0, last.3, last.4) && last.1 < u8::MAX => last.1 += 1,
                 _ => runs.push(run),
             }
-            (next, epoch) = (at + 1, entry.epoch);
+            next = at + 1;
+            epoch = entry.epoch;
         }
         runs
     }
 
+    /// Parses the text of a cursor: the base64 of the version, the store's id, the runs and a CRC-16.
     fn decode(text: &str) -> Option<Self> {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
         let (body, _) = bytes.split_last_chunk().filter(|(body, sum)| crc16(body) == u16::from_be_bytes(**sum))?;
         let config = bincode::config::standard().with_limit::<{ 8 << 20 }>();
         let ((version, store, runs), read): ((u8, [u8; 16], Vec<Run>), _) =
             bincode::decode_from_slice(body, config).ok()?;
-        let (mut places, mut next, mut epoch) = (BTreeMap::new(), 0, 0_u64);
+
+        let mut places = BTreeMap::new();
+        let mut next = 0;
+        let mut epoch = 0_u64;
         for (distance, length, change, number, index) in runs {
-            (next, epoch) = (next + i64::from(distance), epoch.wrapping_add_signed(change));
+            next += i64::from(distance);
+            epoch = epoch.wrapping_add_signed(change);
             for _ in 0..length {
                 places.insert(Partition::from_number(next)?, (EventId { epoch, number }, index.wrapping_sub(1)));
                 next += 1;
@@ -196,7 +218,7 @@ impl FromStr for EventCursor {
 
 serde_as_text!(EventCursor, "`now`, `start` or the cursor of a checkpoint");
 
-/// The refusal of a cursor behind which the log was trimmed. It travels as an `invalid_input`.
+/// The error for a cursor whose next events have been deleted by retention. It travels as an `invalid_input`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CursorTooOld {
     /// The time of the newest removed event, in the first partition that shows a gap.

@@ -17,7 +17,7 @@ use std::sync::Arc;
 /// The most bytes of tags that an entry repeats.
 const TAG_BYTES_MAX: usize = 1024;
 
-/// Opens the bytes that follow the event.
+/// The marker byte between the `Event` and the fields that were added later. Older entries end before it.
 const EXTENDED: u8 = 0xE1;
 
 /// The labels of an execution after the change that an event reports.
@@ -42,7 +42,7 @@ pub struct LogEntry {
     pub event: Event,
     /// The labels of the execution.
     pub labels: Option<EventLabels>,
-    /// Stands for tags that the labels omit.
+    /// Hashes of the tags, if they were too large for the labels. Filters match on these instead.
     tag_digests: Vec<u64>,
     /// The notices, which precede the facts.
     pub notices: Vec<Notice>,

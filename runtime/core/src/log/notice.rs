@@ -1,4 +1,4 @@
-//! Lists everything that a subscriber can learn.
+//! Lists the types of events that subscribers receive. A stored `Fact` is converted into one of these notices.
 
 use crate::access::AuditNotice;
 use crate::event::{Fact, LeaseFact};
@@ -407,10 +407,12 @@ impl From<Fact> for Notice {
                     LeaseFact::Released { reason } => Self::LeaseReleased(lease(Some(reason))),
                 }
             }
+
             Fact::Completed { outcome, flow_id, cascade } => Self::Completed { outcome, flow_id, cascade },
             Fact::PriorityChanged { old, new } => Self::PriorityChanged { old, new },
             Fact::Replayed { replay_count, .. } => Self::Replayed { replay_count },
             Fact::CreateRefused { code, message } => Self::CreateRefused { code, message },
+
             Fact::SignalDelivered { signal_id, waitpoint_id, source_identity, effect } => {
                 let effect = match effect {
                     SignalEffect::ResumeConditionSatisfied => SignalImpact::Satisfied,

@@ -19,7 +19,7 @@ const NAME_BYTES_MAX: usize = 128;
 /// The default lane of actors.
 const LANE: &str = "leasehold.actors";
 
-/// Returns the same uuid for the same parts. Stored names rest on it.
+/// Hashes the parts into a uuid. Stored keys depend on the result, so it must never change.
 pub(crate) fn digest(parts: &[&[u8]]) -> Uuid {
     let hash = parts.iter().fold(Sha1::new(), |hash, part| hash.chain_update(part).chain_update([0])).finalize();
     uuid::Builder::from_sha1_bytes(std::array::from_fn(|at| hash[at])).into_uuid()
@@ -112,7 +112,11 @@ pub enum OnFailure {
     Skip,
 }
 
-/// The member `mailbox` of a policy.
+/// The `mailbox` option of a policy. Executions with the same mailbox run one at a time in order of creation, even if
+/// one bulk request creates them.
+///
+/// The mailbox determines the partition, so do not set `execution_id`. An execution that you submit in your own
+/// transaction joins the mailbox only when a node picks it up, so one created later over HTTP can run first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

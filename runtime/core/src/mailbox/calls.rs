@@ -70,7 +70,8 @@ pub struct FinishedMessage {
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     #[schema(value_type = Option<Value>)]
     pub result: Option<JsonText>,
-    /// Its rejection, instead of all other fields.
+    /// A rejection, instead of all other fields. The next message then runs. A permanent `fail` with a category that
+    /// begins with `rejected:` has the same effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejected: Option<MessageRejection>,
     /// The messages and tasks that it starts, in order.
@@ -104,7 +105,8 @@ pub struct FinishMessages {
     pub execution_id: ExecutionId,
     /// The proof of its lease.
     pub fence: LeaseFence,
-    /// The version of the state that the worker has read, if there was one.
+    /// The version of the state that the worker has read, if there was one. If the state has changed since, the outcome
+    /// is `stale` and nothing is stored. Run the method again on the state in the response's `stored`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<Uuid>,
     /// The new state, if it has changed: a JSON object of at most 1,000,000 bytes.
@@ -117,7 +119,9 @@ pub struct FinishMessages {
     /// True to remove the state, instead of `state`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub delete: bool,
-    /// True if the methods were pure. The next task may then carry twice as many followers as this call has messages.
+    /// True if the methods used no steps and touched nothing outside their actor. The next task may then carry twice as
+    /// many `followers` as this call has messages. You can ignore them, or run the first few and report them all in one
+    /// call.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pure: bool,
     /// The outcomes of the claimed message and of the messages processed after it, in order.

@@ -1,11 +1,12 @@
-//! Keeps a busy actor from filling the log.
+//! Keeps a busy actor from filling the event log.
 
 use crate::decision::ChangeSet;
 use crate::event::{Fact, LeaseFact};
 use crate::log::Notice;
 use crate::state::PublicState;
 
-/// Drops the routine events of brief messages. One that completes at its first try leaves only its completion.
+/// Drops the routine events of actor messages without a journal. One that completes on its first attempt logs only its
+/// completion.
 #[doc(hidden)]
 pub fn thin_events(set: &mut ChangeSet) {
     let staged = set.changes.iter().filter_map(|change| Some((&change.old, change.new.as_ref()?.as_execution()?)));

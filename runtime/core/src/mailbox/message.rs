@@ -1,4 +1,8 @@
-//! Defines the tags of an execution that belongs to a mailbox.
+//! Defines the extensions of an execution that is a *message* in a mailbox. The parent module defines the terms.
+//!
+//! A message is *brief* if it calls an actor and has no journal. Such messages can be very numerous, so they log fewer
+//! events and are deleted sooner. A *patient* ask has the long retry policy `patient_retries`. It gets a few retries at
+//! the front, and then leaves the mailbox between retries, so that it does not block the actor.
 
 use super::{DEADLOCK, FRONT_RETRIES, MailboxAddress, OnFailure, REJECTED, STATE_CHANGED};
 use crate::error::EngineError;
@@ -26,12 +30,12 @@ pub struct Message {
     pub is_actor: bool,
     /// The effect of its failure.
     pub on_failure: OnFailure,
-    /// The page that it joined, while the mailbox lists it. It may have moved on to the first messages since.
+    /// The page of the queue to which it was added, while it is queued. It may have moved into `Mailbox::first` since.
     pub page: Option<u64>,
     /// True if it joined ahead of the waiting messages.
     pub(crate) has_cut_in: bool,
-    /// The version of the state on which its finished steps rest, once it has ended without success or has yielded.
-    /// 0 is no state.
+    /// The version of the actor's state that its finished steps saw, or 0 if there was no state. It is set when the
+    /// message fails or yields, so that a replay can detect a change.
     pub(crate) version: Option<u128>,
     /// The date up to which its idempotency key counts.
     pub(crate) key_until: Option<TimestampMs>,
@@ -41,7 +45,8 @@ impl Extension for Message {
     const TAG: u16 = Tag::Message as u16;
 }
 
-/// Marks an execution whose last replay keeps finished steps, also in its children, though a state has changed.
+/// Marks an execution whose last replay reuses finished steps, including those of its children, although an actor's
+/// state has changed.
 #[derive(Encode, Decode)]
 pub(crate) struct KeepsSteps;
 
@@ -57,20 +62,21 @@ impl Extension for MessageTime {
     const TAG: u16 = Tag::MessageTime as u16;
 }
 
-/// All that a front needs in order to yield after a deadlock.
+/// The bookkeeping with which the first message of a mailbox yields in a deadlock.
 #[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
 pub(crate) struct Yields {
-    /// The waiting asks that a probe has passed. They go first.
+    /// The waiting asks that a deadlock probe has found on its path. They run first after the yield.
     pub asks: Vec<ExecutionId>,
-    /// True if a child has ended by a deadlock since the last yield. A stored error alone would yield for ever.
+    /// True if a child has failed with a deadlock since the last yield. Without this flag, the stored error of an
+    /// earlier deadlock would make the message yield for ever.
     pub has_deadlock: bool,
     /// The length of the journal at the last yield.
     pub length: u64,
-    /// True if the journal up to there keeps the result of a body.
+    /// True if the journal up to `length` has the result of a step that ran user code and is not undone.
     pub keeps_result: bool,
-    /// The number of yields. Its limit of replays does not count them.
+    /// The number of yields, which do not count toward the replay limit.
     pub count: u32,
-    /// The latest of them in a row that let no ask pass.
+    /// The number of consecutive yields that let no ask pass.
     pub futile: u32,
 }
 
@@ -78,7 +84,8 @@ impl Extension for Yields {
     const TAG: u16 = Tag::Yields as u16;
 }
 
-/// Marks the message of a step whose idempotency key an earlier message has. It ends as that one did, without a run.
+/// Marks a message from a step that repeats the idempotency key of an earlier message. It gets that message's outcome
+/// without running.
 #[derive(Encode, Decode)]
 pub(crate) struct RepeatOf(pub ExecutionId);
 
@@ -86,7 +93,7 @@ impl Extension for RepeatOf {
     const TAG: u16 = Tag::RepeatOf as u16;
 }
 
-/// Returns the retries of work that nobody waits for. They last about a day, in which a deployment can mend the cause.
+/// Returns the retry policy of work that nobody waits for. It lasts about a day, which leaves time to deploy a fix.
 pub(crate) const fn patient_retries() -> RetryPolicy {
     let backoff =
         Backoff::Exponential { initial_delay_ms: 1000, max_delay_ms: 600_000, multiplier: 2.0, jitter: false };
@@ -134,12 +141,13 @@ impl Execution {
         self.is_deadlocked() || (self.failed_as() == Some(STATE_CHANGED) && self.yields().count > 0)
     }
 
+    /// Returns the category of its failure, if it has failed.
     fn failed_as(&self) -> Option<&str> {
         let attempt = self.attempt.as_ref().filter(|_| self.vector().terminal_outcome() == TerminalOutcome::Failed);
         attempt?.failure_category.as_deref()
     }
 
-    /// An unreadable tag counts as none. The mailbox then pauses.
+    /// Returns its record of yields. An unreadable one counts as empty, so a deadlock then pauses the mailbox.
     pub(crate) fn yields(&self) -> Yields {
         self.extension().ok().flatten().unwrap_or_default()
     }
@@ -159,12 +167,13 @@ impl Execution {
         self.vector().is_terminal() && !self.must_yield()
     }
 
-    /// Returns true once the ask of a told message has had its retries at the front. Further ones wait outside.
+    /// Returns true if a patient ask has used up its retries at the front, so that it leaves the mailbox until each
+    /// further retry.
     pub fn retries_outside(&self) -> bool {
         self.retry_count > FRONT_RETRIES && self.is_patient_ask()
     }
 
-    /// Returns true if it would have to retry outside its mailbox, but has steps that no other message may pass.
+    /// Returns true if its next retry would be outside the mailbox, which is not allowed because it has stored steps.
     pub(crate) fn has_no_retry_left(&self) -> bool {
         let has_steps = || matches!(self.journal(), Ok(Some(journal)) if journal.has_steps);
         self.retry_count >= FRONT_RETRIES && self.is_patient_ask() && has_steps()
@@ -181,10 +190,11 @@ impl Execution {
         matches!(&self.pending, Some(Pending::Replay { reason, .. }) if reason == YIELDED)
     }
 
-    /// Returns true if the engine may end it at the front, without a run.
+    /// Returns true if the engine may finish it without running it: it repeats an earlier message, or its steps may be
+    /// outdated after a yield.
     #[doc(hidden)]
     pub fn may_end_unrun(&self) -> bool {
-        // The rule of any other replay judges the steps by itself.
+        // For any other replay, the replay command checks the steps itself.
         let is_bound = || matches!(self.message(), Ok(Some(message)) if message.version.is_some());
         self.has_extension::<RepeatOf>() || (self.has_yielded() && is_bound())
     }
@@ -194,12 +204,14 @@ impl Execution {
         self.brief().is_some()
     }
 
-    /// An unreadable link counts as none, which keeps more.
+    /// Returns the link to its mailbox if it is brief. An unreadable link counts as none, which only keeps more
+    /// history.
     fn brief(&self) -> Option<Message> {
         self.message().unwrap_or_default().filter(|message| message.is_actor && !self.has_journal())
     }
 
-    /// Returns the time at which a brief message goes once it has completed, unless retention has a reason to keep it.
+    /// Returns the time at which retention may delete a completed brief message: after an hour, or when its idempotency
+    /// key expires if that is later.
     pub fn brief_until(&self) -> Option<TimestampMs> {
         let ended_at = self.ended_at().filter(|_| !self.is_lost())?;
         self.brief()?.key_until.max(Some(ended_at.plus(BRIEF_MS))).filter(|until| *until < NEVER)

@@ -1,7 +1,18 @@
-//! Defines mailboxes and durable actors.
+//! Defines mailboxes and durable actors. Their rules are in `command/mailbox`.
 //!
-//! A *mailbox* runs the executions of one address one at a time, in order. Each is a *message*, and the first is the
-//! *front*. An *actor* is a mailbox with a state. One commit ends a message and stores its state, tells and reminders.
+//! A *mailbox* runs the executions of one address one at a time, in order. Each is a *message*, and only the first, the
+//! *front*, can be claimed. A durable actor is a mailbox with a state. The sender of an *ask* waits for the result, and
+//! the sender of a *tell* does not. A *reminder* is a message that an actor schedules for itself.
+//!
+//! 1. The task of the front carries the actor's state. If the last methods were *pure*, which means that they used no
+//!    steps and touched nothing outside the actor, it also carries *followers*: later messages that run under the same
+//!    lease.
+//! 2. The worker runs the methods and calls `finish_messages`. One commit stores their outcomes, the new state, the
+//!    reminders and a post for each tell, and unblocks the next message.
+//!
+//! A message that fails permanently can pause its mailbox, and is then its *poison* message. Actors that ask each other
+//! can deadlock. One ask then fails, or a tell *yields*: it runs its undos, lets the blocked ask go first, and runs
+//! again.
 
 mod address;
 mod calls;
@@ -48,7 +59,7 @@ pub const STATE_BYTES_MAX: usize = 1_000_000;
 /// The most bytes of an actor's message, and of its result.
 pub const MESSAGE_BYTES_MAX: usize = 192 * 1024;
 
-/// The most changes of reminders in one finish, and the most tells to the own address that pass the waiting messages.
+/// The most reminder changes in one `finish_messages`, and the most tells to the actor itself that skip its queue.
 pub const FINISH_ITEMS_MAX: usize = 96;
 
 /// The fewest bytes that a tell counts for in a finish.

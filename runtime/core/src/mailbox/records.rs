@@ -14,7 +14,7 @@ use uuid::Uuid;
 pub struct MailboxPause {
     /// Its start.
     pub since: TimestampMs,
-    /// True if an operator has begun it. The replay of a later poison then does not end it.
+    /// True if an operator paused the mailbox. Replaying a message that fails later then does not resume it.
     pub(crate) is_ordered: bool,
     /// The operator's reason.
     pub reason: Option<String>,
@@ -60,11 +60,11 @@ pub struct Mailbox {
     pub stuck_since: Option<TimestampMs>,
     /// The reminders.
     pub reminders: Vec<ActorReminder>,
-    /// The date of the timer that looks for a stuck front, and the front when it was set.
+    /// The time of the timer that checks whether the mailbox is stuck, and the front when that timer was set.
     pub look: Option<(TimestampMs, ExecutionId)>,
     /// True once the front has failed a try.
     pub(crate) has_failed: bool,
-    /// The front of the last finish if that was pure, and the followers that it allows the next task.
+    /// Set if the last `finish_messages` was pure: its claimed message, and how many followers the next task may carry.
     pub(crate) batch: Option<(ExecutionId, u8)>,
     /// Its tagged fields. It stays the last field.
     pub extensions: Extensions,
@@ -105,7 +105,7 @@ impl Mailbox {
         self.count == 0 && !self.has_state && self.reminders.is_empty() && self.pause.is_none()
     }
 
-    /// Returns the name of a reminder's timer. That of the look is for the empty name, which no reminder has.
+    /// Returns the name of a reminder's timer. The timer in `look` uses the empty name, which no reminder has.
     pub fn timer_name(&self, reminder: &str) -> Vec<u8> {
         [self.address.uuid().as_bytes(), b"mailbox".as_slice(), reminder.as_bytes()].concat()
     }

@@ -1,4 +1,5 @@
-//! Gathers the state and the followers that the task of a message carries.
+//! Builds the part of a claimed task that an actor's worker needs: the actor's state, and the *followers*, which are
+//! later messages that may run under the same lease.
 
 use super::{ActorSnapshot, ActorState, Mailbox, MessageTime, OnFailure, RepeatOf};
 use crate::error::EngineError;
@@ -89,12 +90,14 @@ impl ActorTask {
     }
 }
 
+/// Returns the value of `ActorTask::now` for a message.
 fn time_of(execution: &Execution) -> Result<TimestampMs, EngineError> {
     let started_at = execution.attempt.as_ref().map_or(execution.last_transition_at, |attempt| attempt.started_at);
     Ok(execution.extension()?.map_or(started_at, |MessageTime(at)| at))
 }
 
-/// Passes the `now` of an actor's message on to its next attempt, unless the last one has provably had no effect.
+/// Carries a message's `now` over to its next attempt, unless the last attempt certainly had no effect: its worker
+/// reported a failure before any step.
 pub(crate) fn keep_time(next: &mut Execution) -> Result<(), EngineError> {
     let is_method = next.message()?.is_some_and(|message| message.is_actor);
     let Some(last) = next.attempt.as_ref().filter(|_| is_method) else { return Ok(()) };
@@ -107,7 +110,8 @@ pub(crate) fn keep_time(next: &mut Execution) -> Result<(), EngineError> {
     next.set_extension(&MessageTime(time_of(next)?))
 }
 
-/// Returns true if nothing but the front keeps a message from running on the front's worker.
+/// Returns true if `next` may run under the lease of `front`. It must need nothing that only its own claim would
+/// provide or check, such as another lane, a limit or a start deadline.
 pub(crate) fn may_follow(mailbox: &Mailbox, front: &Execution, next: &Execution, now: TimestampMs) -> bool {
     mailbox.pause.is_none()
         && !front.has_journal()
@@ -124,6 +128,7 @@ pub(crate) fn may_follow(mailbox: &Mailbox, front: &Execution, next: &Execution,
         && mailbox.reminders.iter().all(|reminder| reminder.message != Some(next.id))
 }
 
+/// Reads the actor's state and the followers for a claimed message. Returns `None` for any other execution.
 pub(crate) fn read_task(view: &mut View<'_>, front: &Execution) -> Result<Option<ActorTask>, EngineError> {
     let Some(message) = front.message()?.filter(|message| message.is_actor) else {
         return ActorTask::alone(front, ActorSnapshot::default());
@@ -131,7 +136,8 @@ pub(crate) fn read_task(view: &mut View<'_>, front: &Execution) -> Result<Option
     let state = view.named::<ActorState>(&message.address.record_key(RecordKind::ActorState));
     let mailbox = view.named::<Mailbox>(&message.address.record_key(RecordKind::Mailbox));
     let count = mailbox.as_ref().map_or(0, |mailbox| mailbox.count);
-    // A follower may have killed the worker of an earlier lease.
+
+    // Only the first attempt has followers, because one of them may have crashed the previous worker.
     let mailbox = mailbox.filter(|_| front.total_attempt_count == 1);
     let followers = mailbox.map(|mailbox| followers(view, &mailbox, front)).unwrap_or_default();
     let has_next = count > 1 + followers.len() as u64;
@@ -139,10 +145,12 @@ pub(crate) fn read_task(view: &mut View<'_>, front: &Execution) -> Result<Option
     Ok(task.map(|task| ActorTask { followers, has_next, ..task }))
 }
 
+/// Returns the messages after the front, up to the first one that cannot follow or does not fit.
 fn followers(view: &mut View<'_>, mailbox: &Mailbox, front: &Execution) -> Vec<Follower> {
     let ids = mailbox.first.iter().copied().skip(1).take(mailbox.batch.map_or(0, |(_, count)| count.into()));
     let payload_of = |id: ExecutionId| BlobKey { execution: id.uuid(), kind: BlobKind::Payload };
     view.expect(ids.clone().flat_map(|id| [Need::execution(id), Need::Blob(payload_of(id))]));
+
     let mut room = FOLLOWER_BYTES_MAX;
     let follower = |execution_id| {
         let next = view.find_execution(execution_id)?;

@@ -1,7 +1,8 @@
-//! Policies: how an execution is retried, timed out and routed.
+//! Defines `ExecutionPolicy`: how an execution is retried, timed out and routed.
 //!
-//! They travel as JSON. Absent options are omitted and never `null`, missing
-//! fields take their default, unknown fields are ignored.
+//! A policy travels as JSON, in which missing fields take their defaults. This parser ignores unknown fields, and
+//! `leasehold-input` rejects them before they get here. The type is released and cannot gain fields, so newer options
+//! are in `full_policy`.
 
 mod members;
 
@@ -62,7 +63,7 @@ pub struct ExecutionPolicy {
     /// The count is reset whenever the handler stores a step's result, fails, waits, or is interrupted by a graceful
     /// shutdown. A lease that expires while the server is down does not count.
     pub max_reclaim_count: u32,
-    /// The maximum number of replays.
+    /// The maximum number of replays, 10 by default.
     pub max_replay_count: u32,
     /// Which budgets it draws on.
     pub budget_ids: Vec<BudgetId>,
@@ -76,7 +77,7 @@ pub struct ExecutionPolicy {
     /// The storage options for an attempt's output.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stream_policy: Option<StreamPolicy>,
-    /// The maximum number of signals that the execution accepts.
+    /// The maximum number of unread messages in the execution's journal. It is 10,000 by default, and 0 means no limit.
     pub max_signals_per_execution: u32,
 }
 
@@ -100,11 +101,11 @@ impl Default for ExecutionPolicy {
     }
 }
 
-/// When failures are retried.
+/// The rules for retrying failures. In a request, these fields may also stand at the top level of the policy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(default)]
 pub struct RetryPolicy {
-    /// Retries after the first attempt.
+    /// The number of retries after the first attempt, 3 by default.
     pub max_retries: u32,
     /// The delay before each retry.
     pub backoff: Backoff,
@@ -122,20 +123,20 @@ impl Default for RetryPolicy {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(tag = "type", rename_all = "snake_case", from = "LooseBackoff")]
 pub enum Backoff {
-    /// A delay that grows with each retry.
+    /// Retry number n waits `initial_delay_ms` times `multiplier` to the power of n - 1, and at most `max_delay_ms`.
     Exponential {
-        /// The first delay.
+        /// The first delay, 1,000 by default.
         initial_delay_ms: u64,
-        /// The longest delay.
+        /// The longest delay, 60,000 by default.
         max_delay_ms: u64,
-        /// The factor from one delay to the next.
+        /// The factor from one delay to the next, 2 by default.
         multiplier: f64,
         /// True to wait a random part of the delay instead of all of it.
         jitter: bool,
     },
     /// The same delay each time.
     Fixed {
-        /// The delay.
+        /// The delay, 1,000 by default.
         delay_ms: u64,
     },
 }
@@ -177,10 +178,10 @@ impl From<LooseBackoff> for Backoff {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(default)]
 pub struct TimeoutPolicy {
-    /// One attempt.
+    /// The time limit of one attempt. 0 means no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attempt_timeout_ms: Option<u64>,
-    /// The whole execution, from its creation.
+    /// The time limit of the whole execution, counted from its creation. 0 means no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub execution_deadline_ms: Option<u64>,
     /// Kept for the caller; the execution policy's own count decides.
@@ -250,9 +251,9 @@ pub struct RoutingRequirements {
 pub struct StreamPolicy {
     /// The durability with which frames are written.
     pub durability_mode: String,
-    /// The number of frames to keep.
+    /// The number of durable frames to keep. 0 selects the default of 10,000.
     pub retention_maxlen: u64,
-    /// The time for which frames are kept.
+    /// The minimum time to keep the execution and its frames after it finishes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retention_ttl_ms: Option<u64>,
 }
@@ -263,8 +264,8 @@ impl Default for StreamPolicy {
     }
 }
 
-/// The fields of a policy that are objects. The JSON reader would also take a
-/// list of their values in order, which nobody means.
+/// The fields of a policy that must be objects. Serde would also accept a list of their values, which is always a
+/// mistake.
 const SUB_POLICIES: [&str; 5] =
     ["retry_policy", "timeout_policy", "suspension_policy", "fallback_policy", "stream_policy"];
 
@@ -276,7 +277,8 @@ fn invalid(detail: &str) -> EngineError {
     EngineError::validation(ValidationKind::InvalidPolicyJson, detail)
 }
 
-/// Names the member, the value found and the values possible, in the terms of JSON.
+/// Rewords a serde error to name the field, the value found and the expected type, in the terms of JSON instead of
+/// Rust.
 fn wrong_member(error: &serde_path_to_error::Error<serde_json::Error>) -> EngineError {
     let said = error.inner().to_string();
     let (found, expected) = said.rsplit_once(", expected ").unwrap_or((&said, ""));
@@ -312,6 +314,8 @@ impl ExecutionPolicy {
         if !value.is_object() {
             return Err(invalid(r#"expected an object such as {"retry_policy":{"max_retries":3}}"#));
         }
+
+        // These mistakes have their own error codes, or would go unnoticed by serde.
         match &value["routing_requirements"] {
             Value::Null => {}
             Value::Object(requirements) => {
@@ -325,6 +329,7 @@ impl ExecutionPolicy {
         if let Some(name) = SUB_POLICIES.into_iter().find(|name| value[name].is_array()).or(backoff) {
             return Err(invalid(&format!("{name}: found a list, expected an object")));
         }
+
         // Tracking the path costs time, so only a policy that failed is read with it.
         let policy = Self::deserialize(&value)
             .or_else(|_| serde_path_to_error::deserialize(&value))
@@ -364,6 +369,7 @@ impl ExecutionPolicy {
         }
     }
 
+    /// Iterates over the free-form strings of the policy.
     fn texts(&self) -> impl Iterator<Item = &str> {
         let categories = self.retry_policy.iter().flat_map(|retry| &retry.retryable_categories);
         let behavior = self.suspension_policy.iter().map(|suspension| &suspension.timeout_behavior);

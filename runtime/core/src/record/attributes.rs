@@ -8,15 +8,15 @@ use crate::format::Format;
 #[non_exhaustive]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Attributes {
-    /// The first format that may hold it, among those that a node serves.
+    /// The first store format that may hold this kind.
     pub since: Format,
     /// Stores can scan it. On Redis that costs an index entry for each record.
     pub listed: bool,
-    /// Its names begin with an execution's uuid, and retention removes it with that execution.
+    /// Set if its keys begin with an execution's uuid, so that retention deletes it with that execution.
     ///
-    /// The function returns true if the execution may have such records. Others are removed without a scan.
+    /// The function returns true if an execution may have such records. Other executions are deleted without a scan.
     pub under_execution: Option<fn(&Execution) -> bool>,
-    /// It is written past the partition's cache. No rule may read it, because a load misses staged changes.
+    /// Writes bypass the partition's cache. No rule may read it, because a load would miss staged changes.
     pub uncached: bool,
     /// It leaves the partition's cache once it is durable. Rules may read it.
     pub cold: bool,

@@ -1,8 +1,8 @@
 //! Defines the records of bulk jobs, which live in the system partition.
 //!
-//! A job works in turns. A turn stores its targets before any is touched, and the next turn stores what became of
-//! them. After a crash the stored targets are sent again. Each execution carries the id of the last job that changed
-//! it, so the repeat changes nothing and is counted once.
+//! A job works in batches, called *turns*. A turn stores its *targets*, the matching executions, before it changes any
+//! of them, and the next turn stores the outcomes. After a crash, the stored targets are sent again. Each execution
+//! carries the id of the last job that changed it, so the repeat changes nothing and is counted once.
 
 use super::{Execution, Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::ids::{BulkId, ExecutionId, FlowId};
@@ -70,7 +70,7 @@ pub struct Order {
 pub struct Target {
     /// The execution.
     pub execution_id: ExecutionId,
-    /// Its replays so far. A later run is not the job's business.
+    /// Its replay count when the job found it. The job leaves the execution alone if it has been replayed since.
     pub replay_count: u32,
 }
 
@@ -121,7 +121,7 @@ pub struct BulkJob {
     pub ended_at: Option<TimestampMs>,
     /// The turns so far. A turn counts only if it began at this number.
     pub turn: u64,
-    /// The place below which the search goes on; `None` once it is through.
+    /// The position from which the search continues, newest first. It is `None` once the search has finished.
     pub next: Option<SearchCursor>,
     /// The targets of the turn in hand.
     pub targets: Vec<Target>,
@@ -173,7 +173,8 @@ impl BulkJob {
         self.order.limit.map_or(u64::MAX, |limit| u64::from(limit).saturating_sub(self.matched))
     }
 
-    /// Makes a match a target, unless the job has changed it. That recurs when the clock steps back during a replay.
+    /// Returns the target for a match, unless this job has already changed it. The search can find a replayed execution
+    /// again if the clock moves back.
     pub fn target(&self, execution: &Execution) -> Option<Target> {
         let target = Target { execution_id: execution.id, replay_count: execution.replay_count };
         (!self.has_changed(execution)).then_some(target)

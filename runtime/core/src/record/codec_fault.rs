@@ -1,6 +1,6 @@
-//! Keeps a worker's report that its codec cannot read or store a value. The next claim removes it.
+//! Stores a worker's report that its codec cannot read or store a value. The next claim removes it.
 //!
-//! The report has a tag. In a record from before format 6, it takes the place of the progress message.
+//! The report is an extension of the execution. In a record from before format 6, it replaces the progress message.
 
 use super::{Execution, Extension, Tag};
 use crate::envelope::WAITS;

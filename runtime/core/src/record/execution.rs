@@ -1,4 +1,8 @@
-//! The execution: the durable unit of work with one state vector.
+//! Defines the record of an execution, and its position in the queue.
+//!
+//! A queue is ordered by *rank*, lowest first. The rank is a time in milliseconds, normally that of the creation, minus
+//! `RANK_PER_PRIORITY` for each level of priority. A *band* is the ranks of one priority. A fair lane replaces the time
+//! with a *round*, in which each fair key gets its share.
 
 use super::attempt::Attempt;
 use super::extensions::{Extension, Tag};
@@ -108,7 +112,7 @@ pub struct Execution {
     pub flow_id: Option<FlowId>,
     /// Details of the blocking reason.
     pub blocking_detail: Option<String>,
-    /// Attempts ever; the index of the next one.
+    /// The number of attempts so far, which is also the index of the next one.
     pub total_attempt_count: u32,
     /// The live or last attempt.
     pub attempt: Option<Attempt>,
@@ -125,7 +129,7 @@ pub struct Execution {
     pub lease_revoked_at: Option<TimestampMs>,
     /// Why the lease was revoked.
     pub lease_revoke_reason: Option<String>,
-    /// Permission waiting to be used.
+    /// The reservation of the execution for one worker's later claim.
     pub grant: Option<Grant>,
     /// Retries so far.
     pub retry_count: u32,
@@ -182,8 +186,8 @@ impl Execution {
         self.last_mutation_at = now;
     }
 
-    /// Notes that the lease was lost. Losing a lease is no step of the
-    /// execution itself, so only the mutation time moves.
+    /// Records that the lease was lost. That is not a transition of the execution itself, so `last_transition_at`
+    /// stays.
     pub(crate) fn transition_of_lease(&mut self, vector: StateVector, now: TimestampMs) {
         self.vector = vector;
         self.last_mutation_at = now;
@@ -203,10 +207,9 @@ impl Execution {
         }
     }
 
-    /// The place in the eligible order: higher priority first, then older.
+    /// Returns its position in the queue, where lower goes first: by priority, and then by age.
     ///
-    /// One step of priority outweighs any age; the clamp of the priority
-    /// keeps the number exact. An aged execution ranks before every priority.
+    /// One level of priority outweighs any realistic age. An execution that was aged goes before every priority.
     pub fn rank(&self) -> i64 {
         let priority = if self.is_aged() { AGED_PRIORITY } else { self.priority };
         self.ranked_at().0 - i64::from(priority) * RANK_PER_PRIORITY
@@ -214,7 +217,8 @@ impl Execution {
 
     /// Returns the time in its rank: its round in a fair lane, or else a time that was set, or else its creation.
     pub fn ranked_at(&self) -> TimestampMs {
-        // A rank cannot fail, and an unreadable tag costs only the place in the queue.
+        // This function cannot return an error, and ignoring an unreadable value only changes the position in the
+        // queue.
         let set = || self.extension::<RanksFrom>().ok().flatten().map(|from| from.0);
         self.round().map(|round| TimestampMs(round.number)).or_else(set).unwrap_or(self.spec.created_at)
     }
@@ -235,37 +239,37 @@ impl Execution {
         self.extras.get().is_some_and(|extras| extras.has_stream)
     }
 
-    /// Returns the value of one of its tags.
+    /// Returns the value of one of its extensions.
     pub(crate) fn extension<T: Extension>(&self) -> Result<Option<T>, EngineError> {
         self.extras.get().map_or(Ok(None), |extras| extras.extensions.get())
     }
 
-    /// Returns the idempotency key that goes with it.
+    /// Returns the idempotency key that retention deletes together with the execution.
     pub(crate) fn held_key(&self) -> Option<super::IdempotencyKey> {
         let key = self.extras.get()?.idempotency_key.clone()?;
         Some(super::IdempotencyKey { namespace: self.spec.namespace.clone(), key })
     }
 
-    /// Returns true if it has a tag.
+    /// Returns true if it has this extension, without decoding the value.
     pub(crate) fn has_extension<T: Extension>(&self) -> bool {
         self.extras.get().is_some_and(|extras| extras.extensions.contains::<T>())
     }
 
-    /// Removes one of its tags.
+    /// Removes one of its extensions.
     pub(crate) fn remove_extension<T: Extension>(&mut self) {
         if self.has_extension::<T>() {
             self.extras.change(|extras| extras.extensions.remove::<T>());
         }
     }
 
-    /// Sets one of its tags.
+    /// Sets one of its extensions.
     pub(crate) fn set_extension<T: Extension>(&mut self, value: &T) -> Result<(), EngineError> {
         let mut result = Ok(());
         self.extras.change(|extras| result = extras.extensions.set(value));
         result
     }
 
-    /// Sets or removes one of its tags, as another execution has it.
+    /// Copies an extension from another execution, or removes it if that execution has none.
     pub(crate) fn copy_extension<T: Extension>(&mut self, from: &Self) -> Result<(), EngineError> {
         self.remove_extension::<T>();
         from.extension::<T>()?.map_or(Ok(()), |value| self.set_extension(&value))
@@ -276,7 +280,7 @@ impl Execution {
         self.total_attempt_count < old.total_attempt_count
     }
 
-    /// Returns true from its ageing until its next lease.
+    /// Returns true if it has been moved ahead of all priorities after a long wait. That lasts until its next lease.
     pub fn is_aged(&self) -> bool {
         self.extras.get().is_some_and(|extras| extras.aged_in == Some(self.lease_epoch))
     }
@@ -292,7 +296,7 @@ impl Execution {
         self.grant.as_ref().filter(|grant| grant.is_live(now))
     }
 
-    /// Returns the maximum number of reclaims.
+    /// Returns the maximum number of reclaims in a row. `argument` applies only to an execution without a policy.
     pub fn reclaim_cap(&self, argument: Option<u32>) -> u32 {
         self.spec
             .policy

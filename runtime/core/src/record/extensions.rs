@@ -1,6 +1,8 @@
-//! Lets a record gain optional fields, each under a tag of its own.
+//! Lets a stored record gain optional fields without breaking older nodes.
 //!
-//! A program that does not know a tag keeps its bytes and writes them back.
+//! `Extensions` maps a number, the *tag*, to the encoded value of one field. These tags are unrelated to a user's tags
+//! on an execution. A node that does not know a tag keeps its bytes and writes them back. But it would not act on the
+//! value, so each tag has a first store format, and `command/format_check.rs` rejects it before that.
 
 use crate::encoding;
 use crate::error::EngineError;
@@ -32,7 +34,8 @@ macro_rules! tags {
     };
 }
 
-// Each line serves one type. A released format gains no tag. That type documents the value.
+// Each tag belongs to one type that implements `Extension`, which documents the value. Never add a tag to a format that
+// has been released.
 tags! {
     HandedOut = 1 since FOUR,
     Lingering = 2 since FOUR,

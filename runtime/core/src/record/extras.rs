@@ -10,7 +10,8 @@ use crate::trace::TraceContext;
 pub struct Extras {
     /// The quota policy that admits it.
     pub quota_policy_id: Option<QuotaPolicyId>,
-    /// Its admission state with its budgets and its quota policy.
+    /// Its admission state with its budgets and its quota policy. `gate` is the released name; read it with
+    /// `Execution::admission`.
     pub gate: super::limits::AdmissionState,
     /// The time for which the execution is kept after it finishes.
     pub retention_ms: Option<u64>,
@@ -18,7 +19,8 @@ pub struct Extras {
     pub trace_context: Option<TraceContext>,
     /// The last bulk job that changed it.
     pub bulk_id: Option<crate::ids::BulkId>,
-    /// The lease epoch in which it was aged. The next lease ends the effect.
+    /// The lease epoch in which it was *aged*: moved ahead of all priorities after a long wait. The next lease ends
+    /// that.
     pub aged_in: Option<crate::ids::LeaseEpoch>,
     /// The key of its create, which is removed with it.
     pub idempotency_key: Option<std::sync::Arc<str>>,

@@ -1,5 +1,5 @@
-//! Keeps the extra time that a lease gets after an outage of the engine.
-//! See `docs/design/workers.md#grace-after-an-outage`.
+//! Stores the *grace period*, the extra time that an overdue lease gets after an outage of the engine, because its
+//! worker could not report meanwhile. See `docs/design/workers.md#grace-after-an-outage`.
 
 use super::{Execution, Extension, Lease, Tag};
 use crate::ids::LeaseEpoch;
@@ -21,7 +21,8 @@ impl Extension for Grace {
     const TAG: u16 = Tag::Grace as u16;
 }
 
-/// A lease that an outage has cost its holder. It outlasts the next lease, whose claim may be undone.
+/// The epoch of a lease that expired because of an outage, which does not count as a reclaim. It is kept beyond the
+/// next claim, because that claim may be undone.
 #[derive(bincode::Encode, bincode::Decode)]
 pub(crate) struct ExcusedLapse(pub LeaseEpoch);
 

@@ -1,4 +1,7 @@
-//! Defines the effects that one partition has on another, and the record that carries them.
+//! Defines *intents*, the transactional outbox through which one partition changes another.
+//!
+//! An intent is committed together with its cause, and delivered at least once, so each `Effect` must be safe to
+//! repeat. Most effects concern budgets and quotas, whose terms are defined in `limits/mod.rs`.
 
 use super::limits::{LimitId, Slot, Stop, Waiter};
 use super::{Named, Post, RecordKey, RecordKind, StoredCommand};
@@ -7,6 +10,7 @@ use crate::partition::{Partition, PartitionConfig};
 use bincode::{Decode, Encode};
 use std::sync::Arc;
 
+/// The bytes that a small effect counts for, which bounds the number of effects in an intent.
 const EFFECT_WEIGHT_MIN: usize = 2048;
 
 /// A change that one partition asks of another. A repeat does no harm.
@@ -16,23 +20,24 @@ pub enum Effect {
     Wait(Waiter),
     /// Removes a waiter.
     Leave(Waiter),
-    /// Frees the slot of an execution, unless its ticket is above this turn.
+    /// Frees the slot of an execution, unless its ticket is above this turn and so belongs to a later admission.
     Release(QuotaPolicyId, ExecutionId, u64),
     /// Frees a slot of `check_admission` and takes it out of the window.
     RollBack(QuotaPolicyId, ExecutionId),
-    /// Frees a slot that is unchanged since its audit. If true, it also leaves the window.
+    /// Frees a slot that is unchanged since its audit. The flag is true if the slot was never used, so that it no
+    /// longer counts toward the rate either.
     Revoke(QuotaPolicyId, ExecutionId, Slot, bool),
-    /// Has the slot of an execution audited at once.
+    /// Requests an immediate audit of an execution's slot, which may be unused.
     Doubt(QuotaPolicyId, ExecutionId),
     /// Removes a ledger. The usage stays.
     Forget(BudgetId, ExecutionId),
     /// Removes a ledger and subtracts it from the usage. It also ends the reservations of that execution.
     Refund(BudgetId, ExecutionId),
-    /// Ends a lease.
+    /// Ends the lease of an execution that has exceeded a budget.
     Stop(Stop),
     /// Decides a command. It may arrive again, also after later ones. A refusal by its rule is final.
     Command(StoredCommand),
-    /// Applies a post. Its target recognises a repeat by the place of this effect.
+    /// Applies a post. The target recognises a repeat by the effect's `PostPosition`.
     Post(Arc<Post>),
 }
 

@@ -1,8 +1,7 @@
-//! Records that stores keep as bytes under a name.
+//! Names and encodes *kept* records, which a store holds as opaque bytes.
 //!
-//! Data that no query filters on needs no columns: a record of suspension or of
-//! a flow is one row, named by bytes that sort as its key does. So a store
-//! needs one table for all kinds, and a kind is listed by walking the names.
+//! Data that no query filters on needs no columns. Each such record is one row, whose *name* is the byte of its kind
+//! followed by the parts of its key. So a store needs one table for all kinds, and lists a kind by scanning a prefix.
 
 use super::flow::{FlowKey, FlowRecord};
 use super::{NamedRecord, Record, RecordKey, RecordKind, SignalDedupKey, SuspendDedupKey, WaitKey, WaitRecord};
@@ -46,7 +45,7 @@ impl RecordRange {
     }
 }
 
-/// Signed numbers as bytes that sort alike.
+/// Encodes a signed number as bytes that sort in the same order.
 pub fn ordered(number: i64) -> [u8; 8] {
     (number ^ i64::MIN).to_be_bytes()
 }

@@ -1,4 +1,8 @@
-//! Lists the kinds of kept records with their attributes.
+//! Lists the kinds of kept records, which a store holds as opaque bytes (see `kept.rs`).
+//!
+//! The table at the end generates `RecordKind`, `NamedRecord` and the codecs. To add a kind, implement `Named` for its
+//! type and add a line. `attributes.rs` explains the attributes. The older kinds of waits and flows have their own key
+//! types, and are written out in the macro.
 
 use super::attributes::{Attributes, since};
 use super::{Execution, Kinded, Named, Record, RecordKey};

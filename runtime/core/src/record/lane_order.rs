@@ -1,4 +1,7 @@
-//! Defines the records that carry an operator's lane state to every partition.
+//! Defines the records that carry a lane's settings to every partition.
+//!
+//! An *order* is an operator's instruction, not a sort order. The system partition stores the latest one with a
+//! version, and each other partition records the version that it has applied.
 
 use super::{Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::ids::LaneId;
@@ -24,7 +27,7 @@ pub struct LaneOrder {
     pub extensions: Extensions,
 }
 
-/// Marks the order of a lane that has become fair, until its earlier work has rounds.
+/// Marks a lane that has just become fair, until the executions that were already queued have been given rounds.
 #[derive(bincode::Encode, bincode::Decode)]
 pub(crate) struct OwesRounds;
 
@@ -40,7 +43,7 @@ impl LaneOrder {
             state: old.map_or(LaneState::Active, |old| old.state),
             reason: old.and_then(|old| old.reason.clone()),
             set_at: old.map_or(now, |old| old.set_at),
-            // The time keeps versions rising where a store has lost its last order.
+            // Starting from the current time keeps versions rising even if the store has lost the last order.
             version: old.map_or(0, |old| old.version).max(now.0.unsigned_abs()) + 1,
             settled: false,
             extensions: old.map(|old| old.extensions.clone()).unwrap_or_default(),

@@ -1,4 +1,7 @@
-//! Defines the settings of a fair lane, and an execution's key and round in it.
+//! Defines the settings of a fair lane, and an execution's position in it.
+//!
+//! A fair lane serves its *fair keys*, such as customers, in turns. Each ready execution gets a *round*, which replaces
+//! its age in the queue's order. A key's weight is the number of its executions in each round.
 
 use super::{Execution, Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::error::EngineError;

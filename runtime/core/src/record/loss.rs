@@ -1,4 +1,4 @@
-//! Defines the record of accepted work that did not run although nobody waits for it. The findings list these.
+//! Defines the record of accepted work that did not run, and whose failure no caller would see. The findings report it.
 
 use super::{Extensions, Named, RecordKey, RecordKind};
 use crate::ids::{ExecutionId, Namespace};

@@ -1,8 +1,13 @@
-//! The records a partition owns, and the keys that name them.
+//! Defines the records that a partition stores, and the keys that name them.
 //!
-//! Records are what stores load and save. Big bytes (payload, large result)
-//! live beside their execution as a [`Blob`], so that a state change never
-//! rewrites them.
+//! A record is read and replaced whole. Payloads and large results are stored beside their execution as a [`Blob`], so
+//! that a state change never rewrites them.
+//!
+//! Executions, attempts, idempotency keys and lanes have their own columns or indexes in each store. All other records
+//! are *kept* records, which a store holds as opaque bytes under sortable names, so a new kind needs no SQL or Lua.
+//! `kinds.rs` lists them, and rules read and write most of them through the trait [`Named`].
+//!
+//! A stored record cannot gain fields, because older nodes must still decode it. New data goes into its [`Extensions`].
 
 mod attempt;
 mod attributes;
@@ -201,7 +206,7 @@ impl Record {
         }
     }
 
-    /// Returns its tagged fields, if it has room for any. The gate of formats relies on this list.
+    /// Returns its extensions, if its kind has any. `command/format_check.rs` checks only the kinds listed here.
     pub fn extensions(&self) -> Option<&Extensions> {
         match self {
             Self::Execution(execution) => execution.extras.get().map(|extras| &extras.extensions),
@@ -228,7 +233,7 @@ impl Record {
         }
     }
 
-    /// Returns a record of the same key that stands for it in a deletion. A large one loses its content.
+    /// Returns the record without its large content, for a deletion, which needs only the key.
     #[must_use]
     pub fn stand_in(self) -> Self {
         match &self {

@@ -1,4 +1,9 @@
-//! Defines posts: effects on an execution of any partition that take effect once, in the order of their sender.
+//! Defines *posts*: intents for one execution that take effect exactly once, in the order in which their partition sent
+//! them.
+//!
+//! The receiving partition stores a `PostMark` for each sender, with which it skips repeats. Posts create executions in
+//! other partitions, connect such children with their parents (`command/steps/posted.rs`), and carry the *probes* that
+//! look for deadlocks between actors (`command/steps/probe.rs`).
 
 use super::{Extensions, Named, RecordKey, RecordKind};
 use crate::codec::Stored;
@@ -35,13 +40,13 @@ pub(crate) enum PostBody {
     AskReplay { link: Parent, undo: ExecutionId, replay: Replay },
     /// Grants that replay, under a new spawn if the parent keeps the step.
     GrantReplay { link: Parent, tie: Option<Tie>, replay: Replay },
-    /// Follows the waits of an execution. It and its branches may still read so many entries.
+    /// Follows the waits of an execution to find a deadlock. `entries` is how many journal entries it may still read.
     Probe { path: Vec<Hop>, entries: u32 },
     /// Breaks a cycle at a message, if that still waits behind this front.
     Break { front: ExecutionId, cycle: String },
     /// Ends a parent's wait for an undo that is part of a cycle.
     Detach(Parent),
-    /// A probe from format 6 on. It has the stake of each hop, by which it chooses the ask that fails.
+    /// A probe from format 6 on. `stakes` has a score for each hop, by which the ask that fails is chosen.
     RankedProbe { path: Vec<Hop>, stakes: Vec<i64>, entries: u32 },
     /// A create from format 7 on, which names the message that has told it.
     Tell { create: Vec<u8>, sender: ExecutionId },
@@ -135,11 +140,13 @@ impl PostMark {
 
     /// Returns true unless the post was received before.
     ///
-    /// The place decides while the sender's clock steps back, and the time after a failover that has lost an epoch.
+    /// Either a higher position or a later time proves that it is new. The position still grows if the sender's clock
+    /// moves back, and the time still grows if a store failover has lost an epoch.
     pub(crate) fn is_new(&self, place: PostPosition, post: &Post) -> bool {
         self.last.is_none_or(|(last, latest)| place > last || post.at > latest)
     }
 
+    /// Records that the post was received.
     pub(crate) fn pass(&mut self, place: PostPosition, post: &Post) {
         self.last = Some((place, self.last.map_or(post.at, |(_, latest)| latest.max(post.at))));
     }

@@ -1,4 +1,8 @@
-//! Defines the records of schedules and of their declared sets.
+//! Defines the records of schedules, and of the *sets* of schedules that one owner declares in code.
+//!
+//! A *time*, or nominal time, is one scheduled instant without jitter. A *run* is the execution or flow that the
+//! schedule creates for it, and the *target* is the template of a run. A schedule *owes* the times between its `cursor`
+//! and now.
 
 use super::{Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::error::EngineError;
@@ -10,7 +14,8 @@ use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A last time that lies at most so far ahead is a difference between clocks, and no step.
+/// A last run up to this far in the future is put down to clock skew between nodes, and not to a clock that has moved
+/// back.
 pub(crate) const AHEAD_MS: u64 = 2_000;
 
 wire_enum!(
@@ -183,17 +188,18 @@ pub struct Schedule {
     pub salt: [u8; 16],
     /// Its times.
     pub timing: Timing,
-    /// Its rules.
+    /// Its overlap, catch-up and jitter settings.
     pub conduct: RunPolicy,
     /// True from a pause until a resume.
     pub is_paused: bool,
-    /// True while the set of its owner lacks it.
+    /// True while its owner no longer declares it.
     pub is_retired: bool,
     /// All nominal times up to this one have been dealt with.
     pub cursor: TimestampMs,
     /// The time of its timer.
     pub timer_at: Option<TimestampMs>,
-    /// The present pause between two looks at an open run; 0 unless a time is queued.
+    /// The current interval between checks of whether the previous run has finished. It is 0 unless a time waits for
+    /// that run.
     pub queued_ms: u64,
     /// The run that `overlap` looks at. Triggers and backfills do not set it.
     pub last_run: Option<RunId>,
@@ -211,9 +217,9 @@ pub struct Schedule {
     pub extensions: Extensions,
 }
 
-/// The spans after the cursor that hold no time, because they fell into a pause or under another timing.
+/// Ranges after the cursor whose times are not owed, because the schedule was paused or had another timing then.
 ///
-/// Each excludes its first instant and includes its second. The oldest comes first.
+/// Each range excludes its start and includes its end. The oldest comes first.
 #[derive(Default, Encode, Decode)]
 pub(crate) struct Holes(pub Vec<(TimestampMs, TimestampMs)>);
 
@@ -221,7 +227,7 @@ impl Extension for Holes {
     const TAG: u16 = Tag::Holes as u16;
 }
 
-/// The instant up to which a paused or retired schedule still owes its times. Without it, that is the cursor.
+/// The time at which a schedule was paused or retired. It still owes the times before that. The default is the cursor.
 #[derive(Encode, Decode)]
 pub(crate) struct RestsSince(pub TimestampMs);
 
@@ -266,7 +272,7 @@ impl Schedule {
         !self.is_paused && !self.is_retired
     }
 
-    /// Returns the last time at which it acted, if the clock has since stepped back before that.
+    /// Returns the last time at which the schedule acted, if that is in the future because the clock has moved back.
     pub fn ahead(&self, now: TimestampMs) -> Option<TimestampMs> {
         let looked_at = self.timer_at.filter(|_| self.queued_ms > 0).map(|at| at.minus(self.queued_ms));
         Some(looked_at.unwrap_or(self.cursor)).filter(|last| last.since(now) > AHEAD_MS)
@@ -283,9 +289,10 @@ impl Named for Schedule {
     }
 }
 
-/// The work of a schedule. It is a record of its own, so that a fire does not write it again.
+/// The template of a schedule's runs. It is a separate record, so that starting a run does not rewrite it.
 ///
-/// That of a deleted schedule of a set stays without its JSON, so that a repeated intent cannot bring it back.
+/// When a declared schedule is deleted, this record stays without its JSON, so that a repeated intent cannot restore
+/// it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ScheduleTarget {
     /// The schedule.
@@ -311,7 +318,8 @@ impl Named for ScheduleTarget {
 pub struct EarlierSet {
     /// The digest of its members.
     pub digest: u64,
-    /// The time of its first declaration since the last one of the present set.
+    /// The time at which a worker first declared it again, since the current set was last declared. That may be a
+    /// rollback.
     pub challenged_at: Option<TimestampMs>,
 }
 

@@ -1,7 +1,8 @@
-//! Defines the time by which an execution must have started. It never ends one that has.
+//! Defines the deadline by which an execution must start. It has no effect once the execution has started.
 //!
-//! [`StartDeadline`] holds the date in force. From format 7 on, [`StartOptions`] also keeps what the caller asked for,
-//! so that the date can follow the due time. Without that tag, the date of the create stays.
+//! [`StartDeadline`] holds the current deadline. From format 7 on, [`StartOptions`] also keeps what the caller asked
+//! for, so that the deadline can move when the execution's due time does. Without it, the deadline computed at creation
+//! stays.
 
 use super::{Execution, Extension, Extras, Tag};
 use crate::error::EngineError;

@@ -1,4 +1,8 @@
-//! A suspension, and what one execution waits for and has received.
+//! Defines a *suspension*, in which an execution waits for signals without a lease.
+//!
+//! Signals arrive at *waitpoints*, each of which is protected by a token. A suspension binds one or more waitpoints,
+//! and has a condition over their signals. `Waits` is the record that holds an execution's latest suspension and lists
+//! its open waitpoints.
 
 use super::signal::SignalKey;
 use crate::ids::{AttemptIndex, ExecutionId, SignalId, SuspensionId, WaitpointId};
@@ -105,6 +109,9 @@ wire_enum!(
 
 wire_enum!(
     /// The action taken when the suspension times out.
+    ///
+    /// `fail`, `cancel` and `expire` finish the execution without a retry. `fail` is the default over HTTP, and the
+    /// Python and TypeScript SDKs resume by default.
     TimeoutBehavior {
         /// It fails.
         Fail = "fail",
@@ -114,7 +121,8 @@ wire_enum!(
         Expire = "expire",
         /// It goes on, with a signal that says so.
         AutoResumeWithTimeoutSignal = "auto_resume_with_timeout_signal",
-        /// It stays suspended, for an operator to look at.
+        /// It stays suspended without a timeout, and is listed as the finding `needs_review`, which raises no alert.
+        /// Votes and signals still count. `leasehold resume` ends the wait without them, so it is not approved.
         Escalate = "escalate",
     }
 );
@@ -265,7 +273,7 @@ pub struct Suspension {
     pub progress: Progress,
     /// The options for resuming the execution.
     pub policy: Arc<ResumePolicy>,
-    /// The worker's own note on where to go on, and the subject after it.
+    /// The worker's note on where to continue, joined with the subject and options. [`Self::note`] splits them.
     pub continuation_metadata_pointer: Option<Arc<str>>,
     /// Counts of the signals that a pending waitpoint buffered before the suspension.
     pub buffered: BufferedSummary,
@@ -304,16 +312,17 @@ impl Suspension {
         self.waitpoints.first()
     }
 
-    /// The signals that a resumed worker is shown, in order: what brought the
-    /// condition further, and what the deadline left. None unless the
-    /// suspension ended with a resume.
+    /// Returns the signals that a resumed worker receives: those that counted toward the condition, in order, and then
+    /// the timeout's signal. The list is empty unless the suspension ended with a resume.
     pub fn observed(&self) -> Vec<SignalKey> {
         let Some(Closed { reason: CloseReason::Resumed | CloseReason::TimedOutAutoResume, timeout_signal_id, .. }) =
             &self.closed
         else {
             return Vec::new();
         };
-        // Workers take a satisfied wait for approved only if all its signals are approvals.
+
+        // Leave out the rejections that a quorum has outvoted, because workers treat a wait as approved only if all its
+        // signals are approvals.
         let outvoted = self.satisfied_at.map(|_| self.progress.rejecting(&self.condition)).unwrap_or_default();
         let satisfiers = self.progress.satisfiers().iter().filter_map(|satisfier| {
             let key = satisfier.waitpoint_key(&self.condition).filter(|key| !outvoted.contains(key))?;

@@ -2,6 +2,8 @@
 //! See `docs/design/workers.md#attempt-timeouts`.
 //!
 //! A timer cannot tell a hung handler from a dead worker. A renewal after the time limit proves that the handler runs.
+//!
+//! Each attempt also has an *allowance* of 30 s: running time before its waits and delays that is refunded.
 
 use super::{AttemptTimeout, Execution, Extension, Tag};
 use crate::error::EngineError;

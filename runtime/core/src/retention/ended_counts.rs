@@ -1,4 +1,7 @@
-//! Defines the stored counts of a partition's history, which spare a restarted node the reading of it.
+//! Stores the counts of a partition's finished executions, so that a restarted node need not read them all for its
+//! statistics.
+//!
+//! An execution is *unreversed* if it finished without success and one of its undos has failed.
 
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::record::{Execution, Named, RecordKey, RecordKind};
@@ -27,8 +30,8 @@ pub struct EndedCounts {
     pub series: BTreeMap<(LaneId, Arc<str>, Namespace), u64>,
 }
 
-/// Changes a count. None stays at zero, and a new one needs room.
-fn step<K: Ord>(counts: &mut BTreeMap<K, u64>, key: K, by: i64, most: usize) {
+/// Changes a count. A count of zero is removed, and a new key is dropped if the map already has `most` keys.
+fn adjust<K: Ord>(counts: &mut BTreeMap<K, u64>, key: K, by: i64, most: usize) {
     let count = counts.remove(&key).unwrap_or(0).saturating_add_signed(by);
     if count > 0 && counts.len() < most {
         counts.insert(key, count);
@@ -45,10 +48,11 @@ impl EndedCounts {
     pub fn count(&mut self, execution: &Execution, by: i64) {
         let Some(at) = execution.ended_at() else { return };
         self.until = self.until.max(at);
-        let (lane, spec) = (&execution.lane_id, &execution.spec);
-        step(&mut self.series, (lane.clone(), spec.kind.clone(), spec.namespace.clone()), by, SERIES_MAX);
+        let lane = &execution.lane_id;
+        let spec = &execution.spec;
+        adjust(&mut self.series, (lane.clone(), spec.kind.clone(), spec.namespace.clone()), by, SERIES_MAX);
         if !execution.is_unreversed() {
-            step(&mut self.counts, (lane.clone(), execution.vector().public_state()), by, usize::MAX);
+            adjust(&mut self.counts, (lane.clone(), execution.vector().public_state()), by, usize::MAX);
         } else if by > 0 {
             self.unreversed.insert(execution.id);
         } else {

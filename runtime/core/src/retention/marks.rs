@@ -1,4 +1,7 @@
-//! Defines what retention stores in a partition of executions.
+//! Defines what retention stores in a partition of executions: cleanup markers, and what remains of deleted work.
+//!
+//! `Reminded` and `RecordKind::Reminder` refer to cleanup markers, and are unrelated to the reminders of durable
+//! actors.
 
 use super::flow::FlowRemoval;
 use crate::ids::{ExecutionId, FlowId};
@@ -6,7 +9,7 @@ use crate::record::flow::{FlowRecord, FlowSummary};
 use crate::record::{AT_ONCE, Execution, IdempotencyKey, Named, Record, RecordKey, RecordKind, ordered};
 use crate::time::TimestampMs;
 
-/// The only lasting trace that a partition keeps of what it removed.
+/// The latest finish time of anything that retention has deleted from a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Horizon {
     /// The latest end of anything removed.
@@ -26,7 +29,7 @@ impl Named for Horizon {
     }
 }
 
-/// The answer to a repeated declaration of a flow that was removed. It lasts as long as an idempotency key.
+/// Lets a repeated submit of a deleted flow be recognised as a duplicate. It lasts as long as an idempotency key.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 #[non_exhaustive]
 pub struct RemovedFlow {
@@ -70,13 +73,13 @@ pub enum Reminded {
     FlowRemains(FlowId),
     /// A flow that must be judged again.
     FlowAgain(FlowId),
-    /// An idempotency key that no execution takes along.
+    /// An idempotency key that is not deleted together with an execution.
     Key(IdempotencyKey),
     /// A failed execution that its rule keeps longer.
     Failure(ExecutionId),
 }
 
-/// A time at which the sweep must judge something.
+/// Tells the sweep to check something for deletion at a given time.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct CleanupMarker {
     /// The time.

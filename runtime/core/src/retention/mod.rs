@@ -1,7 +1,9 @@
-//! Decides which ended executions and flows may be removed.
+//! Decides which finished executions and flows may be deleted. The commands that delete them are in
+//! `command::retention`.
 //!
-//! [`RetentionRules`] and the time yield [`Cutoffs`] through the index by time of completion. Whatever is due at a time
-//! that this index cannot tell has a [`CleanupMarker`]. The commands that remove are in `command::retention`.
+//! The *sweep* walks the store's index by completion time. [`RetentionRules`] and the current time give it [`Cutoffs`]:
+//! for each rule, the position up to which executions are due. Work that this index cannot find at the right time, such
+//! as an execution with its own retention period, gets a [`CleanupMarker`].
 
 mod age;
 mod ended_counts;

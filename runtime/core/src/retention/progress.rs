@@ -1,6 +1,9 @@
-//! Turns the rules into places in the index by time of completion.
+//! Turns the retention rules into positions in the index by completion time, up to which the sweep may delete.
 //!
-//! A limit by count rests on a tally of ends. An end that the tally misses only keeps others longer.
+//! A *class* is the executions that one rule applies to, numbered as in `RetentionRules::classes`. For a limit by age,
+//! the cut-off is simply a time. For a limit by count, a `Tally` counts the executions as they finish, and remembers
+//! the position of about every 32nd part of the limit. A position becomes the cut-off once enough executions have
+//! finished after it. If the tally misses an execution, others are only kept longer.
 
 use super::rules::RetentionRules;
 use crate::ids::ExecutionId;
@@ -9,7 +12,7 @@ use crate::time::TimestampMs;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The marks of a tally within one limit. A count is exceeded by at most this fraction of it.
+/// The number of positions that a tally remembers. Up to 1/32 more executions than the limit are therefore kept.
 const MARKS: u64 = 32;
 
 /// A place in the index by time of completion.
@@ -35,30 +38,32 @@ impl SweepCursor {
     }
 }
 
-/// The last place that each class gives up, at one moment.
+/// The position up to which each class may be deleted, at one moment.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Cutoffs {
     /// The moment.
     pub at: TimestampMs,
     /// The rules that define the classes.
     pub rules: Arc<RetentionRules>,
-    /// The place of each class; none while it gives up nothing.
+    /// The cut-off of each class, or `None` if nothing of it may be deleted.
     pub places: Vec<Option<SweepCursor>>,
 }
 
 impl Cutoffs {
-    /// Returns true if the execution has ended and the rule of its lane gives it up.
+    /// Returns true if the execution has finished, and the rule of its lane allows deleting it.
     pub fn cover(&self, execution: &Execution) -> bool {
         let cut = self.places[self.rules.class_of(&execution.lane_id)];
         execution.ended_at().is_some_and(|at| Some(SweepCursor(at, execution.id)) <= cut)
     }
 }
 
+/// Counts the finished executions of one class.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 struct Tally {
     ends: u64,
-    /// Some of the ends behind the cut, with their numbers.
+    /// Sampled positions after `cut`, each with the value of `ends` at that point.
     marks: Vec<(u64, SweepCursor)>,
+    /// The newest position after which at least the limit's number of executions have finished.
     cut: Option<SweepCursor>,
 }
 
@@ -82,32 +87,36 @@ impl SweepProgress {
         RecordKind::SweepProgress.key(&[])
     }
 
-    /// Starts anew under other rules, or after the clock stepped back behind counted ends. Returns true if it did.
+    /// Starts over if the rules have changed, or if the clock has moved back before executions that were counted.
+    /// Returns true if it did.
     pub fn adapt(&mut self, rules: &RetentionRules, now: TimestampMs) -> bool {
         let classes = rules.classes().count();
         let stale = self.revision != rules.revision
             || self.judged.len() != classes
             || self.counted.is_some_and(|place| place.0 >= now);
         if stale {
-            (self.revision, self.counted) = (rules.revision, None);
-            (self.judged, self.tallies) = (vec![None; classes], vec![Tally::default(); classes]);
+            self.revision = rules.revision;
+            self.counted = None;
+            self.judged = vec![None; classes];
+            self.tallies = vec![Tally::default(); classes];
         }
         stale
     }
 
-    /// Has the ends from a time on judged again.
+    /// Makes the sweep check the executions that finished from `at` on again.
     pub fn rewind(&mut self, at: TimestampMs) {
         for place in &mut self.judged {
             *place = (*place).min(Some(SweepCursor::behind(at.minus(1))));
         }
     }
 
-    /// Counts the next end. An execution counts once, and one with a time of its own does not count.
+    /// Counts the next finished execution. Replayed executions and those with their own retention period do not count.
     pub fn count(&mut self, rules: &RetentionRules, execution: &Execution) {
         let class = rules.class_of(&execution.lane_id);
         let Some(limit) = rules.classes().nth(class).and_then(|keep| keep.max_count) else { return };
         let counts = execution.replay_count == 0 && execution.own_retention_ms().is_none();
         let Some(at) = execution.ended_at().filter(|_| counts && !execution.is_being_removed()) else { return };
+
         let tally = &mut self.tallies[class];
         tally.ends += 1;
         if tally.ends.is_multiple_of(limit.div_ceil(MARKS)) {

@@ -1,6 +1,7 @@
-//! Describes the work of a schedule, and turns it into the command that creates one run.
+//! Defines the *target* of a schedule, the template of its runs, and turns it into the command that creates one run.
 //!
-//! These types are the JSON of the API and also the stored form, so their names never change.
+//! A target is validated by building a sample run, so that a schedule cannot be stored if its runs would be rejected.
+//! These types are both the JSON of the API and the stored form, so their field names must never change.
 
 use super::{SCHEDULE_FLOW_ITEMS_MAX, SCHEDULE_NAME_TAG, SCHEDULE_TIME_TAG, digest};
 use crate::command::CreateExecution;
@@ -141,7 +142,8 @@ pub(crate) fn marks(address: &Address, time: TimestampMs) -> [(String, String); 
     [(SCHEDULE_NAME_TAG.to_owned(), address.name.clone()), (SCHEDULE_TIME_TAG.to_owned(), Rfc3339(time).to_string())]
 }
 
-/// Derives an id that lies beside its run's id in a store's trees. Its maker needs the salt.
+/// Derives an id from a run's id and the schedule's secret `salt`. It shares the first six bytes with the run's id, so
+/// that their records are adjacent in the store.
 fn beside(run: Uuid, salt: &[u8], word: &str) -> Uuid {
     let mut bytes = digest(&[salt, run.as_bytes(), word.as_bytes()]).to_be_bytes();
     bytes[..6].copy_from_slice(&run.as_bytes()[..6]);
@@ -153,7 +155,7 @@ pub(crate) fn member_id(flow: Uuid, salt: &[u8], index: usize) -> Uuid {
     beside(flow, salt, &format!("member {index}"))
 }
 
-/// Puts the place of a fault before its detail.
+/// Prefixes a validation error with the path of the field that caused it.
 pub fn within(place: &str, error: EngineError) -> EngineError {
     match error {
         EngineError::Validation { kind, detail } => EngineError::validation(kind, format!("{place}: {detail}")),
@@ -167,6 +169,7 @@ impl ScheduledExecution {
         Self { execution_kind: execution_kind.into(), ..Self::default() }
     }
 
+    /// Returns the command that creates the run with this id, for the scheduled `time`.
     pub(crate) fn create(
         &self,
         address: &Address,
@@ -184,6 +187,7 @@ impl ScheduledExecution {
                 (bytes.map_err(|_| refuse("input_payload: not base64; JSON goes into `payload`"))?.into(), None)
             }
         };
+
         if !(0..=PRIORITY_MAX).contains(&self.priority) {
             return Err(refuse(&format!("priority: must be from 0 to {PRIORITY_MAX}")));
         }
@@ -194,6 +198,7 @@ impl ScheduledExecution {
             }
             tags.insert(key, value);
         }
+
         Ok(CreateExecution {
             execution_id: ExecutionId::from_parts(address.partition, id),
             namespace: address.namespace.clone(),
@@ -229,6 +234,7 @@ impl ScheduledMember {
         Self { execution_kind, lane_id, payload, input_payload, payload_encoding, priority, tags, policy, ..own }
     }
 
+    /// Returns this member as a node of the flow that one run creates.
     fn node(&self, address: &Address, id: Uuid, time: TimestampMs) -> Result<NewNode, EngineError> {
         let Self { execution_kind, lane_id, payload, input_payload, payload_encoding, priority, tags, policy, .. } =
             self.clone();
@@ -246,6 +252,7 @@ impl ScheduledMember {
         if self.results {
             results::request(&mut create);
         }
+
         let policy = match (self.run, self.join.as_ref().map(PolicySpec::check).transpose()?) {
             (None, join) => join,
             (Some(MemberRun::Always), None | Some(EdgeGroupPolicy::AllOf)) => Some(EdgeGroupPolicy::Always),
@@ -266,7 +273,8 @@ impl ScheduledFlow {
         Self { flow_kind: flow_kind.into(), members, edges: Vec::new() }
     }
 
-    /// Returns the dependencies by the members' numbers. Those of `edges` hold where `after` names the same two.
+    /// Returns all dependencies by member index, each with its `data_passing_ref`. An entry of `edges` replaces the
+    /// same dependency in `after`.
     fn dependencies(&self) -> Result<Vec<(ShapeEdge, Option<String>)>, EngineError> {
         let number = |name: &str| {
             let found = self.members.iter().position(|member| member.name == name);
@@ -288,6 +296,8 @@ impl ScheduledFlow {
         Ok(all)
     }
 
+    /// Returns the command that creates the flow with this id, for the scheduled `time`. The flow is small enough for
+    /// one part.
     pub(crate) fn build(
         &self,
         address: &Address,
@@ -300,6 +310,7 @@ impl ScheduledFlow {
             let node = member.node(address, member_id(id, salt, index), time);
             nodes.push(node.map_err(|error| within(&format!("members[{index}]"), error))?);
         }
+
         let edge = |(index, (ends, data_passing_ref)): (usize, (ShapeEdge, _))| NewEdge {
             edge_id: beside(id, salt, &format!("edge {index}")).into(),
             upstream: nodes[ends.upstream as usize].create.execution_id,
@@ -307,11 +318,15 @@ impl ScheduledFlow {
             data_passing_ref,
         };
         let edges = self.dependencies()?.into_iter().enumerate().map(edge).collect();
-        let (flow_kind, namespace) = (self.flow_kind.clone(), address.namespace.clone());
-        let (flow_id, partition) = (id.into(), address.partition);
+
+        let flow_kind = self.flow_kind.clone();
+        let namespace = address.namespace.clone();
+        let flow_id = id.into();
+        let partition = address.partition;
         Ok(BuildFlow { flow_id, partition, flow_kind, namespace, digest: 0, part: 0, last: true, nodes, edges })
     }
 
+    /// Validates the flow's size, members and graph, by building a run for the address `sample`.
     fn check(&self, sample: &Address) -> Result<(), EngineError> {
         let refuse = |detail: String| Err(EngineError::invalid_input(detail));
         text::label("flow_kind", &self.flow_kind)?;
@@ -327,27 +342,31 @@ impl ScheduledFlow {
                 ));
             }
         }
+
         let mut shape = Shape { policies: Vec::new(), edges: Vec::new() };
         for (ends, data_passing_ref) in dependencies {
             text::optional(text::label, "data_passing_ref", data_passing_ref.as_deref())?;
             shape.edges.push(ends);
         }
+
         let nodes = self.build(sample, &[], Uuid::nil(), TimestampMs(0))?.nodes;
         shape.policies.extend(nodes.iter().map(|node| node.policy.unwrap_or_default()));
-        for (index, (node, has)) in nodes.iter().zip(shape.inbound_counts()).enumerate() {
-            let (place, name) = (format!("members[{index}]"), &node.name);
+        for (index, (node, inbound)) in nodes.iter().zip(shape.inbound_counts()).enumerate() {
+            let place = format!("members[{index}]");
+            let name = &node.name;
             text::name("name", name).and_then(|()| check(&node.create)).map_err(|error| within(&place, error))?;
             if nodes[..index].iter().any(|earlier| earlier.name == *name) {
                 return refuse(format!("{place}: name: {name} is taken"));
             }
-            if matches!(node.policy, Some(EdgeGroupPolicy::Quorum { k, .. }) if k > has) {
-                return refuse(format!("{place}: join: {name} has only {has} dependencies; lower k or add some"));
+            if matches!(node.policy, Some(EdgeGroupPolicy::Quorum { k, .. }) if k > inbound) {
+                return refuse(format!("{place}: join: {name} has only {inbound} dependencies; lower k or add some"));
             }
         }
         shape.check().map(drop)
     }
 }
 
+/// Validates the execution of a run, and rejects the options that make no sense for repeated runs.
 fn check(create: &CreateExecution) -> Result<(), EngineError> {
     create.refuse_mailbox("a schedule")?;
     create.check()?;

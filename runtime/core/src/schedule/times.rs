@@ -1,4 +1,7 @@
-//! Bounds the times of a calendar by a schedule's start, end and holes, and adds its jitter.
+//! Computes the times at which a schedule runs.
+//!
+//! A *nominal* time is a time of its calendar between its start and end, and outside its *holes*, the ranges that it
+//! skips because it was paused or had another timing. A nominal time becomes *due* after its jitter.
 
 use super::digest;
 use crate::calendar::Calendar;
@@ -25,7 +28,8 @@ impl Times {
     ///
     /// `unavailable` in a build without the calendar. `corruption` otherwise, because the timing was checked.
     pub fn of(schedule: &Schedule) -> Result<Self, EngineError> {
-        let (timing, name) = (&schedule.timing, schedule.address.name.clone());
+        let timing = &schedule.timing;
+        let name = schedule.address.name.clone();
         let calendar =
             Calendar::new(timing.cron.as_deref(), timing.time_zone.as_deref(), timing.every_ms, timing.starts_at);
         let calendar = calendar.map_err(|error| match error.root() {
@@ -59,7 +63,8 @@ impl Times {
         std::iter::successors(self.next_after(at), |time| self.next_after(*time))
     }
 
-    /// Returns the instant from which a nominal time is due. It lies before the following time.
+    /// Returns the nominal time plus its jitter, which is always before the next time. The jitter is a hash, so every
+    /// node gets the same result.
     pub fn due_at(&self, time: TimestampMs) -> TimestampMs {
         if self.jitter_ms == 0 {
             return time;
@@ -87,7 +92,9 @@ impl Times {
 
     /// Counts the nominal times after an instant, up to and including another.
     pub(crate) fn count(&self, after: TimestampMs, until: TimestampMs) -> u64 {
-        let (mut after, until, mut count) = (after.max(self.opens), until.min(self.closes), 0);
+        let mut after = after.max(self.opens);
+        let until = until.min(self.closes);
+        let mut count = 0;
         for (start, end) in self.holes.iter().copied().chain([(until, until)]) {
             if after < start.min(until) {
                 count += self.calendar.count_between(after, start.min(until));

@@ -38,7 +38,7 @@ impl Definition {
 }
 
 impl Schedule {
-    /// Returns true if its last run has cost it several times in a row. [`Self::warnings`] reports a damaged count.
+    /// Returns true if it has skipped several runs in a row because the previous one had not finished.
     pub fn keeps_skipping(&self) -> bool {
         self.dropped_in_a_row().is_ok_and(|count| count >= TIMES_MIN)
     }
@@ -53,7 +53,8 @@ impl Schedule {
         warnings
     }
 
-    /// Describes how its runs hold it up. One damaged schedule must not fail a whole list.
+    /// Describes how an unfinished run is holding the schedule up. An error becomes the description, so that one
+    /// damaged schedule does not fail a whole list.
     pub fn hold_up(&self, now: TimestampMs) -> Option<String> {
         self.delay(now).unwrap_or_else(|error| Some(format!("cannot be read: {error}")))
     }

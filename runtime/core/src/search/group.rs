@@ -47,7 +47,8 @@ impl Group {
 
     /// Returns the sixteen hexadecimal digits that name it on every node.
     pub fn id(&self) -> String {
-        let (category, role) = (self.category.as_deref().unwrap_or(""), if self.is_undo { "u" } else { "" });
+        let category = self.category.as_deref().unwrap_or("");
+        let role = if self.is_undo { "u" } else { "" };
         let name = [self.namespace.as_str(), &self.kind, category, &self.pattern, role];
         format!("{:016x}", fnv1a64(name.join("\0").as_bytes()))
     }

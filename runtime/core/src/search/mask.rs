@@ -25,18 +25,21 @@ pub fn headline(reason: &str) -> &str {
     line.trim_end()
 }
 
-/// Returns the headline, with a mask for each word that has a digit, and each quoted text that names no step.
+/// Returns the headline of a reason, with each id and each quoted text other than a step name replaced by the mask.
 pub(super) fn pattern(reason: &str) -> String {
-    let (mut pattern, mut rest, mut follows_word) = (String::new(), headline(reason), false);
+    let mut pattern = String::new();
+    let mut rest = headline(reason);
+    let mut follows_word = false;
     while let Some(first) = rest.chars().next() {
         // An apostrophe within a word opens nothing.
         let quoted = if follows_word { None } else { quoted(rest, first) };
         let length = quoted.unwrap_or_else(|| if is_in_word(first) { word(rest) } else { first.len_utf8() });
         let (token, behind) = rest.split_at(length);
+
         if quoted.is_some() && pattern.ends_with("step ") {
             pattern.push_str(&step_name(token));
         } else if quoted.is_some() || is_id(token) {
-            // Times, versions and lists are several words.
+            // A time, a version or a list has several such tokens in a row, which share one mask.
             let joined = pattern.trim_end_matches([':', ',', '/', '+', ' ']);
             if joined.ends_with(MASK) && pattern.len() - joined.len() <= 2 {
                 pattern.truncate(joined.len());
@@ -46,13 +49,15 @@ pub(super) fn pattern(reason: &str) -> String {
         } else {
             pattern.push_str(token);
         }
-        // The cut follows the masks, so that the length of an id does not move it.
+
+        // Cut after masking, so that ids of different lengths give the same pattern.
         if pattern.len() > LINE_BYTES_MAX {
             pattern.truncate(pattern.floor_char_boundary(LINE_BYTES_MAX));
             pattern.push(MASK);
             break;
         }
-        (rest, follows_word) = (behind, is_in_word(first));
+        rest = behind;
+        follows_word = is_in_word(first);
     }
     pattern
 }
@@ -61,7 +66,9 @@ pub(super) fn pattern(reason: &str) -> String {
 fn step_name(name: &str) -> String {
     let mut masked = String::new();
     for part in name.split_inclusive(JOINTS) {
-        let (word, before) = (part.trim_end_matches(JOINTS), masked.trim_end_matches(JOINTS));
+        let word = part.trim_end_matches(JOINTS);
+        let before = masked.trim_end_matches(JOINTS);
+        // A further part of the same id, such as a group of four hex digits in a UUID, shares its mask.
         if before.ends_with(MASK)
             && (is_id(word) || word.len() == 4 && word.bytes().all(|byte| byte.is_ascii_hexdigit()))
         {
@@ -76,7 +83,8 @@ fn step_name(name: &str) -> String {
     masked
 }
 
-/// Scripts without spaces have no words, so only their digits are masked.
+/// Returns true for a character of a word. Scripts from Thai (U+0E00) on are left out, because many have no spaces, and
+/// one digit would mask a whole sentence.
 fn is_in_word(letter: char) -> bool {
     letter == '_' || letter.is_alphanumeric() && letter < '\u{e00}'
 }
@@ -89,6 +97,8 @@ fn word(text: &str) -> usize {
         .map_or(text.len(), |end| end.0)
 }
 
+/// Returns true for a word that probably varies between failures: it has a digit, is an email address, or is a long hex
+/// number.
 fn is_id(word: &str) -> bool {
     word.contains(|letter: char| letter.is_ascii_digit())
         || word.len() > 1 && word.contains('@')
@@ -110,7 +120,7 @@ fn quoted(text: &str, first: char) -> Option<usize> {
         is_escaped = letter == '\\' && !is_escaped;
         ends
     };
-    // The bound keeps a line of open quotes from costing its square.
+    // The bound keeps a line of unclosed quotes from taking quadratic time.
     text.char_indices().skip(1).take(1024).find(is_end).map(|(at, letter)| at + letter.len_utf8())
 }
 

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+/// Declares an enum whose variants have fixed names in JSON, with `ALL`, `as_str`, `parse` and `Display`.
 macro_rules! wire_enum {
     ($(#[$meta:meta])* $name:ident { $($(#[$vmeta:meta])* $variant:ident = $wire:literal),+ $(,)? }) => {
         $(#[$meta])*
@@ -171,7 +172,14 @@ wire_enum!(
 );
 
 wire_enum!(
-    /// The derived label shown to people.
+    /// The state that users see, which is computed from the state vector.
+    ///
+    /// A held execution shows as `waiting`, and one in a paused lane keeps its state. A budget's `stop_work` leads to
+    /// `rate_limited` if it is `suspend` or the rest of the budget is reserved, and otherwise to `failed`. A
+    /// cancellation or a deadline ends any open state immediately, and only a replay reopens a final one.
+    ///
+    /// A retry, a reclaim and a replay start a new attempt. A handler's delays and waits continue the same attempt. So
+    /// does a task that was given back or stopped by a budget, unless its handler has streamed output.
     PublicState {
         /// Waiting to be claimed.
         Waiting = "waiting",

@@ -1,9 +1,11 @@
-//! The state vector of an execution: six stored dimensions and the derived
-//! public label.
+//! Defines the state of an execution: a [`StateVector`] of six stored dimensions, from which the [`PublicState`] that
+//! users see is computed.
 //!
-//! The fields of [`StateVector`] are private. Values come from the named
-//! transitions of [`StateVector`], so an illegal vector cannot be built in
-//! memory, and [`StateVector::from_parts`] refuses one that a store hands out.
+//! The vector's fields are private. Values come only from its named transitions, so an illegal combination cannot be
+//! built in memory, and [`StateVector::from_parts`] rejects one from a store.
+//!
+//! The vector has room for one reason to wait. A hold or delay that coincides with a wait for dependencies or a mailbox
+//! is therefore saved elsewhere, as a `record::flow::Beneath`.
 
 mod dimension;
 mod transition;

@@ -1,4 +1,7 @@
-//! The legal state vectors and the transitions between them.
+//! Defines the legal state vectors, and the transitions between them.
+//!
+//! Each transition builds a complete vector. The commands check whether it is allowed from the previous state. `check`
+//! lists the combinations that each lifecycle phase allows, and runs on every vector that is decoded.
 
 use super::dimension::{
     AttemptState, BlockingReason, EligibilityState, LifecyclePhase, OwnershipState, PublicState, TerminalOutcome,
@@ -89,7 +92,7 @@ impl SuspendedFor {
     }
 }
 
-/// The placement of a runnable execution: eligible, delayed or blocked.
+/// The situation of a runnable execution: eligible, delayed or blocked. It is unrelated to the park of a workflow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Park {
     /// It may be claimed.
@@ -209,7 +212,7 @@ impl StateVector {
         Self::runnable(park, AttemptState::PendingReplayAttempt)
     }
 
-    /// A runnable execution is put elsewhere; which attempt comes next stays.
+    /// A runnable execution becomes eligible, delayed or blocked. The kind of its next attempt stays the same.
     pub const fn parked(self, park: Park) -> Self {
         Self::runnable(park, self.attempt_state)
     }
@@ -335,7 +338,9 @@ impl StateVector {
         Ok(vector)
     }
 
+    /// Returns the first dimension that does not fit the lifecycle phase.
     fn check(self) -> Result<(), VectorError> {
+        // Each of these closures fails with the name and the value of its dimension unless `ok`.
         let because = self.lifecycle_phase.as_str();
         let ensure = |ok: bool, field: &'static str, value: &'static str| {
             if ok { Ok(()) } else { Err(VectorError { field, value, because }) }
@@ -345,9 +350,11 @@ impl StateVector {
         let blocking = |ok| ensure(ok, "blocking_reason", self.blocking_reason.as_str());
         let outcome = |ok| ensure(ok, "terminal_outcome", self.terminal_outcome.as_str());
         let attempt = |ok| ensure(ok, "attempt_state", self.attempt_state.as_str());
+
         let no_outcome = self.terminal_outcome == TerminalOutcome::None;
         let not_applicable = self.eligibility_state == EligibilityState::NotApplicable;
         let unowned = self.ownership_state == OwnershipState::Unowned;
+
         match self.lifecycle_phase {
             LifecyclePhase::Submitted => ensure(false, "lifecycle_phase", because),
             LifecyclePhase::Active => {
@@ -398,6 +405,7 @@ impl StateVector {
         }
     }
 
+    /// Returns true if a suspended execution can have this blocking reason.
     const fn reason_suspends(self) -> bool {
         use BlockingReason as B;
         matches!(
@@ -412,6 +420,7 @@ impl StateVector {
         )
     }
 
+    /// Returns true if the blocking reason of a runnable execution matches its eligibility.
     const fn reason_fits(self) -> bool {
         use BlockingReason as B;
         matches!(

@@ -9,10 +9,16 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Arguments of `write_steps`. All entries are appended and the run parks in one commit, or nothing changes.
+/// Arguments of `write_steps`. One commit appends all entries and parks the run, or nothing changes. To read new
+/// entries, send no entries and no `park`.
 ///
-/// Refused with `invalid_input`, `payload_too_large`, the validation sequence of writes under a lease,
-/// the refusals of a create, and `retention_limit_exceeded` if the journal is full.
+/// A write can have 8 MiB of values. It fails with `invalid_input`, `payload_too_large`, the errors of any write under
+/// a lease, and the errors of a create. Three failures need special handling:
+///
+/// - `resource_exhausted` means that the store is too full for a spawn. Renew the lease and try again.
+/// - `retention_limit_exceeded` means that the journal is full. Fail the execution.
+/// - If a spawn is rejected, write an `error` entry with the same `name` and the category `step_refused`, so that
+///   `leasehold explain` and the findings report it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct WriteSteps {
@@ -21,6 +27,8 @@ pub struct WriteSteps {
     /// The proof of the lease.
     pub fence: LeaseFence,
     /// A number that increases with each write under this lease. A retry with the last number does not append again.
+    /// You can also resend a write that parks, but once the execution has been claimed again, you get a lost-lease
+    /// error.
     pub sequence: u64,
     /// The `seq` up to which the worker knows the journal.
     pub seen: u64,
@@ -30,8 +38,16 @@ pub struct WriteSteps {
     /// Releases the lease until the journal grows or the wake time is reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub park: Option<StepPark>,
-    /// Marks a write after a cancel or an expiry, and lets the unwinding wait so much longer, at most an hour.
-    /// It takes only `result`, `error` and `gave_up`. `give_back` ends the wait.
+    /// Marks a write after a cancellation or an expiry, and extends the lingering lease by this time, at most an hour.
+    /// Such a write takes only `result`, `error` and `gave_up` entries. It needs no journal, and cannot have a `park`.
+    ///
+    /// A cancelled handler may still be running, so its lease lingers until `give_back`, or until it would have
+    /// expired. The lease of a child or of an execution with a journal holds back undos, and the next execution with
+    /// the same idempotency key or schedule. The lease of a mailbox's message or of a task with a quota slot also
+    /// lingers after a timeout that is retried, and holds back the retry, the next message and the slot.
+    ///
+    /// Meanwhile, renewals and ordinary writes fail with `execution_not_active`. If the attempt will be retried, the
+    /// error's `details` have no outcome, but `"lifecycle_phase": "runnable"` and your `lease_epoch`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub linger_ms: Option<u64>,
 }
@@ -162,6 +178,9 @@ impl StepPage {
 }
 
 /// The journal as a task carries it.
+///
+/// If a task has no `steps` although the poll offered `leasehold.steps`, the server does not support steps, so `delay`
+/// the task by a few seconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct TaskSteps {
@@ -169,8 +188,9 @@ pub struct TaskSteps {
     pub floor: u64,
     /// The `seq` of the last entry; 0 if there is none.
     pub length: u64,
-    /// Consecutive entries: a small journal whole, otherwise some from the last entry before the last park on.
-    /// Absent if they are not in the owner's memory.
+    /// Consecutive entries. A journal of up to 16 KiB is included whole. Otherwise up to 64 KiB are included, starting
+    /// with the last entry before the last park. They are absent if they are not in the server's memory, or if the poll
+    /// was a retry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub items: Option<Vec<StepEntry>>,
     /// 2 if the worker offers `leasehold.steps.2`, and the store takes `gave_up`, `close`, adoptions and `linger_ms`.
@@ -179,10 +199,15 @@ pub struct TaskSteps {
     pub version: Option<u32>,
     /// The source of the steps' idempotency keys, which survives a restore. It changes only at a restart.
     /// Without it, the keys derive from the execution's id and creation time.
+    ///
+    /// The SDKs join four parts with newlines, and use the version 5 UUID of that text in the nil namespace as a step's
+    /// key: the seed; an empty string, or the payload's digest if `seed_lacks_payload` is true; how many results of the
+    /// step have been discarded since the last restart; and the step's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub seed: Option<uuid::Uuid>,
-    /// True if a codec hides the payload from the engine. The keys then also include a digest of the decoded payload.
+    /// True if a codec hides the payload from the engine. The keys then also include the payload's digest: `sha256:`
+    /// followed by the base64 SHA-256 of the decoded payload as canonical JSON.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub seed_lacks_payload: bool,
 }

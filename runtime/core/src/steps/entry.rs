@@ -63,7 +63,7 @@ impl EntryKind {
         }
     }
 
-    /// Returns true if a worker may write without having seen an entry of this kind.
+    /// Returns true for the kinds that can arrive while a worker runs. The worker may write without having seen them.
     pub const fn is_news(self) -> bool {
         matches!(self, Self::Ended | Self::Message | Self::Woke)
     }
@@ -74,6 +74,14 @@ impl EntryKind {
 #[non_exhaustive]
 pub struct NewEntry {
     /// `result`, `error`, `sleep`, `spawn`, `forget`, `woke`, `gave_up` or `close`.
+    ///
+    /// After a `gave_up`, later runs must treat the step as pending, or as failed if its last try ended with
+    /// `step_timeout`. They ignore any result of the step, but its undo still applies, and a message that it consumed
+    /// becomes available again. A restart, or a `forget` with `of` or `from`, cancels a `gave_up`. A `forget` with
+    /// `names` does not.
+    ///
+    /// After a `close`, the server rejects messages to the topic. Consume each remaining message with a `result` named
+    /// `NAME/SEQ`, and leave out `of` to skip one that you cannot decode.
     pub kind: EntryKind,
     /// The name of the step, 1 to 256 bytes. An `error` may lack it; `forget` and `woke` have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -112,14 +120,15 @@ pub struct NewEntry {
     /// The child of a `spawn`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub child: Option<Box<ChildRequest>>,
-    /// The steps that a `forget` names, at most 256. On a `result` they are the steps that it has reversed, whose
-    /// undos are dropped.
+    /// The steps that a `forget` names, at most 256. On a `result`, they are the steps that it has reversed, whose
+    /// undos are dropped, and cannot be combined with `undo` or `of`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<Vec<String>>,
     /// The `seq` from which a `forget` covers all steps, instead of `names`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<u64>,
-    /// Makes a `forget` a restart, which may have a value. The entries below this `seq` are deleted.
+    /// Makes a `forget` a restart, which may have a value. The entries below this `seq` are deleted. The restart takes
+    /// effect immediately, and releases the lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub floor: Option<u64>,
     /// The topic of a `close`.
@@ -166,7 +175,10 @@ pub struct StepEntry {
     pub seq: u64,
     /// The time at which it was appended.
     pub at: TimestampMs,
-    /// Its kind.
+    /// The kind of the entry. Only the engine writes `ended`, `message` and `kept`.
+    ///
+    /// `woke` is written if the execution woke before the journal reached `until_length`. `kept` means that an undo did
+    /// not complete: it restores the step's result and idempotency key, which starting the undo had discarded.
     pub kind: EntryKind,
     /// The name of its step. The `spawn` of an undo has the name of the step that it reverses.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,4 +1,6 @@
-//! Defines the two tags of an execution that has a journal or a parent.
+//! Defines the two extensions that tie an execution to its journal and to its parent.
+//!
+//! The *head* of a journal is its summary in the execution's record. The parent module defines the other terms.
 
 use super::{EntryKind, StepEntry, StepPark};
 use crate::error::{EngineError, RefusalCause, StateKind};
@@ -30,7 +32,7 @@ pub struct Journal {
     pub(crate) below: Sums,
     /// The number of entries below the floor that are deleted.
     pub(crate) trimmed: u64,
-    /// The `seq` of the last entry that is no news.
+    /// The `seq` of the last entry that a worker must have seen before it writes (see `EntryKind::is_news`).
     pub(crate) last_step: u64,
     /// True if a step was stored since all were forgotten.
     pub(crate) has_steps: bool,
@@ -39,10 +41,12 @@ pub struct Journal {
     pub(crate) parked_at: u64,
     /// The `seq` of the last restart.
     pub(crate) restarted_at: u64,
-    /// Covers the spawns of the open children that are still to be cancelled.
+    /// The range of entries in which an unwinding looks for open children to cancel.
     pub(crate) spawns: Option<Span>,
-    /// Covers the undos that are still to be started, and each later `forget`.
+    /// The range of entries in which an unwinding looks for undos. It includes later entries that forget or reverse
+    /// steps.
     pub(crate) undos: Option<Span>,
+    /// Set while the execution unwinds.
     pub(crate) unwinding: Option<Unwinding>,
     /// True while its timer is stored.
     pub(crate) has_timer: bool,
@@ -62,7 +66,7 @@ pub(crate) struct Span {
     pub last: u64,
 }
 
-/// Recognises the repeat of a write.
+/// Identifies the last write of a worker, so that a retry of it appends nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct LastWrite {
     pub lease_epoch: LeaseEpoch,
@@ -71,12 +75,12 @@ pub(crate) struct LastWrite {
     pub has_parked: bool,
 }
 
-/// The forgotten steps that the backward search for undos has passed.
+/// The state of the search for undos, which reads the journal backwards and must skip forgotten steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Unwinding {
-    /// The lowest `from`.
+    /// The lowest `from` of the `forget` entries read so far. Steps from there on are skipped.
     pub from: Option<u64>,
-    /// The hashes of names whose steps it has not met yet.
+    /// The hashes of the forgotten names whose steps the search has not reached yet.
     pub names: Vec<u64>,
 }
 
@@ -116,7 +120,7 @@ impl Journal {
         Sums { bytes: self.below.bytes + self.bytes, messages: self.below.messages + self.messages }
     }
 
-    /// Counts the next entry.
+    /// Updates the head for a newly appended entry.
     pub(crate) fn count(&mut self, entry: &StepEntry) {
         self.length = entry.seq;
         self.bytes += entry.size() as u64;
@@ -124,8 +128,13 @@ impl Journal {
         if entry.kind.is_news() {
             return;
         }
+
+        // A `forget` from the first entry leaves no step, unless it is a restart.
         self.last_step = entry.seq;
         self.has_steps = entry.from != Some(1) || entry.floor.is_some();
+
+        // A `forget` that covers all undos empties their range. Otherwise the range grows to include each entry that
+        // adds an undo or may cancel one.
         let undos = self.undos.filter(|undos| entry.from.is_none_or(|from| from > undos.first));
         let matters =
             entry.undo.is_some() || (undos.is_some() && (entry.kind == EntryKind::Forget || entry.names.is_some()));
@@ -133,7 +142,7 @@ impl Journal {
     }
 }
 
-/// The tie of a child to its parent.
+/// The relation of a child to its parent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum ChildRole {
@@ -157,7 +166,8 @@ pub struct Parent {
     pub seq: u64,
     /// The tie.
     pub role: ChildRole,
-    /// The number of the child's ancestors. An undo has that of its parent, and a detached child none.
+    /// The number of the child's ancestors. An undo has the same depth as its parent, and a detached child starts again
+    /// at 0.
     pub(crate) depth: u32,
     /// True if the parent's unwinding cancelled the child.
     pub(crate) by_parent: bool,
@@ -170,7 +180,8 @@ impl Extension for Parent {
 }
 
 impl Parent {
-    /// Returns true if this execution is the parent and still takes the child's end.
+    /// Returns true if `parent` still accepts this child's outcome: it is the same execution, is not being deleted, and
+    /// has not restarted since the spawn.
     pub(crate) fn is_heard_by(&self, parent: &Execution, journal: &Journal) -> bool {
         parent.spec.created_at == self.created_at
             && !parent.is_being_removed()

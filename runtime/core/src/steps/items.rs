@@ -14,22 +14,24 @@ const ITEMS_BYTES_MAX: usize = 64 << 10;
 /// The most bytes of a journal that a task carries whole.
 const WHOLE_BYTES_MAX: u64 = 16 << 10;
 
-/// Returns the first of some entries, as far as they are in memory and fit.
+/// Returns the entries in `seqs`, up to the first that is not in memory or does not fit.
 ///
-/// Unless `with_own_values`, entries that are no news come without their values.
+/// Unless `with_own_values` is set, the entries that the worker wrote itself come without their values.
 pub(crate) fn items(
     id: ExecutionId,
     seqs: RangeInclusive<u64>,
     with_own_values: bool,
     find: &dyn Fn(&RecordKey) -> Option<Record>,
 ) -> Vec<StepEntry> {
-    let (mut items, mut bytes) = (Vec::new(), 0);
+    let mut items = Vec::new();
+    let mut bytes = 0;
     for stored in seqs.map_while(|seq| find(&StoredStep::key_of(id, seq))?.named::<StoredStep>()) {
         let mut entry = stored.entry.clone();
         if !with_own_values && !entry.kind.is_news() {
-            (entry.value, entry.value_base64) = (None, None);
+            entry.value = None;
+            entry.value_base64 = None;
         }
-        // A value that is cut is larger than the bound.
+        // A value that continues in further parts already exceeds the limit here, so no partial value is sent.
         bytes += entry.size();
         if bytes > ITEMS_BYTES_MAX {
             break;
@@ -46,6 +48,8 @@ pub fn task_steps(execution: &Execution, source: &dyn Source) -> Result<TaskStep
         let items = items(execution.id, first..=journal.length, true, &|key| source.find(key).flatten());
         (!items.is_empty() || journal.entries() == 0).then_some(items)
     };
+
+    // Send a small journal whole, and otherwise the entries since the last park.
     let is_whole = |items: &Vec<StepEntry>| items.len() as u64 == journal.entries();
     let whole = (journal.bytes <= WHOLE_BYTES_MAX).then(|| from(journal.floor)).flatten().filter(is_whole);
     let items = whole.or_else(|| from(journal.parked_at.max(journal.floor)));

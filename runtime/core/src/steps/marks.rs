@@ -1,4 +1,7 @@
-//! Defines the tags that format 5 adds to an execution for its journal, its unwinding and its successors.
+//! Defines the extensions for an execution's unwinding and its successors, and says when it has settled.
+//!
+//! `Marks` extends the head of the journal, which is stored and cannot gain fields. The parent module defines the
+//! terms.
 
 use super::{EntryKind, Journal, KEPT_MAX, StepEntry};
 use crate::error::EngineError;
@@ -8,7 +11,7 @@ use crate::state::PublicState;
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 
-/// The lease of a cancelled or timed-out attempt whose worker has not let go yet.
+/// The lease of a cancelled or timed-out attempt whose handler may still be running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Linger {
     pub lease: (LeaseId, LeaseEpoch),
@@ -48,7 +51,7 @@ impl Extension for Marks {
 }
 
 impl Marks {
-    /// Counts the next entry.
+    /// Updates the marks for a newly appended entry.
     pub fn count(&mut self, entry: &StepEntry) {
         match (entry.kind, entry.undoes.zip(entry.child_id), entry.from) {
             (EntryKind::Message, ..) => self.untaken += 1,
@@ -72,7 +75,7 @@ impl Marks {
     }
 }
 
-/// The execution after which this one starts. None once that has settled, while a hold still covers the wait.
+/// The execution that must settle before this one starts. It becomes `None` if that happens while this one is on hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Predecessor(pub Option<ExecutionId>);
 
@@ -129,7 +132,7 @@ impl Execution {
         self.vector().is_terminal() && self.vector().public_state() != PublicState::Completed
     }
 
-    /// Returns true if it has ended without success, and a child, an undo or its yield is left.
+    /// Returns true if it has finished without success, and still has to wait for a child, run an undo or yield.
     pub(crate) fn must_unwind(&self, journal: &Journal, marks: &Marks) -> bool {
         self.is_lost()
             && (journal.open_children > 0 || journal.undos.is_some() || marks.next_due().is_some() || self.must_yield())

@@ -1,5 +1,21 @@
-//! The journal of an execution: entries that are only appended. The engine numbers and fences them, and a worker
-//! matches them to its steps by name.
+//! Defines the journal of a workflow. The rules are in `command/steps`.
+//!
+//! A workflow runs from its first line after every wait or crash, and skips the steps that its journal already has. The
+//! engine numbers each entry with a `seq` and checks the writer's fence. The worker matches entries to steps by name.
+//!
+//! - To wait, a workflow *parks*: it releases its lease until a given time, or until the journal grows.
+//! - *News* are the entries that can arrive without the worker: a child's result, a message or a wake-up.
+//! - A *forget* entry invalidates earlier steps, by name or from a position on, so that they run again.
+//! - A *restart* raises the journal's *floor*, below which entries no longer count and are deleted.
+//! - A *spawn* entry starts a child. The child lives in its parent's partition, unless it has a mailbox or the option
+//!   `spread`. It is then *posted*: the two communicate by posts. A replayed parent can *adopt* its earlier child.
+//!
+//! A workflow that finishes without success *unwinds*: the engine cancels its children, waits for them, and runs its
+//! undos one at a time. A cancelled handler may still be running, so its lease *lingers* until the worker gives it back
+//! or it expires, and the undos wait for that too. If an undo fails, its step is *kept*: a replay does not repeat it,
+//! and the next unwinding retries the undo.
+//!
+//! Only when an execution has settled does its parent get the outcome, or its successor or `after_failure` hook start.
 
 mod calls;
 mod child;

@@ -1,4 +1,8 @@
-//! Defines the tags of a child that a post creates, and of its spawn. The two share no commit.
+//! Defines what a parent and a *posted* child store about each other.
+//!
+//! Such a child may be in another partition, so the two never share a commit and communicate only by posts. The parent
+//! keeps a `PostedSpawn` with the spawn entry, from which it decides cancellations and adoptions without asking the
+//! child.
 
 use super::{ChildRole, Parent};
 use crate::error::EngineError;
@@ -83,7 +87,7 @@ impl PostedSpawn {
     }
 }
 
-/// All that a spawn gives to its child.
+/// The data that a spawn passes to its child: the link to the parent, the trace, and the two marks above.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Tie {
     pub link: Parent,
@@ -113,7 +117,7 @@ impl Execution {
         if self.is_settled()? { Ok(()) } else { child.check_replay() }
     }
 
-    /// Returns the refusal to replay the failed undo of a step that it has kept.
+    /// Returns the error for replaying a failed undo whose step this execution has used since its own replay.
     pub(crate) fn relies_on(&self, step: &str, undo: ExecutionId) -> EngineError {
         EngineError::invalid_input(format!(
             "{undo} would undo {step}, which {} has relied on since it was replayed; \

@@ -1,4 +1,6 @@
-//! Defines the records of a journal. Their names begin with the execution's uuid.
+//! Defines the records of a journal. Their keys begin with the execution's uuid.
+//!
+//! Each entry is one `StoredStep`. A value over 64 KiB continues in `StepBytes` records, its further *parts*.
 
 use super::head::Sums;
 use super::{Binary, EntryKind, JsonText, PostedSpawn, StepEntry};
@@ -55,9 +57,11 @@ impl StoredStep {
 
     /// Returns the records of an entry.
     pub(crate) fn records(execution_id: ExecutionId, mut entry: StepEntry, before: Sums) -> Vec<Record> {
-        let (seq, mut rest) = (entry.seq, Bytes::new());
+        let seq = entry.seq;
+        let mut rest = Bytes::new();
         if let Some(value) = value_of(&mut entry) {
-            // The cache keeps the copy, and not the whole request that the value may be a slice of.
+            // Copy the first part, because the value may be a slice of a large request, which the cache would then keep
+            // alive.
             rest = std::mem::take(value);
             *value = Bytes::copy_from_slice(&rest.split_to(rest.len().min(PART_BYTES)));
         }

@@ -1,4 +1,7 @@
 //! Names frames and positions in a stream.
+//!
+//! A position is `start`, `end`, `<ms>` or `<ms>-<seq>`, and ranges include both ends. To page through a stream, add 1
+//! to the last frame's `seq` and continue from there while `has_more` is true.
 
 use crate::error::EngineError;
 use crate::ids::text::{serde_as_text, shown};

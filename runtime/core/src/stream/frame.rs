@@ -98,11 +98,13 @@ pub struct Frame {
     pub mode: StreamMode,
     /// The format of a summary's patch. Only `json-merge-patch` exists.
     pub patch_kind: Option<String>,
-    /// The time for which a best-effort frame matters. The default is 30,000.
+    /// The time for which a best-effort frame matters, 30,000 by default. Frames are kept for about twice as long,
+    /// estimated from the rate of writing. A stream with only such frames appears empty after twice this time without a
+    /// write.
     pub ttl_ms: Option<u32>,
-    /// The fewest best-effort frames to keep. The default is 64.
+    /// The fewest best-effort frames to keep, at most 65,536. The default is 64.
     pub maxlen_floor: Option<u32>,
-    /// The most best-effort frames to keep. The default is 16,384.
+    /// The most best-effort frames to keep, at most 65,536. The default is 16,384.
     pub maxlen_ceiling: Option<u32>,
     /// The weight of the latest interval in the measured rate. The default is 0.2.
     pub ema_alpha: Option<f64>,
@@ -164,7 +166,8 @@ impl StreamId {
 
     /// Returns the key of a frame.
     pub fn frame_key(self, mode: StreamMode, place: u64) -> RecordKey {
-        let (uuid, attempt) = (self.execution_id.uuid(), self.attempt_index.0.to_be_bytes());
+        let uuid = self.execution_id.uuid();
+        let attempt = self.attempt_index.0.to_be_bytes();
         RecordKind::StoredFrame.key(&[uuid.as_bytes(), &attempt, &[mode as u8], &place.to_be_bytes()])
     }
 }

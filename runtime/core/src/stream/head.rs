@@ -1,4 +1,5 @@
-//! Counts the frames of a stream and decides which are kept.
+//! Counts the frames of a stream, and decides which are kept. A frame's *place* is its number among the frames of its
+//! mode.
 
 use super::cursor::FrameId;
 use super::frame::{Frame, StoredFrame, StreamId, StreamMode};
@@ -36,7 +37,8 @@ pub struct StreamHead {
     pub rate_hz: f64,
     /// The end of a stream that has had only best-effort frames.
     pub expires_at: Option<TimestampMs>,
-    /// The last numbered append: its lease, its number, its last frame and its version of the summary.
+    /// The last append that had a sequence number, so that its retry gets the same response: the lease epoch, that
+    /// number, the last frame's id and the summary's version.
     pub numbered: Option<(LeaseEpoch, u64, FrameId, Option<u64>)>,
     /// The fields that came with format 4 or later.
     pub extensions: Extensions,
@@ -66,13 +68,19 @@ impl StreamHead {
         if self.expires_at.is_some_and(|at| at <= now) { track.next..track.next } else { track.first..track.next }
     }
 
-    /// Numbers a frame and trims its mode. Keeps `maxlen` durable frames.
+    /// Adds a frame and returns its record. Older frames of its mode are hidden beyond the limit, which is `maxlen` for
+    /// durable ones.
     pub(crate) fn push(&mut self, frame: &Frame, payload: Vec<u8>, maxlen: u64, now: TimestampMs) -> StoredFrame {
         let last = self.last_id();
         let id = FrameId { ms: last.ms.max(now.0.max(0) as u64), seq: last.seq + 1 };
-        let (ttl_ms, live) = (frame.live_ms(), self.visible(StreamMode::BestEffort, now));
+
+        // Best-effort frames that have expired stay hidden. The stream expires again only if all its frames are
+        // best-effort.
+        let ttl_ms = frame.live_ms();
+        let live = self.visible(StreamMode::BestEffort, now);
         self.tracks[StreamMode::BestEffort as usize].first = live.start;
         self.expires_at = ttl_ms.filter(|_| live.end == last.seq).map(|ttl_ms| now.plus(2 * u64::from(ttl_ms)));
+
         let kept = match ttl_ms {
             Some(ttl_ms) => self.measure(frame, ttl_ms, id.ms),
             None if frame.mode == StreamMode::Summary => PATCHES_KEPT,
@@ -88,6 +96,7 @@ impl StreamHead {
             payload,
             ..StoredFrame::empty(self.stream, frame.mode, track.next)
         };
+
         track.next += 1;
         track.first = track.first.max(track.next.saturating_sub(kept));
         track.last_id = id;
@@ -102,6 +111,8 @@ impl StreamHead {
             let alpha = frame.ema_alpha.filter(|alpha| *alpha > 0.0 && *alpha <= 1.0).unwrap_or(0.2);
             self.rate_hz = alpha * 1000.0 / (at_ms - track.last_id.ms).max(1) as f64 + (1.0 - alpha) * self.rate_hz;
         }
+
+        // Keep the frames of twice the ttl: dividing by 500 converts milliseconds to seconds and doubles them.
         let floor = frame.maxlen_floor.unwrap_or(64).max(1);
         let ceiling = frame.maxlen_ceiling.unwrap_or(16_384).max(floor);
         ((self.rate_hz * f64::from(ttl_ms) / 500.0).ceil() as u64).clamp(floor.into(), ceiling.into())

@@ -1,7 +1,9 @@
-//! The output of an attempt: frames, their summary and the marker that closes them.
+//! Defines the output stream of an attempt.
 //!
-//! A stream has one head and one record for each frame. Each mode numbers and trims its own frames, so that no
-//! mode evicts another. The closed marker is derived from the attempt and is never stored.
+//! A *frame* is one piece of output. Its *mode* says how long it is kept: durably, as a patch of the attempt's summary,
+//! or only briefly (best effort). A stream has one record for each frame, and a *head* with its counters. Each mode
+//! numbers and trims its own frames, so that no mode evicts another. Whether a stream is closed is derived from its
+//! attempt, and is never stored.
 
 mod closure;
 mod cursor;

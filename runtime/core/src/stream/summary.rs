@@ -1,6 +1,9 @@
 //! Folds JSON merge patches into the summary of an attempt.
 //!
 //! Numbers keep their text, because a parsed one holds only 64 bits.
+//!
+//! A patch may nest 16 objects, or 32 levels including arrays. A summary over 256 KiB is rejected with
+//! `retention_limit_exceeded`.
 
 use super::frame::StreamId;
 use crate::error::{EngineError, ValidationKind};
@@ -96,6 +99,7 @@ fn members(value: &RawValue) -> Result<Option<Members>, EngineError> {
     value.get().starts_with('{').then(|| serde_json::from_str(value.get())).transpose().map_err(not_json)
 }
 
+/// Applies a JSON merge patch: objects merge recursively, `null` deletes a field, and any other value replaces it.
 fn merge(target: &mut Members, patch: Members, depth: u8) -> Result<(), EngineError> {
     if depth > MERGE_DEPTH_MAX {
         return Err(too_deep());

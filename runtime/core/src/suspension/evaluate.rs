@@ -1,4 +1,8 @@
 //! Evaluates resume conditions against signals.
+//!
+//! `satisfied` defines the meaning of a condition over all signals so far. `Progress` computes the same result one
+//! signal at a time, and is what a suspension stores. It has one entry for each *listening* node of the condition tree,
+//! which is a `Single` or a `Count`.
 
 use super::condition::{CompositeBody, CountKind, ResumeCondition};
 use crate::ids::SignalId;
@@ -110,7 +114,7 @@ enum Seen {
     Count(BTreeSet<[u8; 16]>),
 }
 
-/// A signal that brought a condition further.
+/// A signal that brought a condition closer to being satisfied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Satisfier {
     /// The signal.
@@ -131,7 +135,7 @@ impl Satisfier {
 pub struct Progress {
     /// One per node that looks at signals, in the order of the nodes.
     seen: Vec<Seen>,
-    /// The signals that brought the condition further, in order.
+    /// The signals that brought the condition closer to being satisfied, in order.
     satisfiers: Vec<Satisfier>,
 }
 
@@ -167,7 +171,8 @@ impl Progress {
 
     /// Returns the number of signals that the condition lacks, and the keys at which one would count.
     pub fn lacking<'a>(&self, condition: &'a ResumeCondition) -> (u32, BTreeSet<&'a str>) {
-        let (mut count, mut keys) = (0_u32, BTreeSet::new());
+        let mut count = 0_u32;
+        let mut keys = BTreeSet::new();
         for (node, seen) in listening(condition).zip(&self.seen) {
             let (lacks, counted) = match (node, seen) {
                 (ResumeCondition::Composite(CompositeBody::Count { n, count_kind, .. }), Seen::Count(ids)) => {
@@ -182,7 +187,8 @@ impl Progress {
         (count, &keys - &self.rejecting(condition))
     }
 
-    /// Returns the keys at which a quorum has counted a rejection.
+    /// Returns the keys of the waitpoints that have voted against a quorum. Such a vote is a satisfier, but its key is
+    /// not counted.
     pub(crate) fn rejecting<'a>(&self, condition: &'a ResumeCondition) -> BTreeSet<&'a str> {
         match (condition, self.seen.first()) {
             (
@@ -202,9 +208,11 @@ impl Progress {
         self.satisfiers.push(Satisfier { signal_id: signal.signal_id, key_at });
     }
 
-    /// Takes a signal in and tells what it did.
+    /// Applies a signal to the progress, and returns its effect.
     pub fn hear(&mut self, condition: &ResumeCondition, signal: &SignalFields<'_>) -> SignalEffect {
-        let (mut named, mut matched, mut further) = (false, false, false);
+        let mut named = false;
+        let mut matched = false;
+        let mut has_advanced = false;
         let before = self.is_satisfied(condition);
         for (node, seen) in listening(condition).zip(&mut self.seen) {
             named |= names(node, signal);
@@ -212,15 +220,16 @@ impl Progress {
                 continue;
             }
             matched = true;
-            further |= match seen {
+            has_advanced |= match seen {
                 Seen::Single(came) => !std::mem::replace(came, true),
                 Seen::Count(ids) => ids.insert(counted_as(node, signal)),
             };
         }
-        if further {
+        if has_advanced {
             self.note(condition, signal);
         }
-        match (matched, further) {
+
+        match (matched, has_advanced) {
             (false, _) if !condition.is_composite() => SignalEffect::NoOp,
             (false, _) if named => SignalEffect::SignalIgnoredMatcherFailed,
             (false, _) => SignalEffect::SignalIgnoredNotInCondition,
@@ -242,8 +251,8 @@ const fn untouched(node: &ResumeCondition) -> Seen {
     if matches!(node, ResumeCondition::Single { .. }) { Seen::Single(false) } else { Seen::Count(BTreeSet::new()) }
 }
 
-/// Walks the tree in the order of its nodes, so that each node that looks at
-/// signals takes its own entry; no member is left out for being unneeded.
+/// Evaluates the condition from the stored entries. Each listening node consumes one entry of `seen`, so the walk must
+/// not skip a member even if the result is already known.
 fn holds(condition: &ResumeCondition, seen: &mut std::slice::Iter<'_, Seen>) -> bool {
     match condition {
         ResumeCondition::OperatorOnly | ResumeCondition::TimeoutOnly => false,

@@ -1,7 +1,8 @@
-//! Keeps the subject and the options of an approval in one text with the worker's pointer.
+//! Packs a wait's subject and options into one string with the worker's pointer.
 //!
-//! The arguments and the record of a suspension are released, and can gain no field. A pointer never holds a NUL,
-//! so each other part begins with one. Answers have the parts apart.
+//! The arguments and the record of a suspension are released and cannot gain fields, so `continuation_metadata_pointer`
+//! carries them all. A pointer never contains a NUL, so each other part starts with one. Responses show the parts as
+//! separate fields.
 
 /// The longest subject.
 pub const SUBJECT_BYTES_MAX: usize = crate::text::REASON_BYTES_MAX;

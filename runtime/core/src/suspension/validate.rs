@@ -191,7 +191,8 @@ fn shape(body: &CompositeBody, _level: usize, path: &str) -> Result<(), EngineEr
 fn repeats(bindings: &[WaitpointBinding]) -> Result<(), EngineError> {
     let refuse =
         |what: &dyn std::fmt::Display| Err(EngineError::invalid_input(format!("duplicate_waitpoint_binding: {what}")));
-    let (mut ids, mut keys) = (BTreeSet::new(), BTreeSet::new());
+    let mut ids = BTreeSet::new();
+    let mut keys = BTreeSet::new();
     for binding in bindings {
         if !ids.insert(binding.waitpoint_id()) {
             return refuse(&binding.waitpoint_id());

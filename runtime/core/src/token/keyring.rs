@@ -1,7 +1,7 @@
-//! The key ring: which keys mint and verify tokens.
+//! Defines the key ring, which signs and verifies waitpoint tokens.
 //!
-//! One key is current and mints; the keys before it go on verifying until
-//! their time is out. The secret of a known key never changes.
+//! The current key signs (*mints*) new tokens. After a rotation, the previous key still verifies tokens during a grace
+//! period. Each key has an id, its *kid*, whose secret never changes.
 
 use super::{Bound, Secret, WaitpointToken};
 use crate::error::{ConflictKind, EngineError, ValidationKind};
@@ -16,7 +16,7 @@ pub const KID_BYTES_MAX: usize = 256;
 /// The maximum number of keys that verify at the same time.
 const KEYS_MAX: usize = 64;
 
-/// The longest grace: what every JSON reader takes for a whole number.
+/// The longest grace period, which is the largest integer that every JSON parser reads exactly.
 const GRACE_MS_MAX: u64 = (1 << 53) - 1;
 
 /// The number of hexadecimal digits in a seeded secret.
@@ -141,6 +141,7 @@ impl Keyring {
         if kid != &**current && !key.verifies(now) {
             return Err(refused(ValidationKind::TokenExpired));
         }
+
         let nowhere = Bound { waitpoint_id: uuid::Uuid::nil().into(), waitpoint_key: "", created_at: TimestampMs(0) };
         let expected = usable(&key.secret)?.digest_hex(&bound.unwrap_or(&nowhere).message());
         let equal: bool = expected.as_bytes().ct_eq(digest.as_bytes()).into();
@@ -162,6 +163,7 @@ impl Keyring {
             return Err(EngineError::invalid_input("kid must be non-empty"));
         }
         check_kid(kid)?;
+
         if let Ok((current, key)) = self.current() {
             if &**current == kid {
                 let same_secret = key.secret == secret;
@@ -199,9 +201,11 @@ impl Keyring {
         if grace_ms > GRACE_MS_MAX {
             return Err(refused(ValidationKind::InvalidGraceMs));
         }
+
         let kid: Arc<str> = new_kid.into();
         let conflict = || EngineError::from(ConflictKind::RotationConflict(new_kid.to_owned()));
         let mut next = self.clone();
+        // The key is already current, as after a retry.
         if self.current_kid.as_ref() == Some(&kid) {
             return match self.keys.get(&kid) {
                 Some(known) if known.secret == secret => Ok((None, Rotated::Noop { kid })),
@@ -212,11 +216,14 @@ impl Keyring {
                 }
             };
         }
+
+        // Drop expired keys first, so that their ids can be used again.
         next.keys.retain(|known, key| Some(known) == self.current_kid.as_ref() || key.verifies(now));
         let gc_count = (self.keys.len() - next.keys.len()) as u32;
         if next.keys.get(&kid).is_some_and(|known| known.secret != secret) {
             return Err(conflict());
         }
+
         if let Some(old) = &self.current_kid {
             let expires_at = now.plus(grace_ms);
             next.previous_kid = Some(old.clone());
@@ -271,7 +278,7 @@ fn usable(secret: &Secret) -> Result<&Secret, EngineError> {
     Ok(secret)
 }
 
-/// A refusal without detail: what was presented is nobody else's business.
+/// Returns an error without a detail, so that it cannot leak a token or a secret.
 fn refused(kind: ValidationKind) -> EngineError {
     EngineError::validation(kind, "")
 }

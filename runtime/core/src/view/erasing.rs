@@ -1,6 +1,7 @@
 //! Keeps new values out of an erased execution, whichever rule has staged them.
 //!
-//! A detached child may end after its parent's erasure, and a replayed upstream passes its result on again.
+//! For example, a detached child may finish after its parent was erased, and a replayed upstream passes its result on
+//! again.
 
 use super::View;
 use crate::error::EngineError;
@@ -23,6 +24,7 @@ impl View<'_> {
                 entry.blank();
             }
         }
+
         for index in 0..self.set.blobs.len() {
             let owner = self.peek(&RecordKey::Execution(self.set.blobs[index].key.execution));
             if owner.as_ref().and_then(Record::as_execution).is_some_and(|owner| owner.is_erased()) {

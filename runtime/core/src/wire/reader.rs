@@ -1,7 +1,8 @@
-//! Reads the MessagePack that `rmp_serde::to_vec_named` writes.
+//! Deserialises the MessagePack that `rmp_serde::to_vec_named` writes, with less compiled code than `rmp_serde` needs.
 //!
-//! A general deserializer offers each type every form of value, so all methods of each derived visitor are compiled.
-//! This one offers a struct only a map, and a field's name only text. That makes the code a fraction of the size.
+//! A general deserializer may call any method of a visitor, so all methods of every derived visitor get compiled. This
+//! one reads a struct only from a map, and a field name only from a string. It also decides what happens to unknown
+//! fields, and names the path of a field in its errors.
 
 use serde::de::value::Error;
 use serde::de::{
@@ -16,11 +17,12 @@ type Names = &'static [&'static str];
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Skips {
     Nothing,
+    /// Only unknown fields whose value is nil.
     Nil,
     All,
 }
 
-/// The rest of a message whose shape is checked.
+/// The unread part of a message whose lengths and nesting `shape::check` has validated.
 pub(super) struct Reader<'de> {
     rest: &'de [u8],
     skips: Skips,
@@ -34,6 +36,7 @@ impl<'de> Reader<'de> {
         Ok(Self { rest: message, skips, open: Vec::new() })
     }
 
+    /// Consumes the next scalar, or the header of the next array or map.
     fn head(&mut self) -> Result<Head<'de>, Error> {
         shape::head(&mut self.rest).map_err(Error::custom)
     }
@@ -59,6 +62,7 @@ impl<'de> Reader<'de> {
         Ok(name)
     }
 
+    /// Consumes the header of a map if `is_map`, and otherwise of an array.
     fn enter(&mut self, is_map: bool, expected: &dyn Expected) -> Result<(), Error> {
         match (self.head()?, is_map) {
             (Head::Map(entries), true) | (Head::Array(entries), false) => self.open.push((entries, "")),
@@ -77,10 +81,12 @@ impl<'de> Reader<'de> {
         Ok(Variant { reader: self, has_data })
     }
 
+    /// Counts off one entry of the innermost array or map. Returns false if none is left.
     fn has_next(&mut self) -> bool {
         self.open.last_mut().filter(|(left, _)| *left > 0).map(|(left, _)| *left -= 1).is_some()
     }
 
+    /// Closes the innermost array or map, which must have been read to its end.
     fn leave(&mut self) -> Result<(), Error> {
         match self.open.pop() {
             Some((1.., _)) => Err(self.unexpected(&"as short as its type")),
@@ -88,6 +94,7 @@ impl<'de> Reader<'de> {
         }
     }
 
+    /// Skips the value of an unknown field, or fails if `skips` does not allow that.
     fn ignore(&mut self) -> Result<(), Error> {
         if self.skips == Skips::Nil && self.nil() {
             return Ok(());
@@ -103,6 +110,7 @@ impl<'de> Reader<'de> {
         matches!(self.peek(), Some(Head::Nil)) && self.head().is_ok()
     }
 
+    /// Reads a 128-bit integer, which travels as 16 bytes.
     fn wide(&mut self) -> Result<u128, Error> {
         match self.head()? {
             Head::Bytes(bytes) => bytes.try_into().map(u128::from_be_bytes).map_err(Error::custom),

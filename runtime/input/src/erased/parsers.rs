@@ -1,4 +1,5 @@
-//! Erases a parser: passes a [`Hint`] to it, and turns what it visits into a [`Form`].
+//! The parser's half of the type erasure that the parent module describes. It passes a [`Hint`] to a deserializer, and
+//! turns what that visits into a [`Form`].
 
 use super::{Elements, Entries, Error, Form, Hint, Names, Reader, Sink, Source, Variant, take};
 use crate::whole::exact;
@@ -16,6 +17,7 @@ fn converted<T, E: de::Error>(result: Result<T, impl fmt::Display>) -> Result<()
     result.map(drop).map_err(E::custom)
 }
 
+/// Calls the method of the parser that the hint stands for.
 fn parse<'de, D: Deserializer<'de>>(parser: D, hint: Hint, sink: &mut dyn Sink<'de>) -> Result<(), D::Error> {
     let relay = Relay::to(sink);
     match hint {
@@ -54,6 +56,7 @@ fn parse<'de, D: Deserializer<'de>>(parser: D, hint: Hint, sink: &mut dyn Sink<'
 /// The only visitor that a parser meets.
 struct Relay<'a, 'de> {
     sink: &'a mut dyn Sink<'de>,
+    /// True if the type expects an integer, so that a float such as `60000.0` is passed on as one.
     wants_whole_number: bool,
 }
 

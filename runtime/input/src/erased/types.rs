@@ -1,6 +1,7 @@
-//! Erases a type: sends a [`Hint`] for it, and offers its visitor the forms that fit that hint.
+//! The type's half of the type erasure that the parent module describes. It sends a [`Hint`] for each value that a type
+//! asks for, and offers the type's visitor only the forms that fit that hint.
 //!
-//! The generic functions here are compiled for hundreds of types, so they stay small.
+//! The generic functions here are compiled for hundreds of types, so they must stay small.
 
 use super::{Elements, Entries, Error, Form, Hint, Names, Sink, Source, Variant, keep, take};
 use serde::de::{DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};

@@ -11,6 +11,10 @@
 //! 4. Reopen the execution, and forget the steps that must run again. By default that is all steps after a success.
 //! 5. Refuse stored steps that were based on an earlier state of an actor. This depends on the message's position in
 //!    the mailbox, which stage 4 assigns.
+//!
+//! A replay also resets the reclaim count, and is rejected until the execution's undos have finished. The execution
+//! holds its singleton, replace or debounce key again, unless its `dedup_window_ms` is above 1. The replay is rejected
+//! while another execution with that key is open or is running its undos.
 
 use super::replay_choice::{Selection, StepChoice};
 use super::saved_hold;

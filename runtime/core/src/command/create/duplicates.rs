@@ -7,6 +7,8 @@
 //!
 //! The key alone cannot distinguish a retry from a new request in these modes, so a create may also carry a *submit
 //! token*. This file stores those tokens, and restores the key of a singleton that is replayed.
+//!
+//! Neither mode can be combined with `refuse_different`. A debounce leaves a hold in place.
 
 use crate::access::{denial, lane_owner};
 use crate::command::controls::replay_choice::Selection;

@@ -10,6 +10,12 @@
 //! `ship` still gets number 0.
 //!
 //! A name is tracked only once it can be used again, so an execution without failures stores nothing.
+//!
+//! Keys still change after a restore if the payload differs, which includes turning a codec on or off, or if a
+//! different caller is now the first to send an actor's message with a shared idempotency key. They also change if a
+//! replay happened on only one side of the restore and replaced this child, concerned over 1,024 failed, cancelled or
+//! undone steps, or discarded over 256 entries. The `transact` steps of an execution that is created again also run
+//! again.
 
 use crate::error::EngineError;
 use crate::format::Format;

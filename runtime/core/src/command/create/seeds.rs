@@ -9,6 +9,18 @@
 //!
 //! A restore here means that the store is reset to a backup. An *origin* is a hash of who created the work and why.
 //! `occurrences.rs` does the counting.
+//!
+//! | Execution | Its seed is a hash of |
+//! |---|---|
+//! | Child, ask or undo | The parent's seed, the role, the step name, how often that name was used, and the content |
+//! | Tell | The sender's seed, the index of the tell and the content |
+//! | Reminder | The seed of the message that set it, its name, the number of the period and the content |
+//! | Failure hook | The failed execution's seed, the number of its earlier hooks, and the kind |
+//! | Scheduled or triggered run | Its id, which is deterministic, and the kind. A backfill with `again` has no seed |
+//!
+//! The *content* is the kind, the mailbox and the canonical payload. A creator without a seed contributes its id and
+//! creation time. A seed is set only at creation and at a restart, so an adoption or a format upgrade never changes the
+//! key of an unfinished step.
 
 use super::create_execution::Writer;
 use super::occurrences::{Occurrences, has_seeds};

@@ -1,7 +1,7 @@
 //! `apply_dependency_to_child`: makes an execution wait for a dependency that `stage_dependency_edge` has added.
 //!
-//! If the upstream has already finished, the same step resolves the dependency. The join is evaluated again either way,
-//! because some of its outcomes must wait until every staged dependency is applied.
+//! If the upstream has already finished, the same commit resolves the dependency. The join is evaluated again either
+//! way, because some of its outcomes must wait until every staged dependency is applied.
 
 use super::cascade::Cascade;
 use super::edges::data_ref;

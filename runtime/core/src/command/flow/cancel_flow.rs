@@ -54,7 +54,7 @@ pub struct CancelFlow {
     pub cancellation_policy: CancellationPolicy,
 }
 
-/// The response of `cancel_flow_header` and of the step behind `cancel_flow`.
+/// The response of `cancel_flow_header` and of the command behind `cancel_flow`.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum CancelHeaderOutcome {
     /// The flow is cancelled now.

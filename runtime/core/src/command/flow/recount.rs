@@ -12,7 +12,7 @@ use crate::view::Need;
 
 /// Compares the counts of a flow with the states of its members. The outcome is true if they were wrong.
 ///
-/// One step reads all members, so none can change state between the count and the repair.
+/// One decision reads all members, so none can change state between the count and the repair.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RecountFlow {
     /// The flow.

@@ -2,6 +2,10 @@
 //!
 //! The whole replay is planned and checked first, so a refusal changes nothing.
 //! Steps beyond one change set become the flow's continuation and survive a crash.
+//!
+//! Members with `always` downstream of a replayed member run again too, with their dependents. With `from`, a dependent
+//! is left out if another upstream that it needs has not succeeded. Replayed members wait for their upstreams again,
+//! and receive the new results. A second replay without `from` has no effect until a member fails again.
 
 use super::cascade::{Cascade, members_at};
 use super::edges::in_edges;

@@ -3,6 +3,9 @@
 //! This is normal during a deploy, so the task is offered again with exponential backoff. It fails after a time limit
 //! only if no worker serves or has declared its kind, and a failure would undo no work. See `is_skipped` for the one
 //! case that fails at once.
+//!
+//! The time limit is ten minutes from the first decline, and the failure is the transient error `runtime_no_handler`.
+//! The execution's deadline applies throughout.
 
 use super::fencing::Source;
 use super::{give_back, leasing};

@@ -106,6 +106,13 @@ impl FenceTriple {
 // The rule is in `give_back.rs`, and fails with the errors of `validate` below. With `started`, the next run gets as
 // much time before its attempt timeout as this run had when it began.
 /// Arguments of `give_back`. Rejected unless the caller holds the current lease.
+///
+/// Without `started`, the task keeps its `suspension` and its `kind` of claim, and has used no attempt, time or quota.
+/// Only its `lease_epoch` is higher. The server does the same if a poll disconnects or its response is full. A second
+/// call fails like any call under a lost lease.
+///
+/// If a stopped run has written output, the next run is a new attempt with the `kind` `reclaimed`, which counts as
+/// neither a retry nor a lost lease.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 #[non_exhaustive]
 pub struct GiveBack {

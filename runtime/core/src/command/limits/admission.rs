@@ -3,9 +3,8 @@
 //! A limit and an execution never share a commit, so each execution keeps a counter, `turn`, that grows with every
 //! admission and every wait. A slot's ticket is valid only while it is above that counter, so it is used at most once.
 //!
-//! The counter is part of the execution's `AdmissionState`, which the code calls its `gate`. There, `seated` means that
-//! it holds a quota slot, and `called` that a quota has woken it. An execution *is taken* while it has a lease or
-//! grant.
+//! The counter is part of the execution's `AdmissionState`. There, `seated` means that it holds a quota slot, and
+//! `called` that a quota has woken it. An execution *is taken* while it has a lease or grant.
 
 use super::slots::Refusal;
 use crate::command::flow::{FlowView, Halt, On};
@@ -24,9 +23,9 @@ use std::sync::Arc;
 /// The refusal of a claim or a grant that has no valid admission. The engine obtains one and tries again.
 pub const NEEDS_ADMISSION: EngineError = EngineError::Unavailable { op: "admission" };
 
-fn set_gate(view: &mut View<'_>, execution: &Execution, gate: AdmissionState) {
+fn set_admission(view: &mut View<'_>, execution: &Execution, admission: AdmissionState) {
     let mut next = execution.clone();
-    next.extras.change(|extras| extras.gate = gate);
+    next.extras.change(|extras| extras.gate = admission);
     view.put_execution(Arc::new(next));
 }
 
@@ -35,25 +34,25 @@ pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
     let mut outdated = Vec::new();
     for change in view.staged() {
         let (Some(Record::Execution(old)), Some(Record::Execution(new))) = (&change.old, &change.new) else { continue };
-        let mut gate = new.admission();
-        if old.needs_admission() && new.is_taken() && gate.turn == old.admission().turn {
+        let mut admission = new.admission();
+        if old.needs_admission() && new.is_taken() && admission.turn == old.admission().turn {
             return Err(NEEDS_ADMISSION);
         }
 
-        gate.seated &= new.is_taken();
-        if gate.waits_for.is_some() {
+        admission.seated &= new.is_taken();
+        if admission.waits_for.is_some() {
             let waits = new.vector().public_state() == PublicState::RateLimited || new.vector().is_reclaimable();
-            gate.waits_for = gate.waits_for.filter(|_| waits);
+            admission.waits_for = admission.waits_for.filter(|_| waits);
             // The rank is part of a waiter's key. Advance the turn, so the new entry never reuses an earlier key.
-            gate.turn += u64::from(old.rank() != new.rank());
+            admission.turn += u64::from(old.rank() != new.rank());
         }
-        if gate != new.admission() {
-            outdated.push((Arc::clone(new), gate));
+        if admission != new.admission() {
+            outdated.push((Arc::clone(new), admission));
         }
     }
 
-    for (execution, gate) in outdated {
-        set_gate(view, &execution, gate);
+    for (execution, admission) in outdated {
+        set_admission(view, &execution, admission);
     }
     Ok(())
 }
@@ -87,7 +86,7 @@ impl PartitionRule for Admitted {
             if turn <= taken.admission().turn {
                 return Err(NEEDS_ADMISSION.into());
             }
-            set_gate(
+            set_admission(
                 &mut view.view,
                 &taken,
                 AdmissionState { turn, seated: self.ticket.is_some(), ..AdmissionState::default() },
@@ -149,7 +148,7 @@ impl PartitionRule for HoldBack {
         if self.refusal.is_by_rate() {
             queue_again(&mut blocked, &before)?;
         }
-        set_gate(
+        set_admission(
             view,
             &blocked,
             AdmissionState { turn: before.admission().turn + 1, waits_for: Some(limit), ..AdmissionState::default() },
@@ -188,7 +187,7 @@ impl PartitionRule for WakeWaiters {
             };
 
             let called = matches!(waiter.limit, LimitId::Quota(_));
-            set_gate(view, &found, AdmissionState { turn: waiter.turn, called, ..AdmissionState::default() });
+            set_admission(view, &found, AdmissionState { turn: waiter.turn, called, ..AdmissionState::default() });
             if found.vector().is_runnable() {
                 UnblockExecution { execution_id, expected_reason: None }.decide(view, on.context)?;
             }
@@ -234,7 +233,7 @@ impl PartitionRule for AuditSlots {
                 // Use up the ticket, so that a late claim cannot start on a freed slot. If the execution is running
                 // under an earlier ticket, it keeps the slot: a quota has only one per execution, and releases it only
                 // for a `turn` that has reached the slot's ticket.
-                set_gate(&mut view.view, found, AdmissionState { turn: slot.ticket, seated, ..found.admission() });
+                set_admission(&mut view.view, found, AdmissionState { turn: slot.ticket, seated, ..found.admission() });
             }
 
             // A slot *lingers* when its lease has ended but the handler may still be running.

@@ -1,4 +1,6 @@
 //! Handles quota keys: admits the executions of many keys in one command, and overrides the limits of a single key.
+//!
+//! With more than 4,096 keys in use, a change to the quota may take a minute to reach waiting executions.
 
 use super::define::checked;
 use super::records::LimitRecords;
@@ -66,8 +68,8 @@ fn take_pooled(records: &mut LimitRecords<'_, '_>, take: &TakeSlots) -> Result<V
 
     let cap = policy.cap();
     let range = records.pool.open(records.view, key.policy_id)?;
-    for (active, &(execution_id, gate)) in (records.pool.count(range, take.id) + 1..=cap).zip(&take.asks) {
-        let slot = next_slot(gate, records.now);
+    for (active, &(execution_id, admission)) in (records.pool.count(range, take.id) + 1..=cap).zip(&take.asks) {
+        let slot = next_slot(admission, records.now);
         let new = PooledSlot { quota_id: take.id, name: key.name.clone(), execution_id, slot, active, cap };
         if !records.pool.add(records.view, key.policy_id, new) {
             break;

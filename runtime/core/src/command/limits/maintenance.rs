@@ -31,11 +31,12 @@ impl ApplyEffects {
     }
 }
 
-/// Applies one effect. An intent may be delivered more than once, so each arm first checks the stored state.
+/// Applies one effect that an execution's partition has sent to a limit. Each effect is safe to repeat.
 pub(super) fn apply(records: &mut LimitRecords<'_, '_>, effect: &Effect) -> Result<(), EngineError> {
     match *effect {
         Effect::Wait(waiter) | Effect::Leave(waiter) => {
             let waits = matches!(effect, Effect::Wait(_));
+            // A repeated effect finds the record as it wants it, and changes no counter.
             if records.view.get(&waiter.key()).is_some() != waits {
                 records.view.set(waiter.key(), waits.then(|| Arc::new(waiter).into_record()));
                 let by = if waits { 1 } else { -1 };
@@ -43,6 +44,7 @@ pub(super) fn apply(records: &mut LimitRecords<'_, '_>, effect: &Effect) -> Resu
                     // The second value holds the quota's waiter counts by priority, its *contenders*.
                     records.contenders(id)?.1.count_waiter(waiter.rank, by);
                 }
+
                 let head = records.head(waiter.limit);
                 head.waiting = head.waiting.saturating_add_signed(by);
                 head.version += 1;
@@ -51,6 +53,7 @@ pub(super) fn apply(records: &mut LimitRecords<'_, '_>, effect: &Effect) -> Resu
                 }
             }
         }
+
         // The execution is done with its slot. A higher ticket belongs to a later admission, and stays.
         Effect::Release(quota, id, turn) => free(records, quota, id, false, |slot| slot.ticket <= turn)?,
         // An external scheduler undoes its `check_admission`. Only such slots have ticket 0.
@@ -70,6 +73,7 @@ pub(super) fn apply(records: &mut LimitRecords<'_, '_>, effect: &Effect) -> Resu
                 quota.doubts += 1;
             }
         }
+
         // Delete the record of the execution's spending, without refunding it.
         Effect::Forget(budget, id) => drop(take_ledger(records, budget, id)),
         Effect::Refund(budget, id) => refund(records, budget, id)?,

@@ -10,6 +10,8 @@
 //! ```
 //!
 //! A slot is stored before its lease and freed after it. An audit voids the ticket of a slot before it frees the slot.
+//!
+//! `record/limits/mod.rs` defines the terms.
 
 mod admission;
 mod breach;
@@ -65,10 +67,11 @@ pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
     reservations::follow(view)
 }
 
-/// Implements `PartitionRule` for commands that run in a limit's partition, by calling their `rule` with a fresh `LimitRecords`.
-macro_rules! steps {
-    ($($step:ident),*) => {$(
-        impl PartitionRule for $step {
+/// Implements `PartitionRule` for commands that run in a limit's partition, by calling their `rule` with a fresh
+/// `LimitRecords`.
+macro_rules! partition_rules {
+    ($($command:ident),*) => {$(
+        impl PartitionRule for $command {
             fn subject(&self) -> Subject {
                 Subject::Partition(self.home)
             }
@@ -83,7 +86,7 @@ macro_rules! steps {
     )*};
 }
 
-steps!(DefineBudget, AdjustBudget, ResetUsage, DefineQuota, AdjustQuota, DeleteLimit, SpendBudget);
-steps!(CheckBudget, TakeSlots, TakeGuard, ApplyEffects, ExpireRecords, RecountLimit, TendLimit);
-steps!(AdjustKey, CountAmounts, EndReservations, SetResetCalendar, StopLimit, TakeKeySlots);
-steps!(RecountTotal, SetTotal, TendTotal);
+partition_rules!(DefineBudget, AdjustBudget, ResetUsage, DefineQuota, AdjustQuota, DeleteLimit, SpendBudget);
+partition_rules!(CheckBudget, TakeSlots, TakeGuard, ApplyEffects, ExpireRecords, RecountLimit, TendLimit);
+partition_rules!(AdjustKey, CountAmounts, EndReservations, SetResetCalendar, StopLimit, TakeKeySlots);
+partition_rules!(RecountTotal, SetTotal, TendTotal);

@@ -90,7 +90,7 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
         edit(&mut self.quotas, self.view, Quota::unused(id)).follow_clock(self.now)
     }
 
-    /// Returns true if a quota is stored, or was opened by this step.
+    /// Returns true if a quota is stored, or was opened by this command.
     pub fn has_quota(&mut self, id: QuotaPolicyId) -> bool {
         let key = LimitId::Quota(id).key();
         self.quotas.contains_key(&key) || self.view.get(&key).is_some()

@@ -80,8 +80,8 @@ impl CheckBudget {
 }
 
 /// Returns a slot with the execution's next valid ticket.
-pub(super) fn next_slot(gate: AdmissionState, now: TimestampMs) -> Slot {
-    Slot { ticket: gate.turn + 1, at: now, audit_at: now.plus(AUDIT_MS) }
+pub(super) fn next_slot(admission: AdmissionState, now: TimestampMs) -> Slot {
+    Slot { ticket: admission.turn + 1, at: now, audit_at: now.plus(AUDIT_MS) }
 }
 
 /// Counts an admission in a quota and in its total.
@@ -207,14 +207,14 @@ impl TakeSlots {
     fn take(
         &self,
         records: &mut LimitRecords<'_, '_>,
-        (id, gate): Ask,
+        (id, admission): Ask,
         rank: Option<i64>,
     ) -> Result<AdmissionResult, EngineError> {
         let held = records.slots(self.id, id.partition()).1.held.get(&id).copied();
-        let mut slot = next_slot(gate, records.now);
-        let candidate = Candidate { rank, was_woken: gate.called, returning: u64::from(held.is_some()) };
+        let mut slot = next_slot(admission, records.now);
+        let candidate = Candidate { rank, was_woken: admission.called, returning: u64::from(held.is_some()) };
 
-        if let Some(unused) = held.filter(|held| held.ticket == 0 || held.ticket > gate.turn) {
+        if let Some(unused) = held.filter(|held| held.ticket == 0 || held.ticket > admission.turn) {
             // An earlier request or `check_admission` took this slot. Reuse it without counting a second admission.
             slot.ticket = slot.ticket.max(unused.ticket);
             slot.at = unused.at;
@@ -225,12 +225,12 @@ impl TakeSlots {
             admit(records, self.id, id, slot)?;
         }
 
-        if let Some(rank) = rank.filter(|_| gate.called)
+        if let Some(rank) = rank.filter(|_| admission.called)
             && records.contenders(self.id)?.1.is_mixed()
         {
             // Remove the waiter now, or it could hold up lower priorities twice: as a waiter and with its slot. This is
             // safe only once it has a slot: if its wake-up is lost, the slot's audit makes it wait again.
-            let waiter = Waiter { limit: LimitId::Quota(self.id), rank, execution_id: id, turn: gate.turn };
+            let waiter = Waiter { limit: LimitId::Quota(self.id), rank, execution_id: id, turn: admission.turn };
             apply(records, &Effect::Leave(waiter))?;
         }
         Ok(Ok(Some(slot.ticket)))

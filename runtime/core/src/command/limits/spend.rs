@@ -9,6 +9,9 @@
 //!
 //! A budget's `generation` grows when it is deleted, which invalidates its receipts, reservations and ledgers. A reset
 //! only raises `reset_count`. Ledgers store that count as their `Period`, so that older spending is not refunded.
+//!
+//! A report that would exceed the hard limit of one dimension counts no amount at all. A settlement is not a breach if
+//! it is within the reserved amount.
 
 use super::breach::HardBreach;
 use super::define::check_dimensions;

@@ -1,4 +1,7 @@
 //! Ends the lease of an execution that breached a budget.
+//!
+//! The budget's `finish_started` does not apply to an execution that it has suspended. That waits until the budget has
+//! capacity again.
 
 use crate::command::flow::{FlowView, Halt, On, member_rule};
 use crate::command::leases::leasing;

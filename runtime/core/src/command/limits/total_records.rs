@@ -12,7 +12,7 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 impl LimitRecords<'_, '_> {
-    /// Returns true if a policy stores a total, or this step has opened one.
+    /// Returns true if a policy stores a total, or this command has opened one.
     pub fn has_total(&mut self, policy_id: QuotaPolicyId) -> bool {
         self.totals.contains_key(&policy_id)
             || self.view.named::<Quota>(&LimitId::Quota(policy_id).key()).is_some_and(|policy| policy.stores_total())

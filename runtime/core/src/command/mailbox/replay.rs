@@ -1,5 +1,8 @@
 //! Checks the replay of a message, so that it neither changes an actor twice nor silently reuses step results that were
 //! computed from an older state.
+//!
+//! A completed message cannot be replayed. To replay a message of `steps.ask`, replay the caller, unless the message
+//! has paused its mailbox. Rejected messages do not appear in the findings, and a bulk replay skips them.
 
 use super::{fail_unrun, is_poison, open};
 use crate::command::controls::replay_choice::{Selection, StepChoice};

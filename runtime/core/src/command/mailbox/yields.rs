@@ -9,6 +9,11 @@
 //!                                                                                        │
 //! it runs again ◀── the noted asks run ◀── it goes behind them ◀── it unwinds ◀──────────┘
 //! ```
+//!
+//! The mailbox pauses instead if the message has deadlocked five times. It also pauses if the message had finished a
+//! step without an undo, and an ask that ran ahead has since changed the state. The reason is then `steps_outdated`, or
+//! `state_changed` if the step is in a method that it called. A replay with `--keep-steps` keeps the step's result, and
+//! one with `--from` runs the step again.
 
 use super::open;
 use crate::error::EngineError;

@@ -3,6 +3,8 @@
 //! The system partition stores the requested settings as a versioned [`LaneOrder`] (an instruction, not a sort
 //! order). [`ApplyLaneOrder`] copies it to each partition, and [`SettleLaneOrder`] marks it as complete. A partition
 //! ignores older versions, so concurrent and retried changes end in the same state everywhere.
+//!
+//! A draining lane still accepts replays and duplicate submits.
 
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{PartitionRule, Subject, text};

@@ -9,6 +9,10 @@
 //! new timing         15   20   25   30   │  35
 //!             missed     kept hole kept
 //! ```
+//!
+//! Times that fall due while a schedule is paused or retired count as `skipped`. An edit starts no runs for other past
+//! times. A rollback of a declaration catches up as after an outage, unless the change is over seven days old, the
+//! schedule has run since, or it was only renamed. A forward jump of the clock also acts as an outage.
 
 use super::log_dropped;
 use crate::calendar::COUNT_MAX;

@@ -3,6 +3,9 @@
 //! Unless overlap is allowed, no run starts before the previous one has finished its undos. If both runs are single
 //! executions, the new one is created at once and waits as the successor. An execution can wait for only one
 //! predecessor, so if either run is a flow, creating the new run is postponed instead.
+//!
+//! With `skip`, an unfinished run blocks later runs even if no worker claims it. But once workers have declined it for
+//! ten minutes, the next run cancels and replaces it.
 
 use super::loaded;
 use super::runs::{self, Run};

@@ -3,6 +3,13 @@
 //! If the child was erased after it completed, the parent's step fails with the category `result_erased`. If it was
 //! erased after it failed, a new child starts. Before store format 7, that takes two replays if the erased child was an
 //! `ask` or had the option `spread`.
+//!
+//! A spawn adopts the earlier child with the same name, kind and payload. A failed or cancelled child resumes. For any
+//! other, the parent uses or awaits the result.
+//!
+//! A new child with new keys starts if the parent had completed, the child was spawned at or after the `--from` step,
+//! the payload has changed, or the earlier child was deleted. So does one if the child has stored no step and a fixed
+//! option has changed (see `full_policy/adopt.rs`). A child with stored steps keeps its old fixed options.
 
 use super::follow;
 use super::writer::JournalWriter;

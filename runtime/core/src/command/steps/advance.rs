@@ -5,6 +5,10 @@
 //! An unwinding searches the journal from its newest entry to its oldest, and runs the undo of each step that still
 //! counts. A step is *forgotten*, and no longer counts, if a later entry lists it in `names` or covers it with `from`.
 //! Last, it retries the undos that failed in an earlier unwinding, whose steps are called *kept*.
+//!
+//! The execution shows its final state before its undos run. They start once its children have unwound, and its worker
+//! has stopped the running steps or its lease has expired. A worker can take a third of the lease to learn of a
+//! cancellation. Up to 1,024 failed undos are retried, and any others must be replayed by hand.
 
 use super::writer::{self, JournalWriter};
 use super::{AdvanceJournal, adopt};

@@ -2,6 +2,9 @@
 //!
 //! Both are in one partition. The successor stores a `Predecessor`, and is delayed indefinitely whenever it would
 //! become eligible. The predecessor lists its successors in `Awaiting`, and releases them when it settles.
+//!
+//! This keeps an old undo from reversing new work. The successor shows as `delayed`, and cancelling the undo lets it
+//! start.
 
 use crate::command::timers::promote_delayed;
 use crate::error::EngineError;

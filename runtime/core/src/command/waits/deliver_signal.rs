@@ -2,6 +2,9 @@
 //!
 //! The token is checked first, so a sender without one learns nothing about the waitpoint, its suspension or earlier
 //! signals. A signal to a pending waitpoint is buffered until the execution suspends.
+//!
+//! A signal that does not count toward the condition is still stored, with an effect such as `no_op`. Its idempotency
+//! key is valid for a day, or until the wait ends if that is later.
 
 use super::postponed_waits::PostponedWaits;
 use super::waiting::{BUFFERED_SIGNALS_MAX, close_suspension, resume};

@@ -1,4 +1,8 @@
-//! Finds what a handler did after a step had failed. If that was a refund, a replay must not simply try the step again.
+//! Finds what a handler did after one of its steps had failed.
+//!
+//! A handler may catch the failure of `ship`, and refund the earlier step `charge`. A replay would then ship again
+//! without charging again. If the refund declares `undoes`, `reversed_after_failure` knows which step to replay from.
+//! Otherwise the journal cannot tell a refund from an alert, and `followed_failures` only warns.
 
 use super::{NAMED_MAX, ReplayFrom, Review, listed};
 use crate::record::Execution;
@@ -43,8 +47,9 @@ impl Review {
         let found = reversals.filter_map(|(seq, reversal, name)| {
             let reversed_at = self.names.get(name).copied().filter(|at| *at < seq.min(end))?;
             let span = reversed_at..seq;
+            // True if the execution failed because of this step's error, and no step has failed since the reversal.
             let is_raised = |(_, failed): &(&u64, &&str)| {
-                // The reason may be encrypted, or may be that of a new error.
+                // The reason may be encrypted or belong to a new error, so a reversal as the last step also counts.
                 let is_cause = |reason: &str| reason.contains(&format!("step {failed:?}")) || Some(seq) == last_kept;
                 from.is_none()
                     && all.range(seq..).next().is_none()
@@ -69,12 +74,15 @@ impl Review {
         self.followed_failure(from).into_iter().chain(children).take(NAMED_MAX).collect()
     }
 
+    /// Describes the failed steps that a replay repeats while it keeps later steps. Returns `None` if
+    /// `reversed_after_failure` has more precise advice.
     fn followed_failure(&self, from: Option<u64>) -> Option<String> {
         if self.reversed_after_failure(from).is_some() {
             return None;
         }
         let end = from.unwrap_or(u64::MAX);
-        let (failures, kept) = (self.repeated_failures(end), self.kept());
+        let failures = self.repeated_failures(end);
+        let kept = self.kept();
         let (last_kept, _) = kept.range(..end).next_back()?;
         let (first_failure, _) = failures.range(..last_kept).next()?;
 

@@ -1,4 +1,5 @@
-//! Members of a flow.
+//! Defines the record of a flow's member, and the hold or delay that is saved while an execution waits for something
+//! else.
 
 use super::{FlowKey, InEdge, Listed, OutEdge};
 use crate::error::EngineError;
@@ -10,8 +11,9 @@ use crate::time::TimestampMs;
 /// The number of members per page.
 pub const PAGE_MEMBERS: u32 = 256;
 
-/// The delay or block that an execution had before its dependencies blocked it. It applies again once they are
-/// satisfied. An ended execution keeps it for its replay.
+/// A delay or hold that is saved *beneath* another wait, because a state vector has room for only one reason to wait.
+///
+/// It applies again when the wait for dependencies or for a mailbox ends. A finished execution keeps it for its replay.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum Beneath {
     /// A start time was asked for.
@@ -86,9 +88,9 @@ pub struct Member {
     pub out_edges: u32,
     /// The first of them, at most [`OWN_EDGES`](super::OWN_EDGES).
     pub first_out: Vec<OutEdge>,
-    /// The dependencies it waits for.
+    /// Its *join*, which tracks the dependencies that it waits for and decides when it may run.
     pub inbound: EdgeGroup,
-    /// The first of them, likewise.
+    /// The first of those dependencies, at most [`OWN_EDGES`](super::OWN_EDGES).
     pub first_in: Vec<InEdge>,
     /// The delay or block that applies in addition to its dependencies.
     pub beneath: Option<Beneath>,
@@ -123,16 +125,17 @@ impl Member {
         self.name.clone().unwrap_or_else(|| self.execution_id.plain())
     }
 
-    /// The pages that list the dependencies which leave it and which it does
-    /// not list itself.
+    /// Returns the keys of the pages with its outbound dependencies beyond `first_out`.
     pub fn out_pages(&self) -> impl Iterator<Item = FlowKey> + use<> {
-        let (flow_id, id) = (self.flow_id, self.execution_id.uuid());
+        let flow_id = self.flow_id;
+        let id = self.execution_id.uuid();
         (0..Listed::pages(self.out_edges)).map(move |page| FlowKey::OutPage(flow_id, id, page))
     }
 
-    /// The same of those which enter it.
+    /// Returns the keys of the pages with its inbound dependencies beyond `first_in`.
     pub fn in_pages(&self) -> impl Iterator<Item = FlowKey> + use<> {
-        let (flow_id, id) = (self.flow_id, self.execution_id.uuid());
+        let flow_id = self.flow_id;
+        let id = self.execution_id.uuid();
         (0..Listed::pages(self.inbound.staged())).map(move |page| FlowKey::InPage(flow_id, id, page))
     }
 }

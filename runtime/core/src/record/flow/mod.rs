@@ -1,12 +1,13 @@
-//! The records of a flow, and the keys that name them.
+//! Defines the records of a flow, and the keys that name them.
 //!
-//! A flow is kept in small pieces, so that no step rewrites what it does not
-//! change: a header, counts that move with every member, one record per
-//! member with its edge group and its first few dependencies, one per
-//! dependency, and pages of a bounded number of entries for everything that
-//! grows (members, further dependencies that leave or enter one). All pieces
-//! can be named by what other pieces say, so a flow is walked by loading keys
-//! and never by scanning.
+//! A flow is stored in small records, so that a change rewrites little:
+//!
+//! - A header, and a summary that counts the members in each state.
+//! - One record for each member, with its join and its first few dependencies.
+//! - One record for each dependency.
+//! - Pages of bounded size for the lists that can grow: the members, and a member's further dependencies.
+//!
+//! Each key can be computed from other records, so a rule walks a flow by loading keys, and never scans.
 
 mod edge;
 mod header;

@@ -1,8 +1,7 @@
-//! Records of the work that one commit defers to later commits.
+//! Defines the records of flow work that one commit leaves for later commits.
 //!
-//! A change of one member can reach every other. What does not fit into the
-//! change set that began it is written down by the same commit and worked off
-//! by the next ones, so a crash in between loses nothing.
+//! A change of one member can affect all others. The same commit stores whatever does not fit as the flow's
+//! *continuation*, which later commits work through. So a crash in between loses nothing.
 
 use crate::ids::{ExecutionId, FlowId};
 use crate::state::TerminalOutcome;
@@ -28,13 +27,13 @@ pub enum Work {
         /// The first dependency that is left, by its slot.
         next: u32,
     },
-    /// Let the members of a flow that was just sealed run that wait for
-    /// nothing, and resolve what depends on those that ended before.
+    /// Start a flow whose last part has arrived: unblock the members without dependencies, and resolve the dependencies
+    /// on members that have already finished.
     Release {
         /// The first member that is left, in the order of joining.
         next: u32,
     },
-    /// Cancel what the fired join of a member leaves over.
+    /// Cancel the upstreams that are still unfinished after a member's join has fired.
     CancelSiblings {
         /// The member.
         downstream: ExecutionId,
@@ -142,7 +141,8 @@ impl Ordinals {
     /// Those that are there, in order.
     pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         let bits = |(index, byte): (usize, &u8)| {
-            let (index, byte) = (index as u32 * 8, *byte);
+            let index = index as u32 * 8;
+            let byte = *byte;
             (0..8).filter(move |bit| byte >> bit & 1 == 1).map(move |bit| index + bit)
         };
         self.bits.iter().enumerate().flat_map(bits)

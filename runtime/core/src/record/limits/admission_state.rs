@@ -1,4 +1,5 @@
-//! Names a limit, and holds an execution's admission state with its limits.
+//! Defines the id of a limit, and what an execution stores about its admission by its limits. The parent module defines
+//! the terms.
 
 use crate::ids::{BudgetId, LeaseEpoch, QuotaPolicyId};
 use crate::partition::{Partition, PartitionConfig, PartitionFamily};
@@ -45,13 +46,16 @@ impl LimitId {
 /// The admission state of an execution with its limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct AdmissionState {
-    /// Grows with each admission and each wait. A ticket that is not above it is void.
+    /// A counter that grows with each admission and each wait. A slot's ticket is valid only while it is above this
+    /// number, so no ticket is used twice.
     pub turn: u64,
-    /// True while its lease or grant holds a slot of its quota.
+    /// True while the execution's lease or grant holds a slot of its quota. `Execution::holds_slot` also counts a slot
+    /// that is kept after the lease.
     pub seated: bool,
     /// The limit that refused it and will wake it.
     pub waits_for: Option<LimitId>,
-    /// True if its quota woke it, so that it goes before the waiters of its priority.
+    /// True if its quota has woken the execution from a wait. It may then use the capacity that is kept for woken
+    /// waiters, ahead of those of its priority that still wait.
     pub called: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Defines the waiters and timers that both kinds of limits have.
+//! Defines what budgets and quotas have in common: the executions that wait for them (*waiters*), and their timers
+//! (*alarms*).
 
 use super::admission_state::LimitId;
 use crate::ids::ExecutionId;
@@ -6,7 +7,7 @@ use crate::record::{Named, RecordKey, RecordKind, ordered};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 
-/// The most waiters that one turn wakes.
+/// The most waiters that a limit wakes at a time.
 pub const CALLS_MAX: u64 = 256;
 
 /// The fields that every limit has.
@@ -31,13 +32,14 @@ pub struct Waiter {
     pub rank: i64,
     /// The execution.
     pub execution_id: ExecutionId,
-    /// The turn in which it waits.
+    /// The execution's `AdmissionState::turn` when it began to wait, which makes each wait a different record.
     pub turn: u64,
 }
 
 impl Named for Waiter {
     fn key(&self) -> RecordKey {
-        let (limit, execution) = (self.limit.uuid(), name_of(self.execution_id));
+        let limit = self.limit.uuid();
+        let execution = name_of(self.execution_id);
         RecordKind::LimitWaiter.key(&[limit.as_bytes(), &ordered(self.rank), &execution, &self.turn.to_be_bytes()])
     }
 }

@@ -1,4 +1,8 @@
-//! Defines a budget and the records that depend on it.
+//! Defines a budget and the records that depend on it: receipts, reservations and ledgers. The parent module defines
+//! these terms.
+//!
+//! `closure.rs` has the methods that block new work after an overspend, and `queue.rs` those that decide how many
+//! waiters to wake.
 
 use super::admission_state::LimitId;
 use super::alarm::{About, Alarm, Head, Timed};
@@ -25,7 +29,8 @@ pub(crate) fn add(sums: &mut Amounts, amounts: &Amounts) {
     }
 }
 
-/// Names the time between two resets, on a budget and on its ledgers. Before the first reset in format 4 there is none.
+/// Identifies the time between two resets, on a budget and on its ledgers, so that older spending is not refunded. It
+/// is absent until the first reset.
 #[derive(PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Period(pub u64);
 
@@ -56,7 +61,10 @@ pub enum StopWork {
     /// It goes on. Its handler decides.
     #[default]
     None,
-    /// It loses its lease. The same attempt goes on when the budget gains room. An amount above the whole limit fails it.
+    /// The execution loses its lease and waits as `rate_limited`, or fails if the amount exceeds the whole limit.
+    ///
+    /// Its handler starts over after the wait, so it never finishes if its paid calls together cost more than the whole
+    /// budget. Put the calls into steps so that they are not repeated, or set a deadline.
     Suspend,
     /// It fails without a retry.
     Fail,
@@ -130,7 +138,7 @@ pub struct Budget {
     pub usage: Amounts,
     /// The sum of its reservations, without zeros.
     pub reserved: Amounts,
-    /// The dimension that has no room for refused amounts.
+    /// Set while the budget blocks new starts because rejected spending would not fit in this dimension.
     pub closed: Option<String>,
     /// The number of hard breaches.
     pub breach_count: u64,
@@ -195,7 +203,7 @@ impl Budget {
         Ok(ledger.generation == self.generation && ledger.extensions.get::<Period>()? == self.extensions.get()?)
     }
 
-    /// Returns the dimension that keeps attached executions from starting.
+    /// Returns a dimension that is used up or closed, and so keeps the budget's executions from starting.
     pub fn spent(&self) -> Option<&String> {
         let full = self.terms.hard_limits.iter().find(|(dimension, limit)| self.used(dimension) >= **limit);
         full.map(|(dimension, _)| dimension).or(self.closed.as_ref())
@@ -210,7 +218,7 @@ impl Budget {
         Ok(self.pace(now)?.0)
     }
 
-    /// Returns the time of its next upkeep.
+    /// Returns the time of its next alarm: to wake waiters, to reset it, or to delete a record without a definition.
     pub(crate) fn next_due(&self, now: TimestampMs) -> Result<Option<TimestampMs>, EngineError> {
         let (calls, next_call) = self.pace(now)?;
         Ok(match self.head.created_at {

@@ -1,4 +1,8 @@
-//! Closes a budget to new claims after it has refused amounts that were spent, and defines the operator's stop.
+//! Decides whether a budget admits new work.
+//!
+//! A budget's usage never exceeds its hard limit, so spending that does not fit is recorded separately as *refused*.
+//! The usage alone might then never reach the limit. So the budget is also *closed* to new starts until that amount
+//! would fit. Independently, an operator can *stop* a budget or a quota policy.
 
 use super::budget::{Amounts, Budget, DIMENSIONS_MAX, StopWork, add};
 use super::quota::Quota;
@@ -7,7 +11,7 @@ use crate::record::{Execution, Extension, Tag};
 use crate::state::AttemptState;
 use bincode::{Decode, Encode};
 
-/// The room that a closed budget needs in order to open. `Budget::closed` follows from it.
+/// The capacity that a closed budget needs in each dimension to open again. `Budget::closed` is derived from it.
 #[derive(Default, Encode, Decode)]
 struct Closure(Amounts);
 
@@ -31,7 +35,7 @@ impl Extension for StopOrder {
     const TAG: u16 = Tag::StopOrder as u16;
 }
 
-/// Marks a budget that holds only new work while it is spent.
+/// Marks a budget that lets started executions continue while it is used up.
 #[derive(Encode, Decode)]
 struct FinishStarted;
 
@@ -93,11 +97,11 @@ impl Budget {
         Ok(self.extensions.get::<Refused>()?.unwrap_or_default().0)
     }
 
-    /// Changes the sum of the refused amounts.
+    /// Adds amounts to the refused ones or subtracts them, as `by` does for one dimension.
     pub(crate) fn change_refused(&mut self, amounts: &Amounts, by: fn(u64, u64) -> u64) -> Result<(), EngineError> {
         let mut sums = self.refused()?;
         for (dimension, amount) in amounts {
-            // Refused names take no place among the dimensions, so they need a bound of their own.
+            // A refused dimension does not count toward `DIMENSIONS_MAX`, so their number needs its own bound.
             if sums.len() < 2 * DIMENSIONS_MAX || self.terms.hard_limits.contains_key(dimension) {
                 sums.entry(dimension.clone()).or_default();
             }
@@ -117,7 +121,7 @@ impl Budget {
         self.extensions.set(&Closure(needs))
     }
 
-    /// Keeps a closed budget from opening by these amounts.
+    /// Raises the capacity that a closed budget needs to open by these amounts. An open budget is unchanged.
     pub(crate) fn close_further(&mut self, amounts: &Amounts) -> Result<(), EngineError> {
         let Some(Closure(mut needs)) = self.extensions.get()? else { return Ok(()) };
         add(&mut needs, amounts);

@@ -1,4 +1,7 @@
-//! Counts by priority the executions that want a quota policy's room, so that none passes a more urgent one.
+//! Counts the executions that compete for a quota by priority, so that none overtakes a more urgent one.
+//!
+//! These *contenders* are the waiters, and the woken waiters that have not asked for their slot yet. A *band* is the
+//! ranks of one priority, and a lower band is more urgent.
 
 use super::quota::Quota;
 use crate::error::EngineError;
@@ -22,6 +25,7 @@ impl Extension for Contenders {
     const TAG: u16 = Tag::Contenders as u16;
 }
 
+/// Changes the count of a rank's band, but not below `least`. Zeros are not stored.
 fn add(counts: &mut Counts, rank: i64, by: i64, least: i64) {
     let count = counts.remove(&band(rank)).unwrap_or(0).saturating_add(by).max(least);
     counts.extend((count != 0).then_some((band(rank), count)));
@@ -42,7 +46,8 @@ impl Contenders {
         add(&mut self.woken, rank, -1, i64::MIN);
     }
 
-    /// Counts the wakings of a turn of upkeep, which may write the earlier ones off.
+    /// Counts newly woken waiters. With `writes_off`, it first drops those woken earlier, which no worker has claimed
+    /// in time.
     pub fn count_wakings(&mut self, ranks: impl Iterator<Item = i64>, writes_off: bool) {
         self.woken.retain(|_, count| !writes_off || *count < 0);
         ranks.for_each(|rank| add(&mut self.woken, rank, 1, i64::MIN));
@@ -60,12 +65,14 @@ impl Contenders {
         bands.next().is_some_and(|first| bands.any(|band| band != first))
     }
 
-    /// Returns the number of executions whose room an execution must leave.
+    /// Returns the number of contenders for which an execution of this rank must leave capacity.
     ///
-    /// Those of a higher priority are always ahead. Those of its own are ahead unless the quota has `called` it.
-    pub fn ahead(&self, quota: &Quota, rank: i64, called: bool, now: TimestampMs) -> u64 {
-        let (waiting, expected, own) = (quota.head.waiting, quota.expected(now), band(rank));
-        if called {
+    /// Those of a higher priority are always ahead. Those of its own priority are ahead unless the quota has woken it.
+    pub fn ahead(&self, quota: &Quota, rank: i64, was_woken: bool, now: TimestampMs) -> u64 {
+        let waiting = quota.head.waiting;
+        let expected = quota.expected(now);
+        let own = band(rank);
+        if was_woken {
             sum(&self.waiting, ..own).min(waiting) + sum(&self.woken, ..own).min(expected)
         } else {
             let behind = own + 1..;
@@ -74,7 +81,7 @@ impl Contenders {
         }
     }
 
-    /// Ends the counts with the counters that they split, which bounds any drift.
+    /// Clears the counts when the quota's own counters are zero, so that an error cannot last.
     pub fn trim(&mut self, quota: &Quota) {
         self.waiting.retain(|_, _| quota.head.waiting > 0);
         self.woken.retain(|_, _| quota.called != 0);

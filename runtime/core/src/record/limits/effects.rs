@@ -1,4 +1,7 @@
-//! Derives the effects that a change has on limits, and that a breach has on executions.
+//! Derives intents from staged changes: what an execution's change means for its limits, and what a budget's breach
+//! means for an execution.
+//!
+//! Deriving them means that no rule has to remember to free a slot or to register a waiter.
 
 use super::admission_state::{AdmissionState, LimitId, Lingering};
 use super::alarm::Waiter;
@@ -8,19 +11,22 @@ use crate::ids::{BudgetId, LeaseEpoch, QuotaPolicyId};
 use crate::record::{Effect, Execution, Kinded, Record};
 use crate::state::OwnershipState;
 
-/// Adds the effects of one decision's change to a list.
+/// Appends the effects that one changed record has on other partitions.
 pub fn effects(change: &Change, list: &mut Vec<Effect>) {
     let Some(before) = &change.old else { return };
     if let Some(old) = before.as_execution() {
         let Some(new) = change.new.as_ref().and_then(Record::as_execution) else {
+            // The execution is deleted, so its ledgers go too.
             return list.extend(old.budget_ids().iter().map(|id| Effect::Forget(*id, old.id)));
         };
+
         if old.admission().seated && new.admission().turn < old.admission().turn {
             // The claim was undone, so its ticket is unused.
             list.extend(old.quota_id().map(|id| Effect::Doubt(id, old.id)));
         } else if old.holds_slot() && !new.holds_slot() {
             list.extend(old.quota_id().map(|id| Effect::Release(id, old.id, old.admission().turn)));
         }
+
         if old.waiter() != new.waiter() {
             list.extend(old.waiter().map(Effect::Leave).into_iter().chain(new.waiter().map(Effect::Wait)));
         }
@@ -83,7 +89,7 @@ impl Execution {
 
     /// Returns its entry among the waiters of a limit.
     pub fn waiter(&self) -> Option<Waiter> {
-        let gate = self.admission();
-        Some(Waiter { limit: gate.waits_for?, rank: self.rank(), execution_id: self.id, turn: gate.turn })
+        let admission = self.admission();
+        Some(Waiter { limit: admission.waits_for?, rank: self.rank(), execution_id: self.id, turn: admission.turn })
     }
 }

@@ -1,11 +1,14 @@
-//! Gives each key of a quota policy a quota of its own, under a derived id.
+//! Gives each *quota key*, such as a customer, its own `Quota` record under an id derived from the policy and the key.
 //!
 //! ```text
 //! 6 bytes of SHA-1(policy) │ 8 bytes of SHA-1(policy, key) │ 2 bytes that give it the policy's CRC
 //! ```
 //!
-//! The keys of a policy are thus adjacent, and lie in its partition. Slots, waiters and alarms know only that id.
-//! A key's record holds a copy of the policy's definition, which each change of the record renews.
+//! The first part makes a policy's keys adjacent in the store, and the last puts them in the policy's partition. Slots,
+//! waiters and alarms know only this id, so they work as for any quota.
+//!
+//! A key's record has a copy of the policy's limits, which `Quota::follow` refreshes on each change. The record is
+//! deleted when the key is idle.
 
 use super::closure::StopOrder;
 use super::quota::{AUDIT_MS, Quota, QuotaTerms};
@@ -17,7 +20,7 @@ use bincode::{Decode, Encode};
 use sha1::{Digest, Sha1};
 use std::sync::Arc;
 
-/// The longest time for which a key with waiters goes without reading its policy.
+/// The longest time until a key with waiters notices a change of its policy.
 const REVIEW_MS: u64 = 45_000;
 
 /// One key of a quota policy.
@@ -45,7 +48,8 @@ impl QuotaKey {
 
     /// Returns the id of its quota.
     pub fn id(&self) -> QuotaPolicyId {
-        let (policy, mut bytes) = (self.policy_id.as_uuid(), [0; 16]);
+        let policy = self.policy_id.as_uuid();
+        let mut bytes = [0; 16];
         let digest = Sha1::new().chain_update(policy.as_bytes()).chain_update(self.name.as_bytes()).finalize();
         bytes[..6].copy_from_slice(&KeyRange::of(self.policy_id).0);
         bytes[6..14].copy_from_slice(&digest[..8]);
@@ -100,7 +104,7 @@ impl Extension for Keyed {
     const TAG: u16 = Tag::Keyed as u16;
 }
 
-/// The terms in which a key departs from its policy.
+/// The limits that override the policy's for one key. Each is independent of the others.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct OwnTerms {
     /// The length of the window.
@@ -115,9 +119,10 @@ impl Extension for OwnTerms {
     const TAG: u16 = Tag::OwnTerms as u16;
 }
 
-/// The time up to which a key stays for executions that a stop or a total has refused.
+/// The time until which a key's record is kept for executions that were just rejected by a stop or by the total.
 ///
-/// A waiter names only the id. Without the record it would find no policy, wake at once and be refused again.
+/// They become waiters a moment later, and a waiter knows only the id. Without the record, it would find no policy,
+/// wake at once and be rejected again.
 #[derive(Encode, Decode)]
 struct Awaiting(TimestampMs);
 
@@ -172,13 +177,15 @@ impl Quota {
         self.extensions.get()
     }
 
-    /// Returns true if it names its key, which then has no pooled slots. A record that a late waiter made does not.
+    /// Returns true if this is the full record of a quota key, which then has no pooled slots. A record that was
+    /// created only by a late waiter does not know its key.
     #[doc(hidden)]
     pub fn is_of_key(&self) -> bool {
         self.extensions.contains::<QuotaKey>()
     }
 
-    /// Returns the name behind all keys of its policy, if it is the quota of a key.
+    /// If this is the record of a quota key, returns a record key that sorts after all keys of its policy, so that a
+    /// scan can skip them.
     pub fn beyond_keys(&self) -> Option<RecordKey> {
         let id = self.id.as_uuid();
         self.is_of_key().then(|| RecordKind::Quota.key(&[&id.as_bytes()[..6], &[u8::MAX; 10]]))
@@ -198,17 +205,16 @@ impl Quota {
         self.extensions.contains::<OwnTerms>()
     }
 
-    /// Makes the quota of a key obey its policy. Its own terms and its window end with the policy's definition.
+    /// Copies the policy's limits and its stop into the record of a key, apart from those that the key overrides.
     ///
-    /// # Errors
-    ///
-    /// `corruption`.
+    /// If the policy was deleted or created again, the key loses its overrides and its rate window.
     pub fn follow(&mut self, policy: &Self) -> Result<(), EngineError> {
         if std::mem::replace(&mut self.head.created_at, policy.head.created_at) != policy.head.created_at {
             self.window.clear();
             self.extensions.remove::<OwnTerms>();
         }
-        let (own, shared) = (self.own_terms()?, policy.terms);
+        let own = self.own_terms()?;
+        let shared = policy.terms;
         self.terms = QuotaTerms {
             window_seconds: own.window_seconds.unwrap_or(shared.window_seconds),
             rate: own.rate.unwrap_or(shared.rate),
@@ -218,22 +224,27 @@ impl Quota {
         self.extensions.keep(policy.is_stopped().then_some(&StopOrder))
     }
 
-    /// Keeps a key until the executions that a stop or a total refuses now are its waiters.
+    /// Keeps the key's record until the executions that are being rejected now have been registered as waiters.
     pub(crate) fn await_waiters(&mut self, now: TimestampMs) -> Result<(), EngineError> {
         self.extensions.set(&Awaiting(now.plus(AUDIT_MS)))
     }
 
-    /// Brings the alarm of a key forward to its next review or its removal. Returns false if the key is idle.
+    /// Moves the key's alarm up to when it must reread its policy or can be deleted. Returns false if it can be deleted
+    /// now.
     pub(crate) fn schedule_key(&mut self, now: TimestampMs) -> Result<bool, EngineError> {
         if self.total_part()?.place.is_some() {
-            // It reads its policy at its turn.
+            // The key is queued at the total, and rereads its policy when its turn comes.
             return Ok(true);
         }
+
+        // The record is needed while its rate window counts a start, and while woken or rejected executions are
+        // expected.
         let counted = self.window.iter().rfind(|(_, count)| *count > 0).map(|(at, _)| at.plus(self.window_ms()));
         let woken = self.called_until.filter(|_| self.expected(now) > 0);
         let may_refuse = self.is_stopped() || self.is_under_total();
         let refused = self.extensions.get::<Awaiting>()?.map(|awaiting| awaiting.0).filter(|_| may_refuse);
         let idle_at = counted.max(woken).max(refused).filter(|at| *at > now);
+
         let is_held = self.active > 0 || self.has_own_terms();
         let due_at = if self.head.waiting > 0 { Some(now.plus(REVIEW_MS)) } else { idle_at.filter(|_| !is_held) };
         self.head.due_at = self.head.due_at.into_iter().chain(due_at).min();

@@ -1,5 +1,5 @@
-//! Holds the slots of keys that have no record, in pages of their policy.
-//! See `docs/design/limits.md#pooled-slots`.
+//! Stores *pooled* slots: those of quota keys that are below their limit, and so need no record of their own. They
+//! share pages that belong to the policy. See `docs/design/limits.md#pooled-slots`.
 
 use super::key::{KeyRange, QuotaKey};
 use super::quota::{Quota, Slot};
@@ -23,7 +23,8 @@ pub struct PooledSlot {
     pub execution_id: ExecutionId,
     /// The slot.
     pub slot: Slot,
-    /// The slots that the key had with this one. The key has no counter, so checks use this.
+    /// The number of slots that the key held once it had this one. The key has no counter, so consistency checks use
+    /// this.
     pub active: u64,
     /// The most slots that the key could have then.
     pub cap: u64,

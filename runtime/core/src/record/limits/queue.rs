@@ -1,8 +1,12 @@
-//! Paces the waking of executions whose reservations a budget has refused.
+//! Decides how many waiters a budget wakes after it has rejected reservations.
 //!
-//! Such a budget stays open, so its waiters would wake at once and be refused again. They wake only when the smallest
-//! refused amount fits, and only as many as it fits times. The list of waiters has no amounts. So the number doubles
-//! while the woken ones reserve nothing, and any other waiter makes the budget wake all.
+//! A rejected reservation does not close the budget, so its waiters would all wake at once and be rejected again.
+//! Instead, the budget remembers the smallest rejected amount, and wakes as many waiters as that amount fits into its
+//! capacity.
+//!
+//! A waiter's record does not say how much it wants. So if the woken ones reserve nothing, about twice as many are
+//! woken next. If any waiter may be waiting for something other than a reservation, the queue is *mixed*, and all are
+//! woken.
 
 use super::alarm::CALLS_MAX;
 use super::budget::{Amounts, Budget};
@@ -17,15 +21,15 @@ const PATIENCE_MS: u64 = 1000;
 /// The pace at which a budget wakes the executions whose reservations it rejected.
 #[derive(Default, Encode, Decode)]
 struct Queue {
-    /// The smallest amount that each dimension has refused. None is 0.
+    /// The smallest rejected amount in each dimension. No amount is 0.
     least: Amounts,
     /// The refused executions that are not listed as waiters yet.
     expected: u64,
-    /// The version of the budget at which it gained a waiter that wants no reservation.
+    /// The budget's version when the queue became mixed.
     mixed_since: Option<u64>,
     /// The woken waiters that have not reserved yet.
     woken: u64,
-    /// The time at which further ones wake.
+    /// The time until which the woken waiters may reserve, before more are woken.
     patient_until: Option<TimestampMs>,
 }
 
@@ -40,7 +44,7 @@ impl Queue {
         times.max().unwrap_or(CALLS_MAX).min(CALLS_MAX)
     }
 
-    /// Forgets the amounts that fit. Those who still want them are refused again.
+    /// Forgets the amounts that now fit. An execution that still cannot reserve will be rejected and recorded again.
     fn prune(&mut self, budget: &Budget) {
         let before = self.least.len();
         self.least.retain(|dimension, amount| budget.room(dimension) < *amount);
@@ -52,6 +56,7 @@ impl Queue {
 }
 
 impl Budget {
+    /// Edits the queue if there is one, and removes it once no rejected amount is left.
     fn change_queue(&mut self, change: impl FnOnce(&mut Queue, &Self)) -> Result<(), EngineError> {
         let Some(mut queue) = self.extensions.get::<Queue>()? else { return Ok(()) };
         change(&mut queue, self);
@@ -66,6 +71,8 @@ impl Budget {
         let Some(queue) = self.extensions.get::<Queue>()?.filter(|queue| queue.mixed_since.is_none()) else {
             return Ok((CALLS_MAX, None));
         };
+
+        // A time further ahead than `PATIENCE_MS` means that the clock has moved back, and is ignored.
         let patient_until = queue.patient_until.filter(|until| (1..=PATIENCE_MS).contains(&until.since(now)));
         Ok(match (queue.fitting(self), patient_until) {
             (0, _) => (0, None),
@@ -104,16 +111,19 @@ impl Budget {
         self.change_queue(|queue, budget| queue.woken = queue.woken.saturating_sub(1).min(queue.fitting(budget)))
     }
 
-    /// Notes a turn that woke waiters. `emptied` is the version that it read, if it saw all of them.
+    /// Records that the alarm has woken some waiters. If it read the whole list of waiters, `emptied` is the budget's
+    /// version at that read.
     pub(crate) fn note_woken(&mut self, woken: u64, emptied: Option<u64>, now: TimestampMs) -> Result<(), EngineError> {
         self.change_queue(|queue, budget| {
             if budget.head.waiting == 0 {
                 queue.mixed_since = None;
                 queue.prune(budget);
             } else if queue.mixed_since.is_some() {
+                // The queue is no longer mixed once every waiter from that time has been woken.
                 queue.mixed_since = queue.mixed_since.filter(|since| emptied.is_none_or(|seen| seen < *since));
             } else if woken > 0 {
-                (queue.woken, queue.patient_until) = (queue.woken + woken, Some(now.plus(PATIENCE_MS)));
+                queue.woken += woken;
+                queue.patient_until = Some(now.plus(PATIENCE_MS));
                 if queue.woken > CALLS_MAX {
                     // The smallest amount may belong to a waiter behind a whole page of larger ones.
                     queue.mixed_since = Some(budget.head.version);

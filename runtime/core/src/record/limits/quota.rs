@@ -1,4 +1,8 @@
-//! Defines a quota policy with its sliding window and its slots.
+//! Defines a quota: its concurrency slots, its sliding window for the rate, and how many waiters it wakes.
+//!
+//! A woken waiter holds no slot until a worker claims it. So the quota counts it as *expected* and keeps capacity for
+//! it, but only for `PATIENCE_MS`. After that it is *absent*, and more waiters are woken in its place. In this file, to
+//! *call* a waiter means to wake it. The parent module defines the other terms.
 
 use super::admission_state::LimitId;
 use super::alarm::{About, Alarm, CALLS_MAX, Head, Timed};
@@ -18,7 +22,8 @@ pub const AUDIT_MS: u64 = 10_000;
 /// The time for which room is kept for woken waiters.
 const PATIENCE_MS: u64 = 250;
 
-/// A window is exact up to this many entries. Further admissions share one entry for each such part of its length.
+/// The rate window is exact up to this many entries. Beyond that, admissions within 1/64 of the window share an entry,
+/// so one may count for that much longer.
 const WINDOW_PARTS: u64 = 64;
 
 /// The definition of a quota policy.
@@ -47,9 +52,10 @@ pub struct Quota {
     pub window: Vec<(TimestampMs, u64)>,
     /// The number of its slots.
     pub active: u64,
-    /// Woken waiters that have not asked yet. It is negative if they ask before their waking is counted.
+    /// The number of woken waiters that have not asked for a slot yet. It is negative if they ask before their wake-up
+    /// is recorded.
     pub called: i64,
-    /// The time at which those are written off.
+    /// The time until which capacity is kept for those waiters.
     pub called_until: Option<TimestampMs>,
     /// The time of the next audit of its slots.
     pub audit_at: Option<TimestampMs>,
@@ -99,8 +105,11 @@ impl Quota {
         self.rate_frees_behind(0, now)
     }
 
-    /// Returns the earliest time at which the rate admits an execution behind so many others, unless that is now.
+    /// Returns the earliest time at which the rate admits an execution with `ahead` others before it, or `None` if that
+    /// is now.
     pub(crate) fn rate_frees_behind(&self, ahead: u64, now: TimestampMs) -> Option<TimestampMs> {
+        // Those ahead fill some whole windows. The remainder shares the current window with the newest admissions, so
+        // find the admission that must leave the window first.
         let windows = ahead.checked_div(self.terms.rate)?;
         let mut newer = ahead % self.terms.rate;
         let last = self.window.iter().rfind(|(_, count)| {
@@ -117,7 +126,8 @@ impl Quota {
         if self.terms.rate == 0 { slots } else { slots.min(self.terms.rate.saturating_sub(self.in_window(now))) }
     }
 
-    /// Returns the number of woken waiters for which room is kept.
+    /// Returns the number of woken waiters for which capacity is still kept. A `called_until` too far ahead means that
+    /// the clock has moved back, and is ignored.
     pub(crate) fn expected(&self, now: TimestampMs) -> u64 {
         let patient = self.called_until.is_some_and(|until| (1..=PATIENCE_MS).contains(&until.since(now)));
         if patient { self.called.max(0) as u64 } else { 0 }
@@ -128,17 +138,19 @@ impl Quota {
         self.called.max(0) as u64 - self.expected(now)
     }
 
-    /// Returns the number of waiters to wake. It doubles while no worker wants them, so that those behind get a turn.
+    /// Returns the number of waiters to wake. It doubles while no worker claims them, so that they cannot block those
+    /// behind them.
     pub fn calls(&self, now: TimestampMs) -> u64 {
         match self.room(now) {
             _ if self.head.waiting == 0 => 0,
+            // The policy does not exist, so it limits nothing.
             _ if self.head.created_at.is_none() => CALLS_MAX,
             0 => 0,
             room => (room + 2 * self.absent(now)).saturating_sub(self.expected(now)).min(CALLS_MAX),
         }
     }
 
-    /// Counts woken waiters, and writes absent ones off.
+    /// Adds newly woken waiters to `called`, and removes the absent ones.
     pub(crate) fn count_calls(&mut self, woken: u64, absent: u64, now: TimestampMs) {
         self.called = (self.called + woken as i64 - absent as i64).max(0);
         let running = self.called_until.filter(|_| absent == 0);
@@ -161,6 +173,7 @@ impl Quota {
     pub(crate) fn enter(&mut self, now: TimestampMs) {
         let length = self.window_ms();
         self.window.retain(|(at, count)| at.plus(length) > now && *count > 0);
+
         let part = |at: TimestampMs| at.0 / (length / WINDOW_PARTS).max(1) as i64;
         let long = self.window.len() as u64 >= WINDOW_PARTS;
         match self.window.last_mut() {
@@ -189,7 +202,9 @@ impl Quota {
         }
     }
 
-    /// Returns the time of its next upkeep. A key in the queue of a total needs none for its waiters.
+    /// Returns the time of its next alarm: to wake waiters, to audit slots, or to delete a record without a definition.
+    ///
+    /// A key that is queued at the total needs no alarm for its waiters, because the total wakes it.
     pub(crate) fn next_due(&self, now: TimestampMs) -> Result<Option<TimestampMs>, EngineError> {
         let call = if self.total_part()?.place.is_some() { None } else { self.next_call(now) };
         let total = self.total_due(now)?;
@@ -218,7 +233,8 @@ impl Timed for Quota {
 /// The right of one execution to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct Slot {
-    /// The turn that it admits. It is 0 for a slot of `check_admission`.
+    /// The number that the claim must present, which is valid while it is above the execution's `AdmissionState::turn`.
+    /// It is 0 for a slot of `check_admission`.
     pub ticket: u64,
     /// The time of the admission.
     pub at: TimestampMs,

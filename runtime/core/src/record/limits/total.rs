@@ -69,14 +69,15 @@ impl Extension for Stored {
     const TAG: u16 = Tag::Total as u16;
 }
 
-/// The total of a quota policy. After its removal it stays without limits, until no key has a part in it.
+/// The limits of a quota policy across all its keys. A removed total stays, without limits, until no key refers to it.
 #[derive(Clone, Debug)]
 pub struct Total {
     /// The limits as they were given. A window of 0 is that of the policy.
     pub terms: QuotaTerms,
     /// The limits in force and the load, as a quota whose waiters are keys.
     pub load: Quota,
-    /// The number of the scan that must count the slots from before the total. Nothing is admitted until it ends.
+    /// Set while a new total counts the slots that were taken before it existed, and admits nothing. The number
+    /// identifies that scan.
     pub counting: Option<u64>,
     pub(crate) contenders: Contenders,
     /// The number of the last [`WaitingKey`].
@@ -99,6 +100,7 @@ impl Total {
         if terms.window_seconds == 0 {
             load.terms.window_seconds = policy.terms.window_seconds;
         }
+        // While the total is being counted, it acts like a stopped quota.
         load.extensions.keep(counting.map(|_| &StopOrder))?;
         let mut total = Self { terms, load, counting, contenders, places, rate_since };
         total.load.head.created_at = policy.head.created_at.filter(|_| total.has_limits());
