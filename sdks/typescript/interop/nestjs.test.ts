@@ -40,6 +40,8 @@ function compile(): string {
   return join(cwd, "main.js");
 }
 
+// Nest runs a module's `onModuleDestroy` hooks concurrently, and the other shutdown hooks after them, so no hook can
+// stop the worker before the providers close.
 test("a task that runs at SIGTERM completes before its providers close", async () => {
   const { client, url } = await engine();
   const run = await client.submit("report", "acme");

@@ -55,6 +55,8 @@ const UNSUPPORTED = /^((generate|stream)(Object|Image|Speech|Video)|embed|embedM
  * The stream that the library returns to your handler receives each model response only after it is stored, and omits
  * preliminary tool results. The execution's stream receives text live.
  *
+ * Install `ai@7`. Without `@7`, npm may pick version 6 on Node 20.
+ *
  * ## Features
  *
  * An unsupported feature fails the execution before that feature runs. Each call of a function tool, dynamic tool or
@@ -88,7 +90,23 @@ const UNSUPPORTED = /^((generate|stream)(Object|Image|Speech|Video)|embed|embedM
  * changed, or if the tool starts several agent runs with equal input. An agent in any other step starts over after a
  * crash, and cannot wait for approvals. Calling the same tool with the same arguments gives the same idempotency key.
  *
+ * Make an agent inside a tool durable too, so that each of its tools gets its own idempotency key. An inner agent
+ * counts against the budget only if it is durable. If you loop over a list, load it in a step so that it stays the
+ * same.
+ *
  * ## The context
+ *
+ * Context changes are saved in the store, so turn on encryption if they contain secrets. If a tool fails or is
+ * interrupted, the adapter reverts its context changes before retrying it. If the adapter cannot restore the context,
+ * the agent fails with the error category `step_refused`.
+ *
+ * - Do not put anything in the context that several executions share, such as a global counter. A retried tool may
+ *   change that state twice, and a resume does not restore a value that another execution has changed.
+ * - Add connections and other unserializable values to the context in the handler, not in a tool.
+ * - Load the initial context in a step if it comes from data that can change.
+ * - In parallel tools, change the context after the last `await`, or run the tools one at a time. Otherwise a retried
+ *   tool could apply `total += price` twice, or overwrite another tool's change.
+ * - In an actor method, the context can be a field of the actor's state. Tools can then change only that field.
  *
  * A tool must not add functions or instances of your own classes to `toolsContext`, because they cannot be stored. The
  * worker logs a warning, and the first tool call after a resume fails.
@@ -100,6 +118,38 @@ const UNSUPPORTED = /^((generate|stream)(Object|Image|Speech|Video)|embed|embedM
  *
  * The adapter turns off the library's retries, because their backoff would occupy a worker slot. The error of a failed
  * model call is rebuilt from the journal, with its HTTP status and error codes.
+ *
+ * A model call's retries respect `Retry-After`, and free the worker slot while they wait. A rejected request, a used-up
+ * quota at the provider or a prompt that is too long fails immediately, with a category such as `model_error:400`. The
+ * task's step defaults also apply to model and tool calls. A `retries` value there replaces the 15 retries of model
+ * calls. You can catch a model call's final error as `StepFailed` or as the library's own class.
+ *
+ * In a tool, `Transient` retries the step, `Delay` postpones it, and an exceeded budget fails it. The model does not
+ * see those errors. For other errors, the name and message are stored and go to the model.
+ *
+ * ## Streaming
+ *
+ * The worker streams a response's first word immediately, and then sends a batch every 80 ms. With
+ * `experimental_transform`, or a subclass with its own `stream`, the execution's stream instead receives each complete
+ * text after the transforms, and the worker logs one warning. If your transform never blocks text, like
+ * `smoothStream()`, set the `stream` option to true to get live text.
+ *
+ * A provider's stream that ends without a finish reason or usage may be incomplete. The adapter then repeats the call
+ * without streaming, and you pay for both calls.
+ *
+ * ## Budgets and approvals
+ *
+ * Input and output tokens count against the budget's `tokens` dimension, except those of an interrupted model call. If
+ * a response takes the budget over its limit, the agent still uses it, because you have already paid for it. After
+ * `budget_exceeded`, replaying the execution continues from that call. Prefer `stopWork: "suspend"` in an actor, where
+ * the failure would block later messages. When a budget suspends the execution, parallel calls in progress are
+ * cancelled and run again later.
+ *
+ * If several calls need approval, the agent requests the approvals one at a time. The tool receives exactly the
+ * arguments that the approver saw. An actor method that waits for approval needs the `holdsKey` option. Approvers see
+ * the tool's name and up to 4,096 bytes of its arguments. To show your own text instead, set `subject` on the wait that
+ * you pass as `approval`. A worker with encryption warns that the arguments are not encrypted, unless you set
+ * `showArguments` explicitly.
  */
 export function durable<T extends { readonly settings: object } | ((settings: never) => unknown)>(
   agent: T,

@@ -1,4 +1,7 @@
 // The package `leasehold`: tasks, actors, the client and the worker.
+//
+// Node and bundlers load a single copy of it, even if you mix `import` and `require`. Next.js loads several copies, but
+// you can still share one client, and `instanceof` still works on the SDK's errors.
 export {
   type Actor,
   actor,

@@ -37,11 +37,18 @@ interface Advanced {
 /** The real time that handlers have before a skip gives up. */
 const PATIENCE_MS = 60_000;
 
-/** Starts `leasehold dev --test` on a free port. It ends with `stop`, with `await using`, or with this process. */
+/**
+ * Starts `leasehold dev --test` on a free port. It ends with `stop`, with `await using`, or with this process.
+ *
+ * It works in any test runner. Without `await using`, call `engine.stop()`. Fake timers do not affect the SDK, but
+ * outside Jest you must import the SDK before you turn them on. A test fails immediately if a handler misuses steps, or
+ * a failed message pauses a mailbox.
+ */
 export async function startEngine({ now, db, codec }: EngineOptions = {}): Promise<Engine> {
   const binary = findBinary();
   const flags = [...(now ? ["--now-ms", String(now.getTime())] : []), ...(db ? [`--db=${db}`] : [])];
   const server = spawn(binary, ["dev", "--test", ...flags]);
+
   const ready = deferred<string>();
   let log = "";
   const collect = (chunk: Buffer) => void (log += chunk.toString());
@@ -52,6 +59,7 @@ export async function startEngine({ now, db, codec }: EngineOptions = {}): Promi
     const cause = isOld ? `is older than this SDK; use version ${VERSION}.` : `failed to start: ${log.trim()}`;
     ready.reject(new LeaseholdError(`The server ${binary} ${cause}`));
   });
+
   createInterface(server.stdout).once("line", ready.resolve);
   const { url } = JSON.parse(await ready.promise) as { url: string };
   // The worker logs a failed execution itself.

@@ -36,6 +36,7 @@ async def wait_for_end(execution: AsyncExecution[Any], end: float, *, wants_resu
 
 
 async def _wait(execution: AsyncExecution[Any], end: float, wants_result: bool) -> Ending:
+    """Long-polls until the execution ends. An outage is measured from `heard`, the time of the last response."""
     client, id = execution._client, execution.id
     transport, heard = client._transport, time.monotonic()
     while True:
@@ -52,6 +53,7 @@ async def _wait(execution: AsyncExecution[Any], end: float, wants_result: bool) 
                 return ending
             heard = time.monotonic()
         except LeaseholdError as error:
+            # An execution from a transactional submit does not exist until the server has read its inbox.
             is_early = execution._is_in_inbox and isinstance(error, Refused) and error.code == "execution_not_found"
             is_temporary = is_overload(error) or (is_outage(error) and transport.servers().is_proven)
             patience = PATIENCE if is_early else OUTAGE_MAX * is_temporary
@@ -60,6 +62,7 @@ async def _wait(execution: AsyncExecution[Any], end: float, wants_result: bool) 
                 raise
             await transport.io().sleep(max(min(advised_pause(error), left), 0.1))
             continue
+
         if time.monotonic() >= end:
             cause = ""
             with suppress(LeaseholdError):  # The timeout is the error, also for a key that may not read.
@@ -112,6 +115,7 @@ async def _with_result(execution: AsyncExecution[Any], seconds: float) -> Ending
         if refusal.code != "execution_not_found":
             servers.note_lack(_WAITING_RESULT)
         return None
+
     if state := headers[0].get("Leasehold-State"):
         if state == "completed" and data is None:
             await check_not_erased(execution, headers[0].get("Leasehold-Erased"))

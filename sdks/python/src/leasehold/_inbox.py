@@ -49,6 +49,7 @@ async def create(connection: Any, schema: str | None, requests: list[Request], b
     """Returns the ids. Nothing is inserted unless all are valid."""
     for request, body in zip(requests, bodies, strict=True):
         check(request, body, len(request.payload.data))
+
     sql = Sql(connection)
     if sql.dialect not in ("postgresql", "sqlite"):
         raise ValueError(
@@ -56,8 +57,10 @@ async def create(connection: Any, schema: str | None, requests: list[Request], b
         )
     if not re.fullmatch(r"\w{1,63}", schema := schema or "leasehold", re.ASCII):
         raise ValueError(f"invalid schema name {schema!r}; use 1 to 63 ASCII letters, digits or underscores")
+
     if _django.kit and hasattr(connection, "on_commit"):
         return _django.kit._submit_within(connection, requests, bodies)
+
     prefix = f'"{schema}".' if sql.dialect == "postgresql" else ""
     if not prefix:
         await _lock(sql)
@@ -65,6 +68,7 @@ async def create(connection: Any, schema: str | None, requests: list[Request], b
         place = f"in the schema {schema}" if prefix else "in this database file"
         raise ValueError(f"cannot find Leasehold's tables {place}; connect to the server's database, or {ELSEWHERE}")
     await _check_format(sql, schema, bodies)
+
     ((count,),) = await sql.rows(f"SELECT flow_partitions FROM {prefix}meta")
     ids = []
     for request, body in zip(requests, bodies, strict=True):
@@ -136,6 +140,7 @@ def encode(partition: int, id: UUID, body: Json, payload: bytes, encoding: str |
 
 
 def _count(number: int) -> bytes:
+    """Encodes bincode's variable-length integer. From 251 on, a marker byte announces 2, 4 or 8 bytes."""
     if number < 251:
         return bytes([number])
     mark, size = (251, 2) if number < 1 << 16 else (252, 4) if number < 1 << 32 else (253, 8)
@@ -143,6 +148,7 @@ def _count(number: int) -> bytes:
 
 
 def _field(value: int | str | bytes) -> bytes:
+    """Encodes a signed integer by zigzag, and text or bytes with their length."""
     if isinstance(value, int):
         return _count(2 * value if value >= 0 else -2 * value - 1)
     data = value.encode() if isinstance(value, str) else value
@@ -174,6 +180,7 @@ def check(request: Request, body: Json, size: int = 0) -> None:
         "within cannot be combined with refuse_different, because duplicates are only detected after the commit; "
         f"{ELSEWHERE}",
     )
+
     text("kind", body["execution_kind"])
     text("namespace", body.get("namespace", "default"))
     text("the key", body.get("idempotency_key", "none"))
@@ -182,6 +189,7 @@ def check(request: Request, body: Json, size: int = 0) -> None:
         type(priority) is int and 0 <= priority <= 9000, f"priority must be an integer from 0 to 9000, got {priority!r}"
     )
     require(size <= 1 << 20, f"the payload is {size} bytes, but the limit is {1 << 20}")
+
     require(len(tags) <= 64, f"a task can have at most 64 tags, got {len(tags)}")
     for key, value in tags.items():
         text("a tag key", key)
@@ -190,16 +198,19 @@ def check(request: Request, body: Json, size: int = 0) -> None:
             f"invalid key {key!r} in tags; use a lower-case dotted name, such as shop.order",
         )
         text(f"the tag {key}", value, 0, 1024)
+
     require(not 0 < policy.get("retention_ms", 0) < 1000, "retention must be 0 or at least 1 s")
     for category in policy.get("retry_policy", {}).get("retryable_categories", []):
         require("\0" not in category, "retry_on categories must be strings without NUL characters")
     text("fair_key", policy.get("fair_key", "none"))
+
     if hook := policy.get("after_failure"):
         check(hook_of(request.options["after_failure"]), hook)
         require(
             len(hook.get("tags", ())) < 64 and len(dumps(hook)) <= 16_000,
             "the after_failure task is too large; it is limited to 63 tags and 16000 bytes",
         )
+
     if "mailbox" in policy:
         require(
             "delay_until" not in body and "on_duplicate" not in policy,
@@ -211,6 +222,7 @@ def check(request: Request, body: Json, size: int = 0) -> None:
     if "quota_key" in policy:
         text("quota_key", policy["quota_key"])
         require("quota_policy_id" in policy, "quota_key needs a quota")
+
     capabilities = policy.get("routing_requirements", {}).get("required_capabilities", [])
     are_words = all(re.fullmatch(r"[^\s,]+", word) and word.isprintable() for word in capabilities)
     fit = len(capabilities) <= 256 and len(",".join(capabilities).encode()) <= 4096

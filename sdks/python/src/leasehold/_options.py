@@ -108,8 +108,9 @@ def retried_as(error: BaseException, category: str, retry_on: Sequence[str | typ
 
 
 def own_policy(options: Mapping[str, Any]) -> Json:
-    """Leaves out `after_failure`, which is a task of its own."""
+    """Converts options into the policy of the HTTP API, except `after_failure`, which `task.policy_of` adds."""
     policy, retry, limits = dict(options.get("policy") or {}), Json(), Json()
+
     for name, given in options.items():
         match name:
             case _ if given is None:
@@ -149,6 +150,7 @@ def own_policy(options: Mapping[str, Any]) -> Json:
                 policy["routing_requirements"] = {"required_capabilities": listed(given)}
             case "fair_lanes" if not 1 <= given <= 64:
                 raise ValueError(f"fair_lanes must be from 1 to 64, got {given}")
+
     for name, members in ("retry_policy", retry), ("timeout_policy", limits):
         if members:
             policy[name] = {**policy.get(name, {}), **members}

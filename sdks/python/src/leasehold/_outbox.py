@@ -1,4 +1,9 @@
-"""Lets concurrent submits share one request. No timer fills it: it holds those that came during the last one."""
+"""Merges concurrent submits into bulk requests.
+
+There is no timer and no background task. Each caller queues its creates, and then either takes the next batch from the
+queue and sends it for everyone, or waits. When a request ends, the callers that it has answered wake up, and one other
+caller gets the *turn* to send. So a batch contains whatever arrived during the previous request.
+"""
 
 from __future__ import annotations
 
@@ -85,14 +90,18 @@ class Outbox:
         io, answers = self._transport.io(), list[Json]()
         with self._lock:
             self._queue += creates
+
         try:
+            # Let other tasks queue their creates, so that they share the first request.
             await io.sleep(0)
             for create in creates:
                 while create.answer is None:
                     if not isinstance(work := self._take(create), list):
                         await work.wait()
                     elif work:
+                        # The batch has other callers' creates too, so cancelling this caller must not stop it.
                         await io.shield(self._send(work))
+
                 if isinstance(create.answer, Exception):
                     may_be_stored = create.may_be_stored or is_unconfirmed(create.answer)
                     raise _after_unknown(create.answer) if may_be_stored else create.answer
@@ -184,7 +193,9 @@ class Outbox:
             self._pass_turn()
 
     def _fail_behind(self, batch: list[Create]) -> list[Create]:
-        """Takes the queued creates out that would overtake one which their mailbox has not got."""
+        """Fails the queued creates of each mailbox whose earlier create has failed, because they would overtake that
+        one.
+        """
         errors = {
             one.mailbox: one.answer
             for one in batch

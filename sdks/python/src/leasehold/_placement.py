@@ -1,7 +1,8 @@
-"""Makes the creates without a key safe to repeat, and places them. A store reads and writes neighbours more cheaply.
+"""Makes creates without an idempotency key safe to retry, and chooses their partitions.
 
-Such a create gets an id where the server keeps ended executions long enough for a repeat to find it. Otherwise it gets
-a generated key, which costs the store a further row.
+If the server keeps finished executions long enough for a retry to find them, such a create gets a client-generated id.
+Otherwise it gets a generated key, which costs the store an additional row. Consecutive creates share a partition,
+because a store reads and writes neighbouring rows more cheaply.
 """
 
 from __future__ import annotations
@@ -46,6 +47,7 @@ class Placement:
         """The server's time less the monotonic time. None unless the server keeps ended executions."""
 
     async def place(self, bodies: list[Json]) -> None:
+        """Adds an id, or a key and perhaps a partition, to each body that has no key."""
         free = []
         for body in bodies:
             if "idempotency_key" in body:
@@ -54,9 +56,11 @@ class Placement:
                 _give_key(body)
             else:
                 free.append(body)
+
         # A process that submits little sends no further request.
         if self._count + len(free) >= RUN_MIN and time.monotonic() >= self._fresh_until:
             await self._learn()
+
         now_ms, engine = self._now_ms(), self._transport.servers().urls[0]
         partitions = self._partitions  # The thread of another request may replace them.
         for at, body in enumerate(free):

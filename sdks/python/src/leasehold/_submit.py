@@ -99,18 +99,27 @@ async def submit(
     now = time.time_ns() // 1_000_000 if is_within else 0  # The outbox adds the server's time.
     if not (bodies := _bodies(requests, now)) and not is_within:
         return []
+
     _groups.warn_of_own_group(bodies[:1])
     if is_within:
         return await submit_within(client, task, requests, bodies, options)
+
     # The submits of one call differ only in their payloads and keys. The outbox makes those without a key repeatable.
     is_keyed, needs_now, mailbox = "idempotency_key" in bodies[0], requests[0].needs_now, mailbox_of(bodies[0])
     io = client._transport.io()
     outbox = client._outboxes.get(io) or client._outboxes.setdefault(io, Outbox(client._transport))
     has_mode = any(options.get(mode) is not None for mode in ("singleton", "replacing", "debounce"))
     creates = [
-        Create(body, len(request.payload.data), None, needs_now, uuid4().hex if has_mode else None, mailbox)
+        Create(
+            body,
+            len(request.payload.data),
+            needs_now=needs_now,
+            token=uuid4().hex if has_mode else None,
+            mailbox=mailbox,
+        )
         for request, body in zip(requests, bodies, strict=True)
     ]
+
     executions: list[AsyncExecution[Out]] = []
     for request, answer in zip(requests, await outbox.send(creates), strict=True):
         found, is_duplicate = answer.get("Created") or answer["Duplicate"], is_keyed and "Duplicate" in answer
@@ -118,6 +127,7 @@ async def submit(
         execution.differs = found.get("differs", []) if is_duplicate else []
         if "idempotency_key" in request.options:
             warn_of_difference("submit", task.kind, execution)
+
     await client._check_limits(task, bodies[0].get("policy", {}), requests[0].options)
     if _django.kit:
         _django.kit._run_eagerly()

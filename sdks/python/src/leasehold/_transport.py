@@ -1,4 +1,8 @@
-"""Chooses the address of a call, and decides if the call may be repeated."""
+"""Sends calls to the server: chooses an address, and decides whether a failed call may be retried.
+
+A *round* tries each address once. Further rounds follow while connections break, partitions move or the server is
+overloaded. Once a write may have taken effect, a later temporary error is reported as `OutcomeUnknown`.
+"""
 
 from __future__ import annotations
 
@@ -96,6 +100,9 @@ class Servers:
             self.headers["Authorization"] = f"Bearer {token}"
         self.preferred = 0
         self.is_proven = False
+        """True once a Leasehold server has responded. From then on, a failure means an outage rather than a wrong
+        address.
+        """
         self.store_id: str | None = None
         self._lacking_until: dict[str, float] = {}
 
@@ -194,6 +201,7 @@ class Transport:
         backoff = Backoff(min(self.overload_max, deadline) if overload_max is None else overload_max)
         rounds = 0
         is_retry = False
+
         while True:
             pause, first = None, servers.preferred
             overload: Refused | None = None
@@ -205,6 +213,7 @@ class Transport:
                 if is_retry and before_retry:
                     before_retry()
                 is_retry = True
+
                 try:
                     return await self._exchange(servers, url, method, path, body, deadline, read, on_headers)
                 except Unanswered as cause:
@@ -227,6 +236,7 @@ class Transport:
                         raise unknown from None
                     else:
                         raise await self._explained(operation, url, refusal) from None
+
                 if servers.preferred == index:
                     servers.preferred = (index + 1) % len(servers.urls)
                 if isinstance(error, OutcomeUnknown):
@@ -306,24 +316,27 @@ class Transport:
                         return
                     if response.status != 200:
                         raise _refusal(url, response, await response.read(), has_route=servers.is_proven)
+
                     rest = b""
                     while chunk := await response.read_some():
                         *lines, rest = (rest + chunk).split(b"\n")
                         for line in lines:
                             if line.startswith(b"data:"):
+                                # An event without these fields is the error with which the server ends the stream.
                                 if not (event := json.loads(line[5:])).keys() & {"cursor", "version", "item"}:
                                     raise Refused(
                                         event.get("status") or (503 if event.get("retryable") else 409), event
                                     )
                                 arguments = {**arguments, "cursor": event.get("cursor", arguments.get("cursor"))}
                                 yield event
-                            if line.startswith((b"data:", b":")):  # A colon opens a sign of life.
+                            if line.startswith((b"data:", b":")):  # A line with a colon is a keep-alive.
                                 servers.is_proven, heard = True, time.monotonic()
                                 backoff = None
                 raise Unanswered(EOFError("the server's event stream ended early"), was_sent=True)
             except (Unanswered, Refused) as cause:
                 if isinstance(cause, Refused) and not is_outage(cause):
                     raise await self._explained(operation, url, cause) from None
+
                 servers.preferred = (servers.preferred + 1) % len(servers.urls)
                 if is_overload(cause):
                     backoff = backoff or Backoff(OUTAGE_MAX if servers.is_proven else OVERLOAD_MAX)

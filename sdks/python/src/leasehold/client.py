@@ -38,12 +38,16 @@ log = logging.getLogger("leasehold")
 
 
 class AsyncClient:
-    """A client for asyncio. It opens nothing before its first call, and serves any event loop.
+    """A client for asyncio. It does not connect until its first call, and works on any event loop.
 
-    The defaults are `LEASEHOLD_URL`, `LEASEHOLD_TOKEN` and `LEASEHOLD_CA_FILE`.
-    `url` may hold several addresses, with commas between them.
-    `proxy` is the address of an HTTP proxy. `HTTP_PROXY` is not read.
-    `codec` encrypts values, and keeps large ones elsewhere.
+    * `url`, `token` and `ca_file` default to `LEASEHOLD_URL`, `LEASEHOLD_TOKEN` and `LEASEHOLD_CA_FILE`. `url` may hold
+      several addresses, separated by commas.
+    * `proxy` is an HTTP proxy, such as `http://user:password@host:3128`. The SDK ignores `HTTP_PROXY`, so that your
+      token is never sent to a proxy by accident.
+    * `codec` encrypts values, and keeps large ones elsewhere.
+
+    Any call raises `Refused` if the server rejects it, and `Unreachable` if no server can be reached. If you cancel a
+    submit, the client does not retry it. If the request was already sent, the execution may still be created.
     """
 
     _io: type[AsyncIo | BlockingIo] = AsyncIo
@@ -121,7 +125,13 @@ class AsyncClient:
         return await _groups.cancel_all(self._transport, arguments)
 
     async def events(self, **options: Unpack[EventOptions]) -> AsyncGenerator[Event]:
-        """Returns the feed of the events after this call, or after `cursor`. It outlasts broken connections."""
+        """Returns the feed of the events after this call, or after `cursor`: `async for event in await
+        client.events()`.
+
+        The feed reconnects automatically, without losing or repeating events. With `checkpoints`, it also yields
+        `checkpoint` items, which give you a newer cursor even when no event matches your filter. A client that has a
+        namespace filters by that namespace.
+        """
         return await subscribe(self._transport, {**self._namespace, **options})
 
     @overload
@@ -270,9 +280,10 @@ class AsyncClient:
         return answer
 
     async def call(self, operation: str, arguments: Mapping[str, Any] | None = None, /, **more: Any) -> Any:
-        """Calls any operation of the HTTP API by its name. The arguments fill its path, its query and its body.
+        """Calls any operation of the HTTP API by its `operationId`. The arguments fill its path, query and body.
 
-        It adds no namespace. A client that has one warns if the arguments leave it out.
+        It ignores the client's namespace, and warns about that. Pass `namespace` yourself, or the operation may affect
+        other namespaces.
         """
         given = {**(arguments or {}), **more}
         if operation in ("follow_execution", "watch_actor") or operation.startswith("subscribe_"):

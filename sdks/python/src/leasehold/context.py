@@ -51,7 +51,11 @@ class _Facts:
         return found if isinstance(found := _current.ctx.get(), cls) else None
 
     def on_run_end(self, hook: Callable[[], object]) -> None:
-        """Calls `hook` when this run ends, also by a park, where the handler runs. The newest hook comes first."""
+        """Calls `hook` when this run ends, also by a park, where the handler runs. The newest hook comes first.
+
+        Use it to release what one run holds, such as a lock, because `finally` and `with` blocks also exit when a
+        workflow parks.
+        """
         self._hooks.append(hook)
 
     async def _end_run(self) -> None:
@@ -64,7 +68,11 @@ class _Facts:
 
     @property
     def reason(self) -> Reason | None:
-        """The cause for which this run must end, if it must. A shielded body sees it after the grace."""
+        """Why this run must stop, if it must: `cancelled`, `timeout`, `lease_lost`, `parked` or `shutdown`.
+
+        In a plain `def`, the next call on `ctx` or `steps` then raises `Interrupted`, which `except Exception` does not
+        catch. A shielded body sees the reason only after the grace period.
+        """
         reason: Reason | None = "lease_lost" if self._lease.reveal_lapse() else self._lease.reason
         if self._lease.is_shielded:
             return None
@@ -89,9 +97,10 @@ class Context(_Facts):
     _agents: Shared | None = None
 
     async def emit(self, data: Any, *, type: str | None = None, ttl: Duration | None = None) -> None:
-        """Appends text, bytes or a value as JSON to the stream. It is durable before the next result.
+        """Appends a string, bytes or a JSON value to the stream.
 
-        With `ttl`, only readers that are at most so far behind get it.
+        It buffers up to 256 frames, all of which are stored before the handler's result. With `ttl`, the frame has the
+        mode `best_effort`, and only readers that are at most that far behind get it.
         """
         raw = data.encode() if isinstance(data, str) else encode(data).data
         try:
@@ -133,6 +142,8 @@ class Context(_Facts):
         """Sets amounts aside for the block. Without `settle` they all return.
 
         Raises `BudgetExceeded`, or `Delay` if only the reservations of others are in the way.
+
+        A reservation also ends with the handler's lease, or after `ttl`, which is 10 minutes by default.
         """
         reserved = await self._reserve(budget, ttl, amounts)
         try:

@@ -205,6 +205,7 @@ class AsyncExecution(Generic[Out]):
         await self._vote("rejected", key, by, timeout)
 
     async def _vote(self, name: str, key: str, by: str | None, timeout: Duration) -> None:
+        """Waits until the execution has a waitpoint with this key, and delivers the vote to it."""
         vote = {"signal_name": name, "source_identity": by, "idempotency_key": by or uuid4().hex}
         end, pause = _end_of(timeout), 0.01
         while True:

@@ -83,6 +83,7 @@ class Flow(Generic[Submitted]):
             )
         if always and quorum is not None:
             raise ValueError(f"{name}: the option always cannot be combined with any_of or quorum")
+
         after, takes, any_of = _names(after), _names(takes), _names(any_of)
         if cancel_rest is None and quorum is not None and quorum < len({*after, *takes, *any_of}):
             self._warn(
@@ -94,6 +95,8 @@ class Flow(Generic[Submitted]):
             self._warn(
                 task, "takes several upstreams, but gets the result of only one; set results=True to get them all"
             )
+
+        # The server supplies the payload from the upstreams, so it is not checked against the task's input type here.
         is_filled_later = results or (takes and payload is None)
         request = Request.of(Task(task.kind, **task.options) if is_filled_later else task, payload, options)
         member = {"name": name, **request.body(), "after": after + any_of}
@@ -107,6 +110,7 @@ class Flow(Generic[Submitted]):
             member["run"] = "always"
         if results:
             member["results"] = True
+
         self._members.append(member)
         self._edges += [{"upstream": up, "downstream": name, "data_passing_ref": "result"} for up in takes]
         return Member(name, task)

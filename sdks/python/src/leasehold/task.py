@@ -78,7 +78,10 @@ class Options(TypedDict, total=False):
     backoff: Backoff | Duration
     """The pause before a retry. A duration is fixed. By default it doubles from 1 s to 60 s."""
     retry_on: Sequence[str | type[BaseException]]
-    """The categories that are retried, or classes with their subclasses. The default is all."""
+    """The categories that are retried, or classes with their subclasses. The default is all.
+
+    If the handler raises a subclass of a listed class, the category is the name of the listed class.
+    """
     timeout: Duration
     """The limit of one run of the handler."""
     deadline: When
@@ -146,7 +149,11 @@ class SubmitOptions(Options, total=False):
     debounce: Debounce
     """Merges a burst of submits into one execution, as in `Debounce(key, wait=5)`."""
     within: Any
-    """A database connection, whose transaction creates the execution."""
+    """A database connection, whose transaction creates the execution.
+
+    It cannot be combined with `policy` or `refuse_different`, and a `delay` is then computed from this machine's clock.
+    An actor's `tell` and `submit` also accept it. `ask` does not, because the actor cannot reply until you commit.
+    """
     schema: str
     """The store's schema on PostgreSQL, for `within`."""
 
@@ -163,7 +170,11 @@ class StepDefaults(TypedDict, total=False):
     timeout: Duration
     """The limit of one try, which then fails as `step_timeout`. 0 means none."""
     on_error: Callable[[Exception], Delay | Permanent | None]
-    """Gets each exception of a body other than these two, and may return one of them in its place."""
+    """Receives each error of a step's body, except a timeout, `Delay` and `Permanent`.
+
+    Return `Delay` to run the body later without using a retry, `Permanent` to fail the step, `Transient` to set the
+    category or `retry_after`, or nothing to retry as usual. An exception that it raises replaces the step's error.
+    """
 
 
 STEP_RETRIES = 3
@@ -203,6 +214,10 @@ class Task(Generic[In, Out]):
 
     A type is whatever Pydantic reads, and `bytes` pass unchanged. Without a type, values are plain JSON. Its `options`
     travel with each submit, while the worker reads `step_defaults` and `on_bug`; see `TaskOptions`.
+
+    If a worker receives an invalid payload from another program, the attempt fails and uses a retry. If a field of a
+    payload, result or message would not survive conversion to JSON, you get an error or a warning that names the field.
+    For example, a secret would be stored as asterisks.
     """
 
     @overload
@@ -325,6 +340,7 @@ class Request:
             if modes != ["idempotency_key"]:
                 raise ValueError("keep_key needs an idempotency_key")
             policy["keep_key"] = True
+
         if not modes:
             return None
         mode, given = modes[0], self.options[modes[0]]
@@ -333,6 +349,7 @@ class Request:
             raise ValueError(f"{mode}: the key must not be empty")
         if mode == "idempotency_key":
             return key
+
         if mode != "singleton":
             policy["on_duplicate"] = "replace" if mode == "replacing" else "debounce"
         if mode == "debounce" and given.at_most is not None:

@@ -52,10 +52,13 @@ def find_binary() -> str:
 
 
 class Engine:
-    """A server with an empty store. `result` and `wait` of its clients skip time until the execution has ended.
+    """A server with an empty store. `result` and `wait` of its clients skip time until the execution has finished.
 
-    `db` is a SQLite file in place of memory. `timeout` bounds the real seconds of each skip.
-    `codec` is that of its clients.
+    They also wait for its undos, and raise `StillRunning` if the execution cannot finish. A test fails immediately if a
+    handler misuses steps, or a failed message pauses a mailbox.
+
+    `db` selects a SQLite file instead of memory. `timeout` limits the real seconds of each skip. `codec` is the codec
+    of its clients.
     """
 
     def __init__(
@@ -159,7 +162,7 @@ class Engine:
         worker._handlers |= self._stubs
 
     def set_state(self, address: Address[A], state: A | Json, *, schema: int | None = None) -> None:
-        """Stores the state of an actor. Plain JSON with a lower `schema` tests a migration."""
+        """Stores the state of an actor. To test a migration, pass the old state as plain JSON, with its `schema`."""
         call, place = self.client._async.call, {"name": address.name, "key": address.key}
         edit = present(
             state=Verbatim(encode(state, type(state)).data),
@@ -172,7 +175,11 @@ class Engine:
         return time_of(self.client.call("server_time_ms")["server_time_ms"])
 
     def advance(self, when: When = 0) -> None:
-        """Skips a duration, or up to a time. All that is due meanwhile happens in order, before this returns."""
+        """Skips a duration, or up to a time. All that is due meanwhile happens in order, before this returns.
+
+        Call it before you check the effects of a `tell`. The clock does not wait for bulk changes, or for lanes without
+        a worker.
+        """
         client, end = self.client._async, time.monotonic() + self._timeout
         now = drive(self._skip(client, {}, end))["now_ms"]
         if (goal := instant(when, "advance", now)) > now:

@@ -9,6 +9,10 @@ A database is one of these:
 
 For `sqlite3` with `autocommit=False`, you must pass a function. The step runs in a real transaction even if SQLAlchemy
 or Django is set to `AUTOCOMMIT`.
+
+With a blocking library, write the body as a plain function, which runs in a thread. With an asyncio library, use
+`acreate_tables` and `aprune`. In Django, create the tables with `migrations.RunSQL(leasehold.transact.TABLES)`, so that
+the test database has them too.
 """
 
 from __future__ import annotations

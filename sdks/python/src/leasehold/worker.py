@@ -37,6 +37,8 @@ class Worker:
     * The default `lanes` are those of its tasks. `capabilities` meet the `requires` of a task.
     * It claims up to `prefetch` further tasks, which wait for a slot. By default, a worker with several slots and
       quick handlers holds about 50 ms of work, of tasks without limits. With 0 it claims only for free slots.
+      With an explicit number, at most 65,536, a worker on a fair lane prefetches at most one task per slot. It gives a
+      waiting task with a quota or a time limit back, and then stops prefetching for a minute.
     * The tasks of a dead worker run elsewhere after `lease`, and a blocked one keeps its leases for `blocked_max`.
     * At a stop, handlers have `grace` to end. A supervisor gives a cancelled handler the same time.
     * `journal_cache` is the memory in bytes for journals between runs.
@@ -71,6 +73,7 @@ class Worker:
             raise ValueError(f"prefetch must be an integer from 0 to 65536, got {prefetch!r}")
         if min(ms(lease, "lease"), ms(blocked_max, "blocked_max")) < 100:
             raise ValueError(f"lease and blocked_max must be at least 0.1 s, got {lease!r} and {blocked_max!r}")
+
         self.name, self._slots, self._version, self._journal_cache = name, slots, version, journal_cache
         self._prefetch, self._handling = prefetch, handling(step_defaults, on_bug)
         self._transport = Transport(AsyncIo, url, token, ca_file, proxy)
@@ -80,6 +83,7 @@ class Worker:
         self._lease_ms = ms(lease, "lease")
         self._grace, self._blocked_max = ms(grace, "grace") / 1000, ms(blocked_max, "blocked_max") / 1000
         self._log = logger or logging.getLogger("leasehold")
+
         self._handlers: dict[str, Handler] = {}
         self._middleware: list[Middleware] = []
         self._schedules: dict[tuple[str, str | None], list[Schedule]] = {}
@@ -91,6 +95,9 @@ class Worker:
         """Registers the handler of a task. With a kind as text, its annotations give the types.
 
         It gets the payload, and `steps` and `ctx` if it has parameters of these names. A plain `def` runs in a thread.
+
+        The handler's docstring describes the task in the catalogue. An exception's category is its class name, and its
+        innermost stack frames are stored with it. During a graceful shutdown, no new step starts.
         """
         if not isinstance(task, Task | str):
             raise TypeError("worker.on needs a task; write @worker.on(task)")
@@ -125,6 +132,10 @@ class Worker:
         """Wraps each run in the context manager that `middleware(ctx)` returns.
 
         A plain one is entered where the handler runs, and an asynchronous one on the event loop.
+
+        Middleware sees a step's error only after the step's last retry. The step option `on_error` receives the error
+        of every try. Middleware sees only the first message in a batch of pure methods, so do not use it for access
+        checks.
         """
         self._middleware.append(middleware)
         return middleware

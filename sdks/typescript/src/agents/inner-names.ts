@@ -1,7 +1,11 @@
-// Names the tool calls of the agents in the body of a step. Their idempotency keys derive from those names.
+// Names the tool calls of *inner agents*, which run inside the body of a step.
 //
-// Equal calls are numbered. Two agents may make them in another order in the next try, and a service would then give
-// each the other's response. So if a try may have several agents, the journal records which agent has which number.
+// Such calls cannot be steps themselves, but each needs an idempotency key that stays the same when the outer step is
+// retried. The key derives from the call's name: the tool, a digest of its arguments, and a number if equal calls
+// repeat.
+//
+// Two agents may make equal calls in a different order in the next try. A service would then give each agent the
+// other's response. So if a try may have several agents, the journal records the *owner* of each name.
 import { INNER } from "../steps/journal.js";
 import type { State } from "../steps/state.js";
 import { digest, labelOf, numbered } from "./names.js";
@@ -57,9 +61,12 @@ export class InnerNames {
     return entries.at(-1)?.name;
   }
 
+  /** Finds the name that this call had in an earlier try, or a new one. Returns none if that is uncertain. */
   #choose(label: string, agent: Agent): string | undefined {
     const owned: { name: string; owner: Agent }[] = [];
     let free: string | undefined;
+    // Collect the names of earlier tries. If equal agents started in no fixed order, nothing tells which had which
+    // name.
     for (let count = 1; !free; count++) {
       const name = numbered(label, count);
       if (this.#taken.has(name)) continue;
@@ -73,11 +80,17 @@ export class InnerNames {
     const own = owned.find(({ owner }) => isSame(owner, agent));
     if (own) return own.name;
 
+    // These owners have not appeared in this try, so each may be this agent in a changed form.
     const absent = owned.filter(({ owner }) => !this.#isOther(owner, agent));
     const hasArrived = (owner: Agent) => this.#agents.some(({ branch }) => branch === owner.branch);
+
+    // The owner had this input in another branch. If that branch has started a different agent in this try, the input
+    // has moved here. Otherwise the owner may still be on its way.
     const moved = absent.find(({ owner }) => owner.input === agent.input);
     if (moved) return hasArrived(moved.owner) ? moved.name : undefined;
 
+    // An owner in this branch is this agent with a changed input. Otherwise the call is new, which is certain only once
+    // the branches of all absent owners have started an agent.
     const changed = absent.find(({ owner }) => owner.branch === agent.branch);
     return changed?.name ?? (absent.every(({ owner }) => hasArrived(owner)) ? free : undefined);
   }

@@ -8,7 +8,10 @@ import { errorOf } from "./failures.js";
 import { Joined, type Part, partsOf, type Response, revived, storable, textOf, tokensOf } from "./responses.js";
 import { isPlain } from "./values.js";
 
-/** The doubtful streams after which a model that has never sent a sound one gets no more. */
+/**
+ * A stream without a finish reason or usage is *doubtful*. A model is no longer streamed once it has sent this many of
+ * them, unless it has ever sent a complete one.
+ */
 const DOUBTS_MAX = 2;
 
 interface Request {
@@ -35,18 +38,22 @@ export interface Rules {
   onResponse(response: Response): void;
 }
 
-/** The doubtful streams of each model, by worker. */
+/** For each worker, the number of doubtful streams of each model. It is `-Infinity` after a complete stream. */
 const doubts = new WeakMap<object, Map<string, number>>();
 
+/** Wraps a model, so that each of its calls is a step. */
 export async function durableModel(calls: Calls, model: Model, rules: Rules): Promise<Model> {
   const { specificationVersion, provider, modelId } = model;
   if (specificationVersion !== "v4") {
     const remedy = "use version 7 of the ai package, and return a model object from prepareStep, not a model name";
     throw new Permanent(`a durable agent needs a model of specification v4; ${remedy}`, { category: "step_refused" });
   }
+
   await calls.claimed;
-  // The library downloads the files of a prompt that the model cannot, and their addresses may have expired.
+  // The library downloads a prompt's files unless the model accepts their URLs. A stored call needs no files, and their
+  // URLs may have expired, so it claims to accept all.
   const supportedUrls = calls.isStored("model") ? { "*/*": [/^/] } : model.supportedUrls;
+
   const respond = async (request: Request, isStream: boolean) => {
     const stored = await calls.model(async (count, words) => {
       const isText = request.responseFormat?.type !== "json";
@@ -56,6 +63,7 @@ export async function durableModel(calls: Calls, model: Model, rules: Rules): Pr
     rules.onResponse(stored);
     return revived(stored);
   };
+
   const doGenerate = (request: Request) => respond(request, false);
   // A failure breaks the stream. The library would only log a thrown one, and end with the text so far.
   const doStream = (request: Request) => {

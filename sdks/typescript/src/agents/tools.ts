@@ -175,6 +175,7 @@ export class Tools {
     await this.#bind(call);
     const verdict = typeof policy === "function" ? await calls.run(`${label}/policy`, async () => policy()) : policy;
     if (!asks(verdict)) return (verdict || undefined) as Status;
+
     const vote = () => calls.isApproved(toolName, toolCallId, pack(input).json);
     let isApproved = await vote();
     // The voter of 0.3.0 may have seen another repair.
@@ -254,6 +255,7 @@ export class Tools {
     }
   }
 
+  /** Runs a tool as a step. If the step is already stored, this repeats its changes to the context instead. */
   async #call(name: string, tool: Tool, input: unknown, call: Call): Promise<Outcome> {
     const { calls } = this;
     const { toolCallId, context } = call;
@@ -267,6 +269,7 @@ export class Tools {
         ended.error === undefined ? await shownOf(tool, { toolCallId, input, output: ended.output }) : undefined;
       return stored({ ...ended, shown });
     };
+
     const body = async (): Promise<Outcome> => {
       const loss = losses.get(calls.handler.ctx);
       if (loss && context !== undefined) throw new Permanent(loss, { category: "step_refused" });
@@ -277,6 +280,7 @@ export class Tools {
           calls.warnOnce(`cannot run further tools with this context after a wait: ${lossOf(name, change)}`);
       return outcome;
     };
+
     try {
       const outcome = await calls.tool(name, toolCallId, () => JSON.stringify(pack(input)), body);
       for (const change of tries.first ? [] : tries.repeat(outcome)) {

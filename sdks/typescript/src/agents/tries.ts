@@ -3,6 +3,10 @@
 // Tools that run at once may share a context. What a try changes before its first `await` is kept apart. A later change
 // is stored by the next tool that returns, so that a good tool's is never lost. It is taken back if all of them fail, or
 // else by the next try of the tool that made it.
+//
+// `Tries` covers one call of a tool, and `Try` one try of it. The *opening* of a try is its code before the first
+// `await`. Its *neighbours* are the open tries whose contexts share an object with its own, and its *siblings* are the
+// neighbours in the same run of the handler.
 import { nextTurn } from "../core/time.js";
 import type { Step } from "../steps/run.js";
 import type { State } from "../steps/state.js";
@@ -305,6 +309,7 @@ class Try {
     return { step: this.step.name, tryId: this.#id, edits: edits.map(({ stored }) => stored) };
   }
 
+  /** Ends a successful try, and returns what its step stores about the context. */
   succeed(): Changed {
     const { call } = this;
     refuseRepeatedEdits(this.#overlap(this.#edits), this.#earlier);
@@ -314,6 +319,7 @@ class Try {
     const since = call.outer ? this.base : call.first!;
     const others = call.neighbours().filter((other) => other.#start.time > since.time && other.opening?.isIntact);
     const foreign = others.flatMap(({ opening }) => opening!.edits);
+    // Hide the openings of later neighbours while comparing, so that this step does not store them.
     put(foreign, "before");
     const changes = changesSince(since.snapshot, call.agent);
     put(foreign, "after");
@@ -336,6 +342,8 @@ class Try {
 
     const neighbours = this.call.neighbours();
     if (neighbours.some(({ hasFailed }) => !hasFailed)) return this.#undoOpening();
+
+    // All of them have failed, so everything since their bases is undone, newest first.
     const all = [this, ...neighbours].sort((a, b) => b.base.time - a.base.time);
     for (const one of all) {
       for (const id of one.#madeSince(one.base)) made.get(one.call.state)!.delete(id);

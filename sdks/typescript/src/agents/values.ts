@@ -53,12 +53,14 @@ export function pack(value: unknown, isExact = false): Packed {
       types.push([path, type]);
       return json;
     }
+
     if (Object(given) !== given) return given;
     const object = given as { toJSON?: unknown };
     if (isExact && (typeof given === "function" || !isPlain(object))) {
       throw new TypeError(`it contains a ${object.constructor.name}`);
     }
     if (typeof given === "function") return undefined;
+
     const within = [...parents, given];
     const json = typeof object.toJSON === "function" ? (object as Date).toJSON() : given;
     if (json !== given) return walk(json, path, within);
@@ -67,6 +69,7 @@ export function pack(value: unknown, isExact = false): Packed {
       Object.entries(object).map(([key, member]) => [key, walk(member, [...path, key], within)]),
     );
   };
+
   const json = walk(value, [], []);
   return { json, types: types.length > 0 ? types : undefined };
 }

@@ -1,4 +1,7 @@
-// Chooses the address of a call, and decides if the call may be sent again.
+// Sends calls to the server: chooses an address, and decides whether a failed call may be retried.
+//
+// A *round* tries each address once. Further rounds follow while connections break, partitions move or the server is
+// overloaded. Once a write may have taken effect, a later temporary error is reported as `OutcomeUnknown`.
 import {
   advisedMs,
   isOutage,
@@ -115,6 +118,7 @@ export class Connection {
     let begun = performance.now();
     let unknown: OutcomeUnknown | undefined;
     let failure: Failure | undefined;
+
     for (let round = 0, repeats = 0; ; round++) {
       let overload: LeaseholdError | undefined;
       let isBroken = false;
@@ -125,6 +129,7 @@ export class Connection {
         const index = (first + tried) % urls.length;
         const outcome = await this.#exchange(urls[index]!, call, read);
         if ("value" in outcome) return outcome.value;
+
         failure = outcome;
         // An outage does not judge the call, so an earlier try may still have taken effect.
         if (failure.isFinal) throw unknown && isOutage(failure.error) ? unknown : failure.error;
@@ -151,9 +156,11 @@ export class Connection {
     }
   }
 
+  /** Makes one try at one address. */
   async #exchange<T>(url: string, call: Call, read: (reply: Reply) => T | Promise<T>): Promise<{ value: T } | Failure> {
     const { method, path, body, bytes, signal, waitMs = 0 } = call;
     const { headers, transport } = this.settings;
+
     try {
       signal?.throwIfAborted();
       const reply = await transport({
@@ -164,6 +171,7 @@ export class Connection {
         signal,
         timeoutMs: DEADLINE_MS + waitMs,
       });
+
       if (reply.status >= 300) {
         const envelope = envelopeOf(reply.status, await textOf(reply));
         if (reply.status === 429) {
@@ -172,6 +180,7 @@ export class Connection {
         }
         return this.#judge(url, call, reply.status, envelope);
       }
+
       const value = await read(reply);
       this.isProven = true;
       return { value };
@@ -187,6 +196,7 @@ export class Connection {
     }
   }
 
+  /** Classifies an error response. Without an `envelope`, it came from a proxy or from another program. */
   #judge(url: string, call: Call, status: number, envelope: Wire["Envelope"] | undefined): Failure {
     if (envelope) {
       const error = refusal(url, { ...envelope, status });
@@ -197,7 +207,9 @@ export class Connection {
       const mayHaveRun = UNKNOWN_OUTCOMES.includes(envelope.code);
       return { error, mayHaveRun, isFinal: !mayHaveRun };
     }
-    // A proxy's own page is not repeated: it may echo the request's headers.
+
+    // A proxy's page is not quoted, because it may echo the request's headers. Once a server has responded at this
+    // address, these statuses indicate a temporary fault of the proxy.
     const isPassing = [200, 408].includes(status) || (status === 404 && !call.isOptional);
     if (status >= 500 || (this.isProven && isPassing)) {
       const error = new Unreachable(
@@ -205,6 +217,7 @@ export class Connection {
       );
       return { error, mayHaveRun: true };
     }
+
     const remedy =
       status === 413 ? "raise the proxy's limit on request body size" : "check LEASEHOLD_URL and any proxy in between";
     const error = new Refused(

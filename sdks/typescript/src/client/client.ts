@@ -42,7 +42,11 @@ export interface ClientOptions extends ConnectionOptions {
 
 /** The options of `client.submit`. They override those of the task. */
 export interface SubmitOptions extends CreateOptions {
-  /** An open transaction on the server's own database. The execution exists only if that commits. */
+  /**
+   * An open transaction on the server's own database. The execution exists only if that commits.
+   *
+   * It cannot be combined with `policy` or `refuseDifferent`, and a `delay` is computed from this machine's clock.
+   */
   within?: Transaction;
 }
 
@@ -66,7 +70,11 @@ export interface BudgetOptions {
 export const link = Symbol.for("leasehold.link");
 
 /**
- * Submits and manages work. It opens nothing and reads no setting before its first call, so a module may export one.
+ * Submits and manages work. It does not connect or read its settings until its first call, so a module may export one.
+ *
+ * Any call throws `Refused` if the server rejects it, and `Unreachable` if no server can be reached. The SDK does not
+ * read `HTTP_PROXY`, `HTTPS_PROXY` or `NO_PROXY`. In Cloudflare Workers, all incoming requests can share one client,
+ * with or without `nodejs_compat`.
  */
 export class Client {
   /** @internal */
@@ -108,11 +116,13 @@ export class Client {
     create.namespace = this.#namespace;
     warnOfOwnGroup(create.policy?.group);
     if (trace_context) create.policy = { ...create.policy, trace_context };
+
     if (within) {
       await draft.ready;
       const row = await this[link].connection.forInbox(withPayload(create, draft.payload));
       return this.execution(await createWithin(within, row), task);
     }
+
     const { id, differs } = await this.#creator().create(draft);
     if (create.policy) await this.#limits.check(create.policy, { ...toTask(task).policy, ...rest });
     // The other kinds of key exist for submits that differ.
@@ -152,7 +162,13 @@ export class Client {
     return cancelAll(this[link].connection, options, this.#namespace);
   }
 
-  /** Returns the feed of the events after this call, or after `cursor`. It outlasts broken connections. */
+  /**
+   * Returns the feed of the events after this call, or after `cursor`.
+   *
+   * The feed reconnects automatically, without losing or repeating events. With `checkpoints`, it also yields
+   * `checkpoint` items, which give you a newer cursor even when no event matches your filter. A client that has a
+   * namespace filters by that namespace.
+   */
   events(options: EventOptions = {}): Promise<AsyncGenerator<FeedEvent>> {
     return subscribe(this[link].connection, { namespace: this.#namespace, ...options });
   }
@@ -270,7 +286,9 @@ export class Client {
 
   /**
    * Calls any operation of the HTTP API by its `operationId`. Path, query and body share one object.
-   * It adds no namespace. A client that has one warns if the arguments leave it out.
+   *
+   * It ignores the client's namespace, and warns about that. Pass `namespace` yourself, or the operation may affect
+   * other namespaces.
    */
   call<Name extends Operation>(
     operation: Name,

@@ -85,10 +85,12 @@ export class Execution<Out = unknown> {
     }
   }
 
+  /** Long-polls until the execution ends, and retries through outages. */
   async #repeat({ timeout, signal }: WaitOptions, request: "end" | "endWithResult"): Promise<End> {
     const timeoutMs = toMs(timeout, "timeout");
     const until = performance.now() + (timeoutMs ?? Infinity);
     await this.#link.skip?.(this.id, timeoutMs);
+
     for (let failures = 0; ;) {
       const waitMs = Math.ceil(Math.max(0, Math.min(WAIT_MS, until - performance.now())));
       try {
@@ -101,6 +103,7 @@ export class Execution<Out = unknown> {
         await pause(Math.min(Math.max(backoffMs(failures++), advisedMs(error)), leftMs), signal);
         continue;
       }
+
       if (performance.now() >= until) {
         // The timeout is the error, also for a key that may not read.
         const explaining = this.#api.call("explain_execution", this.#args, { signal: AbortSignal.timeout(2000) });

@@ -24,7 +24,9 @@ export interface MemberOptions<Sent = unknown> extends Policy {
   takes?: Members<Sent>;
   /** Runs once this many of them have succeeded. */
   quorum?: number;
-  /** With `quorum`, cancels those that are still open then. With `false` they run on; say which you mean. */
+  /**
+   * With `quorum`, cancels the upstreams that are still open. If you leave it out, they keep running, with a warning.
+   */
   cancelRest?: boolean;
   /** Runs once they have ended in any way. */
   always?: boolean;

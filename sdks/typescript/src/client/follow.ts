@@ -67,6 +67,7 @@ export async function* events<T extends object>(source: Source, id: string, opti
   const { signal } = options;
   let { cursor } = options;
   let lostAt: number | undefined;
+
   for (let failures = 0; ;) {
     try {
       const reply = await source.open(cursor === undefined ? "" : `?cursor=${encodeURIComponent(cursor)}`);
@@ -76,7 +77,8 @@ export async function* events<T extends object>(source: Source, id: string, opti
         // The next request gets the final answer.
         if (data && !("type" in data || "version" in data || "item" in data))
           throw new Unreachable(`The stream of ${id} ended with an error: ${line.slice(5).trim()}`);
-        // A colon opens a sign of life.
+
+        // A line with a colon is a keep-alive.
         if (data || line.startsWith(":")) lostAt = undefined;
         if (!data) continue;
         cursor = data.cursor ?? cursor;

@@ -110,6 +110,8 @@ export function toDraft(
     options;
   const create: Create = headOf(task, policy);
   const payload = encodePayload(value, log, codec);
+
+  // At most one of the four kinds of key may be given.
   const keys = Object.entries({ idempotencyKey, singleton, replacing, debounce: debounce && (debounce.key ?? "") });
   const [chosen, other] = keys.filter(([, key]) => key !== undefined);
   if (chosen && other) throw new TypeError(`${chosen[0]} and ${other[0]} cannot be combined; pass only one`);
@@ -125,6 +127,7 @@ export function toDraft(
     create.policy = { dedup_window_ms: 1, ...create.policy };
     if (replacing) create.policy.on_duplicate = "replace";
   }
+
   if (debounce) {
     const { key, wait, atMost, afterEnd, ...rest } = debounce;
     refuseUnknown(rest, "debounce");
@@ -132,6 +135,7 @@ export function toDraft(
     create.policy = { ...create.policy, on_duplicate: "debounce", debounce_max_ms: toMs(atMost, "debounce.atMost") };
     if (afterEnd) create.policy.debounce_waits = true;
   }
+
   if (!debounce && delay === undefined && !fairBy) return { create, payload, ready: READY };
   const finish = async () => {
     if (debounce) create.delay_until = await timeOf(debounce.wait ?? {}, "debounce.wait", now);

@@ -44,9 +44,11 @@ export async function codecUsage(client: Client): Promise<CodecUsage> {
   const { codec } = connection;
   const reader = await Reader.open(connection);
   const tally = new Tally();
+
   // An older server names no key.
   const fallback = (await storeId(connection)) ? undefined : UNKNOWN_KEY;
   for await (const { place, key } of reminders(reader)) tally.count(key ?? fallback, place);
+
   const unread: { place: string; name?: string }[] = [];
   for await (const { place, answers } of holders(reader)) {
     for (const members of await distinct(answers)) {
@@ -58,6 +60,8 @@ export async function codecUsage(client: Client): Promise<CodecUsage> {
       }
     }
   }
+
+  // A value that could not be read either lacks its object, or has a key that this codec cannot determine.
   const objects = codec.store ? await listing(codec.store) : new Map<string, Listed>();
   const missing = new Set<string>();
   for (const { place, name } of unread) {

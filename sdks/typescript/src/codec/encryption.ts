@@ -44,16 +44,19 @@ export function encryption({ keys, current }: { keys: Record<string, string | un
   const own = known.get(current);
   if (!own)
     throw new TypeError(`The option current must name one of the encryption keys: ${[...known.keys()].join(", ")}`);
+
   return {
     name: "aes-256-gcm",
     current,
     async encode(data, salt) {
       const { cipher, nonceOf } = await own();
-      // The engine recognises a repeat by its bytes. A nonce returns only with the same content, which is safe.
+      // The nonce derives from the content, because the engine recognises a repeated value by its bytes. A nonce is
+      // thus reused only for the same content, which is safe.
       const iv = (await nonceOf(joined(await sha256(salt), data))).subarray(0, NONCE_BYTES);
       const sealed = await crypto.subtle.encrypt({ name: "AES-GCM", iv }, cipher, data);
       return { data: toBase64(joined(iv, new Uint8Array(sealed))), key: current };
     },
+
     async digests(data, salt) {
       const hashes = joined(await sha256(salt), await sha256(data));
       const digests: string[] = [];
@@ -63,6 +66,7 @@ export function encryption({ keys, current }: { keys: Record<string, string | un
       }
       return digests;
     },
+
     async decode({ data = "", key = "" }) {
       const found = await known.get(key)?.();
       const name = JSON.stringify(key.slice(0, 64));

@@ -52,10 +52,13 @@ export function folderStore(path: string): Store {
       } finally {
         await fs.rm(draft, { force: true });
       }
+
+      // Sync the folder too, so that the rename survives a crash.
       if (process.platform === "win32") return;
       const folder = await fs.open(root);
       await folder.sync().finally(() => folder.close());
     },
+
     get: (name) => fs.readFile(`${root}/${name}`),
     async *list() {
       for await (const { name } of await fs.opendir(root)) {

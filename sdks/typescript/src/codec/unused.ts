@@ -1,4 +1,7 @@
 // Removes the large values that nothing in the engine names. One call marks an object, and a later one deletes it.
+//
+// Next to each object, every engine that uses it keeps a *note*, a small object that says "used" or "unused". An engine
+// with a note is an *owner*, and to *mark* an object is to set that note to "unused".
 import { type Client, link } from "../client/client.js";
 import { utf8 } from "../core/codec.js";
 import { refuseUnknown } from "../core/errors.js";
@@ -24,6 +27,7 @@ export async function removeUnused(
   const before = Date.now() - toMs(olderThan ?? {}, "olderThan");
   if (!store)
     throw new TypeError("The client's codec has no store; create the client with the codec that your workers use");
+
   const reader = await Reader.open(connection);
   // It asks anew, because another engine may have taken the address.
   const owner = await storeId(connection);
@@ -35,10 +39,12 @@ export async function removeUnused(
     );
     return [];
   }
+
   const sweep = new Sweep(store, owner, before, await usedNames(reader), adopt);
   const verdicts = new Map<string, Verdict>();
   for (const [name, listed] of await listing(store)) verdicts.set(name, await sweep.judge(name, listed));
   const namesOf = (wanted: Verdict) => [...verdicts.keys()].filter((name) => verdicts.get(name) === wanted);
+
   const unowned = namesOf("unowned").length;
   const foreign = namesOf("foreign").length;
   if (unowned)
@@ -49,9 +55,11 @@ export async function removeUnused(
     logger.warn(
       `${foreign} objects belong to another engine and were kept; check the server URL and the codec's store location.`,
     );
+
   if (dryRun) return namesOf("delete").sort();
   for (const name of namesOf("noteUsed")) await store.put(noteOf(name, owner), utf8(USED));
   for (const name of namesOf("mark")) await store.put(noteOf(name, owner), utf8(UNUSED));
+
   const due = new Set([...namesOf("dropNote"), ...namesOf("delete")]);
   const removed = [];
   // The first list may be old by now. It would give an old time to a mark that another call has just put.

@@ -36,8 +36,10 @@ export interface StepDefaults extends Omit<Retries, "retryOn"> {
   /** The time limit of one try, where 0 means none. A try that exceeds it fails with the category `step_timeout`. */
   timeout?: Duration;
   /**
-   * Gets each error that a body throws, except a `Delay` or a `Permanent`. It may return one of these or a
-   * `Transient` in its place, as for HTTP 429. If it returns nothing, the error is retried as usual.
+   * Receives each error of a step's body, except a timeout, `Delay` and `Permanent`.
+   *
+   * Return `Delay` to run the body later without using a retry, `Permanent` to fail the step, `Transient` to set the
+   * category or `retryAfter`, or nothing to retry as usual. An error that it throws replaces the step's error.
    */
   onError?: (error: unknown) => Mapped | Promise<Mapped>;
 }
@@ -152,7 +154,16 @@ export interface Task<In = unknown, Out = unknown, Sent = In> extends Readonly<S
   readonly policy: Policy;
 }
 
-/** Declares a task. Its submitter imports this value, and never the handler. */
+/**
+ * Declares a task. Its submitter imports this value, and never the handler.
+ *
+ * A `Uint8Array` is stored unchanged. To read it, use the SDK's `bytes` schema as the task's `input` or `output`.
+ * Values such as an `Error`, an `ArrayBuffer`, a `Response` or an invalid `Date` lose their content in JSON. They are
+ * stored anyway, with a warning that names the field. In a workflow, avoid schema defaults that vary, such as a random
+ * id, because each run would see a different value.
+ *
+ * `leasehold tasks` shows a task's `input` schema if your schema library can produce a JSON Schema.
+ */
 export function task<In = unknown, Out = unknown, Sent = In>(
   kind: string,
   options: Policy & StepSettings & { description?: string; input?: Schema<In, Sent>; output?: Schema<Out> } = {},
@@ -325,11 +336,13 @@ export function head(task: Task, options: Policy): Request {
   const { lane, priority, tags, retries, backoff, retryOn, timeout, deadline, ...more } = all;
   const { retention, budgets, quota, quotaKey, requires, policy, afterFailure, ...order } = more;
   const { fairKey, orderedBy, mailbox, onFailure, spread, group, startWithin, startBy, ...rest } = order;
+
   if (orderedBy !== undefined) checkMailbox(mailbox ?? ORDERED, orderedBy);
   else if (options.mailbox !== undefined)
     throw new TypeError("The option mailbox only works together with orderedBy; set orderedBy too");
   if (![undefined, "pause", "skip"].includes(onFailure)) throw new TypeError('onFailure must be "pause" or "skip"');
   refuseUnknown(rest, `The task ${task.kind}`);
+
   const named = withoutUndefined({
     retry_policy: retryPolicy(all),
     timeout_policy: unlessEmpty({
@@ -348,6 +361,7 @@ export function head(task: Task, options: Policy): Request {
     spread: spread || undefined,
     routing_requirements: requires && { required_capabilities: [...requires] },
   });
+
   return {
     execution_kind: task.kind,
     lane_id: lane,

@@ -43,7 +43,11 @@ export interface PostgresPool<Client> {
   connect(callback: never): void;
 }
 
-/** Adapts a pool of `pg` for `steps.transact`. */
+/**
+ * Adapts a pool of `pg` for `steps.transact`.
+ *
+ * Do not pass its transaction to an ORM, because the ORM could commit or roll back that transaction.
+ */
 export function postgres<Client extends PooledClient>(pool: PostgresPool<Client>): Database<Client>;
 /** Adapts a client of `pg`, after its `BEGIN`, for `within`. */
 export function postgres(client: PostgresClient, options?: { schema?: string }): Transaction;
@@ -55,6 +59,7 @@ export function postgres(
     return async (sql, parameters) => (await client.query(sql, parameters)).rows;
   };
   if (!("totalCount" in given)) return { dialect: "postgres", query: queryOf(given), ...options };
+
   return {
     dialect: "postgres",
     async transaction(work) {
@@ -96,6 +101,7 @@ export function sqlite<Db extends SqliteConnection>(db: Db): Database<Db> & Tran
     statement.run(...(parameters as never[]));
     return [];
   };
+
   async function transact<T>(work: (tx: Db, query: Query) => Promise<T>): Promise<T> {
     db.exec("BEGIN IMMEDIATE");
     try {
@@ -111,6 +117,7 @@ export function sqlite<Db extends SqliteConnection>(db: Db): Database<Db> & Tran
       throw error;
     }
   }
+
   return {
     dialect: "sqlite",
     query,

@@ -50,6 +50,7 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
         "use 1 to 63 lower-case ASCII letters, digits or underscores, not starting with a digit",
     );
   check(create);
+
   const run = inDialect(dialect, query);
   const prefix = dialect === "postgres" ? `"${schema}".` : "";
   const readMeta = async () => {
@@ -63,6 +64,7 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
     const remedy = "connect to the server's database and schema, or submit after the commit instead";
     throw new LeaseholdError(`Cannot read Leasehold's tables (${messageOf(cause)}); ${remedy}.`, { cause });
   });
+
   const given = { ...create.policy, ...(create.policy?.after_failure as Create | undefined)?.policy };
   for (const { format, sqliteVersion, members, refusal } of FORMATS) {
     if (!members.some((member) => member in given)) continue;
@@ -74,6 +76,8 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
         : `SELECT 1 FROM pragma_user_version WHERE user_version >= ${sqliteVersion}`;
     if ((await run(hasFormat)).length === 0) throw new LeaseholdError(refusal);
   }
+
+  // Choose the same partition as the server would, so that equal keys and the messages of one mailbox meet there.
   const uuid = crypto.randomUUID();
   const id = Uint8Array.from(uuid.match(/[0-9a-f]{2}/g)!, (pair) => parseInt(pair, 16));
   const { namespace = "default", idempotency_key: key } = create;
@@ -81,6 +85,7 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
   const mailbox = create.policy?.mailbox;
   const place = mailbox ? mailboxId(namespace, mailbox.name ?? ORDERED, mailbox.key) : id;
   const partition = mailbox || key === undefined ? crc16(place) % count : partitionOf(namespace, key, count);
+
   const json = encode(create.payload, "the payload") as string | undefined;
   const row = encodeRow(partition, id, {
     ...create,
@@ -118,6 +123,7 @@ function crc16(data: Uint8Array): number {
 export function encodeRow(partition: number, uuid: Uint8Array, create: InboxCreate): Uint8Array {
   const parts: ArrayLike<number>[] = [[1]];
   const unsigned = (value: number | bigint) => {
+    // In bincode's variable-length integers, the bytes 251 to 253 announce 2, 4 or 8 further bytes.
     const [tag, size] = value < 251 ? [0, 1] : value < 2 ** 16 ? [251, 2] : value < 2 ** 32 ? [252, 4] : [253, 8];
     const digits = Array.from({ length: size }, (_, at) => Number((BigInt(value) >> BigInt(8 * at)) & 0xffn));
     parts.push(tag ? [tag, ...digits] : digits);
@@ -129,6 +135,7 @@ export function encodeRow(partition: number, uuid: Uint8Array, create: InboxCrea
     parts.push([value === undefined ? 0 : 1]);
     if (value !== undefined) write(value);
   };
+
   unsigned(partition);
   parts.push(uuid);
   [create.namespace ?? "default", create.lane_id ?? "default", create.execution_kind].forEach(text);
@@ -143,6 +150,7 @@ export function encodeRow(partition: number, uuid: Uint8Array, create: InboxCrea
   maybe(create.policy, text);
   maybe(create.delay_until, signed);
   maybe(create.execution_deadline_at, signed);
+
   const row = new Uint8Array(parts.reduce((size, part) => size + part.length, 0));
   parts.reduce((at, part) => (row.set(part, at), at + part.length), 0);
   return row;
@@ -154,7 +162,7 @@ function isWellFormed(value: unknown): boolean {
   return typeof value !== "object" || value === null || Object.values(value).every(isWellFormed);
 }
 
-/** Refuses what the server would. It sees the row only after the commit, and can then only store it as failed. */
+/** Rejects what the server would reject. The server sees the row only after the commit, and can then only fail it. */
 function check(create: Create): void {
   const demand = (holds: unknown, rule: string) => {
     if (!holds) throw new TypeError(`Cannot submit the task: ${rule}`);
@@ -166,6 +174,7 @@ function check(create: Create): void {
       `${field} must be a string of ${least} to ${most} bytes without NUL characters`,
     );
   };
+
   const { lane_id = "default", priority = 0, tags = {}, policy = {} } = create;
   for (const [name, value] of Object.entries({ ...create, payload: undefined, policy: undefined, ...policy })) {
     demand(
@@ -173,6 +182,7 @@ function check(create: Create): void {
       `${name} contains an unpaired surrogate, for example from a string that was cut inside an emoji`,
     );
   }
+
   text("the kind", create.execution_kind, 1, 256);
   text("namespace", create.namespace, 1, 256);
   text("the key", create.idempotency_key, 1, 256);
@@ -186,6 +196,7 @@ function check(create: Create): void {
     !policy.group || Object.keys(tags).length < (policy.mailbox ? 63 : 64),
     "too many tags: group counts toward the limit of 64",
   );
+
   if (policy.after_failure) {
     const hook = policy.after_failure as Create;
     check(hook);
@@ -194,6 +205,7 @@ function check(create: Create): void {
       "the afterFailure task is too large; it is limited to 63 tags and 16000 bytes",
     );
   }
+
   text("quotaKey", policy.quota_key, 1, 256);
   demand(
     typeof lane_id === "string" && /^[ -~]{1,64}$/.test(lane_id),
@@ -203,6 +215,7 @@ function check(create: Create): void {
     Number.isInteger(priority) && priority >= 0 && priority <= 9000,
     `priority must be an integer from 0 to 9000, got ${String(priority)}`,
   );
+
   demand(Object.keys(tags).length <= 64, `a task can have at most 64 tags, got ${Object.keys(tags).length}`);
   for (const [key, value] of Object.entries(tags)) {
     demand(
@@ -211,6 +224,7 @@ function check(create: Create): void {
     );
     text(`the tag ${key}`, value ?? null, 0, 1024);
   }
+
   const capabilities = policy.routing_requirements?.required_capabilities ?? [];
   const isWord = (name: string) => /^[^\s,\p{Cc}]+$/u.test(name);
   const areFew = capabilities.length <= 256 && sizeOf(capabilities.join()) <= 4096;
@@ -218,6 +232,7 @@ function check(create: Create): void {
     areFew && capabilities.every(isWord),
     "requires accepts at most 256 names without commas or spaces, up to 4096 bytes in total",
   );
+
   demand(isUuid(policy.quota_policy_id ?? "") || policy.quota_policy_id == null, "quota needs a name");
   demand(policy.quota_key === undefined || policy.quota_policy_id, "quotaKey needs a quota");
   demand(sizeOf(JSON.stringify(policy)) <= 65_536, "the policy is larger than the limit of 64 KiB");

@@ -25,7 +25,12 @@ interface PrismaClient<Tx, Options> extends Prisma {
   $transaction: Begin<Tx, Options>;
 }
 
-/** Adapts a client for `steps.transact`. The options are those of `$transaction`, such as its `timeout`. */
+/**
+ * Adapts a client for `steps.transact`. The options are those of `$transaction`, such as its `timeout`.
+ *
+ * It supports Prisma 7 on PostgreSQL. Your body gets Prisma's own transaction, so nested transactions become
+ * savepoints. Prisma's `timeout` and `maxWait` apply, so raise them for long bodies.
+ */
 export function fromPrisma<Tx, Options>(client: PrismaClient<Tx, Options>, options?: NoInfer<Options>): Database<Tx>;
 /** Adapts the argument of `$transaction`'s callback for `within`. */
 export function fromPrisma(tx: Prisma, options?: Within): Transaction;
@@ -56,7 +61,13 @@ const ignore = () => {};
 
 /** Adapts the argument of `transaction`'s callback for `within`. */
 export function fromDrizzle(tx: AnyDrizzle & { rollback(): never }, options?: Within): Transaction;
-/** Adapts a database for `steps.transact`. The options are those of `transaction`. */
+/**
+ * Adapts a database for `steps.transact`. The options are those of `transaction`.
+ *
+ * It supports Drizzle 0.45 on PostgreSQL. Your body gets Drizzle's own transaction, so nested transactions become
+ * savepoints. Prefer a `pg` pool. postgres.js 3.4 crashes the process if a connection breaks during a transaction, and
+ * a transaction that is idle for one lease period breaks its connection.
+ */
 export function fromDrizzle<Tx, Options>(db: Drizzle<Tx, Options>, options?: NoInfer<Options>): Database<Tx>;
 export function fromDrizzle(given: AnyDrizzle, options?: Within): Database<unknown> | Transaction {
   demandPostgres("selectDistinctOn" in given, "fromDrizzle");
@@ -67,6 +78,7 @@ export function fromDrizzle(given: AnyDrizzle, options?: Within): Database<unkno
       return Array.isArray(result) ? result : result.rows;
     };
   };
+
   if ("rollback" in given) return { dialect, query: queryOf(given), ...options };
   if (sessionOf(given).client?.connectionParameters) {
     throw new TypeError(
@@ -103,7 +115,11 @@ interface KnexClient<Tx, Options> extends Knex {
 
 /** Adapts a transaction for `within`. */
 export function fromKnex(tx: KnexTransaction, options?: Within): Transaction;
-/** Adapts an instance for `steps.transact`. The options are those of `transaction`. */
+/**
+ * Adapts an instance for `steps.transact`. The options are those of `transaction`.
+ *
+ * It supports Knex 3 on PostgreSQL. Your body gets Knex's own transaction, so nested transactions become savepoints.
+ */
 export function fromKnex<Tx, Options>(knex: KnexClient<Tx, Options>, options?: NoInfer<Options>): Database<Tx>;
 export function fromKnex(given: Knex, options?: Within): Database<Knex> | Transaction {
   demandPostgres(given.client?.dialect === "postgresql", "fromKnex");

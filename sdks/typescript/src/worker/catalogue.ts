@@ -115,6 +115,9 @@ export class Catalogue {
       if (lease.isLost) return LEAVE;
       if (!isOlder(error)) return postpone(lease, `${lacks}, and cannot decline it: ${messageOf(error)}`);
     }
+
+    // An older server cannot decline. Postpone the task for `UNKNOWN_MS` and then fail it, unless it has stored steps
+    // or is an undo.
     if (steps?.length || tags["leasehold.role"] === "undo") return postpone(lease, lacks);
     const since = this.#firstSeen.get(id) ?? lease.now();
     this.#firstSeen.delete(id);

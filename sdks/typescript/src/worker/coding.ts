@@ -75,7 +75,10 @@ export function complete(lease: Lease, result: Encoded): Promise<unknown> {
   return encoding.then((encoded) => lease.complete(isText ? toText(encoded) : encoded));
 }
 
-/** Waits for an absent store while the lease lasts. Giving the task back would repeat the work behind the value. */
+/**
+ * Encodes values. If the codec's store is down, it retries for as long as the lease lasts. Giving the task back instead
+ * would repeat the work that produced the values.
+ */
 async function patiently<T>(lease: Lease, encode: () => Promise<T>): Promise<T> {
   for (let failures = 0; ; await lease.losingTime(pause(backoffMs(failures++, 5000)))) {
     try {
@@ -105,7 +108,10 @@ const isComposed = ({ payload_encoding, tags }: Assignment) =>
 export const needsOpening = ({ task, payload }: Lease): boolean =>
   !!(task.actor ?? task.suspension) || isComposed(task) || hasMark(payload);
 
-/** Decodes all but the journal, of which the cache may have most. A further run brings only a new state. */
+/**
+ * Decodes the task's payload and its actor's state. The journal is decoded later, because most of it may be cached. If
+ * a message runs again under the same lease, only the state is new.
+ */
 export async function openTask(lease: Lease): Promise<void> {
   const { codec, task, isDecoded, payload } = lease;
   lease.isDecoded = true;
@@ -118,6 +124,7 @@ export async function openTask(lease: Lease): Promise<void> {
     if (seed) lease.keySeed = new KeySeed(seed, seed_lacks_payload ? opened : undefined);
     if (task.suspension) await decodeAnswer(codec, task.suspension, WORKERS_SUSPENSION);
   }
+
   const { actor } = task;
   lease.hasStaleState = codec.layers.length > 0;
   if (actor?.stored?.includes("$leasehold")) {

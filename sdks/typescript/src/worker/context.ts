@@ -43,7 +43,11 @@ export class Context {
     this.group = lease.group;
   }
 
-  /** Aborts when the handler should stop. Pass it to `fetch` and the like. In a body it is `step.signal`. */
+  /**
+   * Aborts when the handler should stop. Pass it to `fetch` and the like. In a body it is `step.signal`.
+   *
+   * Shielded steps get the worker's `grace` period to finish before their signal is aborted.
+   */
   get signal(): AbortSignal {
     this.#lease.mayHaveNoticed = true;
     const body = currentBody();
@@ -69,6 +73,8 @@ export class Context {
   /**
    * Appends text, bytes or JSON to the stream that `follow` reads. It resolves once the frame is buffered.
    * A result is stored after its frames, and a failed append fails it, so a callback need not await this.
+   *
+   * It buffers up to 256 frames.
    */
   readonly emit = (data: unknown, options?: { mode?: Wire["StreamMode"] }): Promise<void> => {
     return optional(this.#show(this.#lease.frames.add(data, options?.mode)));

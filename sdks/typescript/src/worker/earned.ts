@@ -1,8 +1,10 @@
-// The prefetch that a worker earns with short handlers, where none is configured.
+// Sizes the prefetch of a worker that has no `prefetch` setting.
+//
+// The prefetch is *earned*: it starts at 0, and grows by at most one with each task that finishes quickly.
 import { performance } from "../core/timers.js";
 import type { Assignment, Lease } from "./lease.js";
 
-/** The work that the queue holds. */
+/** The running time that the prefetched tasks should add up to. */
 const AHEAD_MS = 50;
 
 /** The longest time in a slot that still earns a prefetch. */
@@ -11,7 +13,7 @@ const SHORT_MS = 10;
 const TASKS_MAX = 512;
 const BYTES_MAX = 4 << 20;
 
-/** The number of recent tasks over which the means move. */
+/** The approximate number of recent tasks that the moving averages cover. */
 const WINDOW = 256;
 
 /** A killed worker costs each waiting task a reclaim, so it must have many left. */

@@ -46,6 +46,7 @@ export async function unpack(reply: Reply, parse: (json: string) => unknown): Pr
     items: (0 | Answered | { outcome: "polled"; answer: Row[] })[];
   };
   return head.items.map((item) => {
+    // A successful completion is answered with just a 0.
     if (item === 0) return { outcome: "other" };
     if (item.outcome !== "polled") return item;
     return { outcome: "other", answer: { tasks: tasksOf(item.answer, body.subarray(end + 1)) } };
@@ -57,9 +58,11 @@ function tasksOf(rows: Row[], payloads: Buffer): Assignment[] {
   const members: Record<string, unknown> = { ...INITIAL };
   const last = members as Assignment;
   let end = 0;
+
   const tasks = rows.map(([id, handle, size, created_at, lease_expires_at, changes]): Assignment => {
     for (const [name, value] of Object.entries(changes)) members[name] = value ?? undefined;
     const dash = id.indexOf("-");
+
     // A literal gives all tasks one shape, which a spread would not.
     return {
       id,
@@ -89,6 +92,7 @@ function tasksOf(rows: Row[], payloads: Buffer): Assignment[] {
       steps: last.steps && { ...last.steps },
     };
   });
+
   if (end !== payloads.length)
     throw new SyntaxError("Invalid poll response: the payload sizes do not match the data received");
   return tasks;

@@ -1,4 +1,8 @@
-// Buffers the output of a run, labels the frames of a body with its step, and withdraws those that do not count.
+// Buffers the frames of a task's output stream, and appends them one request at a time.
+//
+// A frame that a step's body emits is labelled with that step. A stream is append-only, so if the step runs again, the
+// worker *withdraws* its earlier output by appending a *mark*: a `step_retry` frame with the same label. *Words* are
+// the small pieces of text from a language model, which are merged into larger frames.
 import type { Wire } from "../api/types.js";
 import { MAILBOX_MARK } from "../client/follow.js";
 import { checkSize, encode, sizeOf, toBase64 } from "../core/codec.js";
@@ -20,12 +24,12 @@ export const WORDS_MAX = 4096;
 /** The frames of one try of a step. */
 export interface Output {
   readonly label: string;
-  /** True in a later attempt of a message, whose readers may rely on marks alone. */
+  /** True if a mark must precede its first frame, because an earlier attempt of this message may have written some. */
   owesMark: boolean;
   hasFrames?: boolean;
   /** True once another try takes its place. A body that outlasts its timeout must not mix its frames into those. */
   isVoid?: boolean;
-  /** Its last frame, if all were JSON. It stays empty once a frame was not. */
+  /** The payload of a mark: the last frame if all were JSON, or empty if any was not. */
   markPayload?: string;
 }
 
@@ -35,6 +39,7 @@ interface Buffered {
   size: number;
   mayWait?: boolean;
   isJson?: boolean;
+  /** Set if the buffer was full. It resolves when the frame is sent. */
   room?: Deferred<void>;
 }
 
@@ -162,8 +167,8 @@ export class Frames {
   }
 
   /**
-   * Outside a mailbox, readers may know nothing of marks.
-   * So a mark is empty after text, which they join, and repeats the last value after JSON, which they parse.
+   * Builds a mark that is harmless to a reader that does not know marks, as may happen outside a mailbox. After text it
+   * is empty, because readers concatenate text. After JSON it repeats the last value, because readers parse each frame.
    */
   #markOf(label: string, lastJson = ""): Buffered {
     if (lastJson.startsWith(MAILBOX_MARK)) lastJson = ` ${lastJson}`;
@@ -195,7 +200,7 @@ export class Frames {
     if (failure) throw failure;
   }
 
-  /** As `flush`, where a failed append can no longer fail anything. */
+  /** Like `flush`, but only logs a failed append, because the outcome is already decided. */
   settle(): Promise<void> {
     return this.flush().catch((error: Error) => {
       if (!this.lease.isLost) this.lease.log.warn(`Cannot send stream frames, so they are lost: ${error.message}`);

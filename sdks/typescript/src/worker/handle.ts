@@ -49,6 +49,7 @@ export interface Registration {
   actor?: undefined;
 }
 
+/** The application's code and settings that running a task needs. */
 export interface Deployment extends StepSettings {
   handlers: Map<string, Registration | MethodRegistration>;
   middleware: Middleware[];
@@ -56,7 +57,7 @@ export interface Deployment extends StepSettings {
   testing?: Testing;
 }
 
-/** The defaults where a failure would pause a mailbox. They last about a day. */
+/** The step defaults of a message whose failure would pause its mailbox. The retries last about a day. */
 const PATIENT_STEPS = { retries: 150, backoff: { initial: { seconds: 1 }, max: { minutes: 10 } } };
 
 export const NO_STEPS = new Proxy({} as Steps, {
@@ -68,6 +69,7 @@ export const NO_STEPS = new Proxy({} as Steps, {
   },
 });
 
+/** Runs a task inside its tracing span, and returns the outcome to report. */
 export function handle(lease: Lease, deployment: Deployment, cache: Cache, catalogue: Catalogue): Promise<Outcome> {
   const retryOn = deployment.handlers.get(lease.task.execution_kind)?.task.policy.retryOn;
   if (!lease.host.telemetry && !retryOn) return dispatch(lease, deployment, cache, catalogue);
@@ -102,6 +104,7 @@ async function loadAndRun(
   if (registration.takesSteps && !steps) {
     return postpone(lease, `the server is too old for steps; ${TOO_OLD}`);
   }
+
   let journal;
   try {
     await openTask(lease);
@@ -111,10 +114,12 @@ async function loadAndRun(
     if (error instanceof CodecError) return park(lease, error, registration.takesSteps);
     return postpone(lease, `cannot read the journal: ${messageOf(error)}`);
   }
+
   if (journal) {
     const { stepDefaults, onBug = deployment.onBug } = registration.task;
     const patience = lease.task.actor?.on_failure === "pause" && PATIENT_STEPS;
     const { retries } = registration.task.policy;
+    // A task's `retries` do not apply to its steps. A user may expect them to, unless step defaults are set.
     const mayMislead = !registration.actor && !stepDefaults && !deployment.stepDefaults && retries !== STEP_RETRIES;
     const settings = {
       taskRetries: mayMislead ? retries : undefined,
@@ -122,6 +127,7 @@ async function loadAndRun(
       onBug,
       testing: deployment.testing,
     };
+
     if (registration.actor) {
       const run = new MessageRun(lease, registration, deployment);
       const outcome = await drive(lease, journal, cache, (...args) => run.start(...args), settings);
@@ -129,6 +135,7 @@ async function loadAndRun(
       steps!.length = journal.length;
       return run.conclude(outcome);
     }
+
     if (registration.takesSteps) {
       return drive(
         lease,
@@ -138,6 +145,7 @@ async function loadAndRun(
         settings,
       );
     }
+
     if (journal.isBegun) {
       cache.put(lease, journal);
       return postpone(
@@ -146,6 +154,7 @@ async function loadAndRun(
       );
     }
   }
+
   // A method always has a journal.
   return runPlain(lease, registration as Registration, deployment.middleware);
 }
@@ -155,6 +164,7 @@ async function runPlain(lease: Lease, registration: Registration, chain: Middlew
   const handler = () => invoke(lease, registration, chain, NO_STEPS);
   lease.beginRun();
   const rejections = new Rejections(lease);
+
   let outcome: Outcome, reported: Promise<Outcome> | undefined;
   const fail = async (error: unknown) => {
     const failed = await unlessExcused(lease, outcomeOf(lease, error));
@@ -163,6 +173,7 @@ async function runPlain(lease: Lease, registration: Registration, chain: Middlew
     lease.lose("lease_lost");
     return failed;
   };
+
   try {
     const result = await rejections.guard(handler, (error) => void (lease.reason ?? (reported ??= fail(error))));
     outcome = { type: "complete", result };
@@ -180,6 +191,7 @@ async function unlessExcused(lease: Lease, outcome: Outcome): Promise<Outcome> {
 const isThenable = (value: unknown): value is PromiseLike<unknown> =>
   typeof (value as Partial<PromiseLike<unknown>> | undefined)?.then === "function";
 
+/** Decodes the payload, calls the handler inside its middleware, and returns the encoded result. */
 export async function invoke(
   lease: Lease,
   { task, handler }: Pick<Registration, "task" | "handler">,
@@ -195,8 +207,10 @@ export async function invoke(
     throw new Transient(messageOf(error), { category: PAYLOAD_DECODE });
   }
   if (steps !== NO_STEPS && task.input) await checkDefaults(stored, task.input, payload, "the payload", lease.log);
+
   // The lease may have ended while a large value was read.
   if (lease.reason) throw lease.signal.reason;
+
   const ctx = new Context(lease);
   publish({ lease, ctx, steps: steps === NO_STEPS ? undefined : steps });
   const from = async (at: number): Promise<unknown> => {
@@ -209,6 +223,7 @@ export async function invoke(
   } finally {
     lease.returnedAt = lease.now();
   }
+
   // It may have returned early, with half its work.
   if (lease.mayHaveStoppedEarly) throw lease.signal.reason;
   if (!lease.frames.isFlushed) await lease.frames.flush();

@@ -3,6 +3,9 @@
 // The thread renews all leases in rounds. It also renews a started task at its time limit, because the server times an
 // attempt out only at a renewal. While the event loop is blocked, the thread acts for the worker: it sends
 // finished reports, returns unstarted tasks, and keeps the quota slots of cancelled handlers.
+//
+// `round` does the regular renewals, and `watch` does everything that depends on a time limit or a blocked worker.
+// Every message from the worker, except a report, is a *tick* that shows that its event loop runs.
 import { VIA_SOURCE } from "../api/proxy.js";
 import { BLOCK_MS } from "./blocks.js";
 import { OVERDUE_PAUSE_MS } from "./lease.js";

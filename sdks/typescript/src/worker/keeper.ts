@@ -1,5 +1,9 @@
-// Renews all leases from a thread, so that a handler that blocks the event loop keeps its lease.
-// The thread lacks the application's setup of TLS and DNS, so the worker's own connection stands in where it fails.
+// Starts the *keeper*, a thread that renews all leases, so that a handler that blocks the event loop keeps its lease.
+// `keeper-thread.ts` is its code. The thread lacks the application's TLS and DNS setup, so the worker renews over its
+// own connection where the thread fails.
+//
+// While the event loop is blocked, leases are renewed for up to `blockedMax`, and unstarted tasks are given back within
+// 3 s. The worker then claims fewer at a time. After 5 s of blocking, the running tasks are logged.
 import type { Worker as Thread } from "node:worker_threads";
 import { LeaseholdError, messageOf, Refused } from "../core/errors.js";
 import { stderr } from "../core/log.js";
@@ -9,6 +13,7 @@ import { SOURCE } from "./keeper-thread.js";
 import { type Host, type Lease, LOST_CODES } from "./lease.js";
 import { LINGER_MAX_MS } from "./writer.js";
 
+/** A message from the thread: a lease that was rejected or has lapsed, a warning, or a request for help. */
 type Note = { key: number; refusal?: Parameters<Lease["learn"]>[0]; cause?: string } | { warning: string } | Unrenewed;
 
 /** Leases that the thread has failed to renew. `at` is on its own clock. */
@@ -125,6 +130,7 @@ export class Keeper {
       lingerMaxMs: LINGER_MAX_MS,
       logsToStderr: logger === stderr,
     };
+
     // Without the application's flags and variables, the thread runs none of its loaders.
     const thread = new (builtin("node:worker_threads").Worker)(SOURCE, {
       eval: true,
@@ -132,6 +138,7 @@ export class Keeper {
       execArgv: [],
       env: {},
     });
+
     thread.on("message", (note: Note) => {
       if ("warning" in note) return logger.warn(note.warning);
       if ("open" in note) return note.open.forEach((key) => void this.#renew(key, note));
@@ -141,6 +148,8 @@ export class Keeper {
     });
     thread.on("error", (error) => logger.error(`The thread that renews leases has failed: ${messageOf(error)}`));
     thread.on("exit", () => (this.#thread = undefined));
+
+    // A replacement thread takes over the leases that are already held.
     thread.postMessage({ add: [...this.#leases].map(([key, lease]) => columnsOf(key, [lease])), drop: [] });
     return (this.#thread = thread);
   }

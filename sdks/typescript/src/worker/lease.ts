@@ -1,4 +1,11 @@
 // One claimed task: its cancellation, and the calls under its lease.
+//
+// A lease can end early in two ways. It is *lost* once the server has rejected it. It has *lapsed* if it expired on
+// this machine's clock without a response. After a cancellation or a timeout, a lost lease may also *linger*; see
+// `writer.ts`.
+//
+// A lapse cancels the handler. Its result or current step is still stored if it has never read `ctx.signal`,
+// `ctx.reason` or `step.signal`, and none of its SDK calls has failed since.
 import type { Connection } from "../api/connection.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
 import type { Codec } from "../codec/envelope.js";
@@ -17,10 +24,10 @@ import { itemOf, type Outbox, type Outgoing } from "./outbox.js";
 import { type Delivery, Start } from "./start.js";
 import { Writer } from "./writer.js";
 
-/** The members that the handle stands for. */
+/** The fields of a claim that the worker does not need, because the handle contains them. */
 type Unread = "fence" | "lease_id" | "attempt_id" | "attempt_type" | "worker_instance_id";
 
-/** The state and the followers of an actor are the text of JSON. */
+/** A claimed task. An actor's state and followers are kept as JSON text. */
 export type Assignment = Omit<Wire["AssignmentView"], "actor" | "payload" | Unread> & {
   /** Raw, or base64 on the older routes. */
   payload: Uint8Array | string;
@@ -61,7 +68,7 @@ export interface Parking {
 const LOST = "stale_lease lease_expired lease_revoked execution_not_active execution_not_found".split(" ");
 export const LOST_CODES = [...LOST, "stale_owner_cannot_append", "stream_closed"];
 
-/** The calls that fail at the lapse, because a running handler waits for them. */
+/** The calls that stop retrying at a lapse, because a running handler waits for them. All others are *patient*. */
 const OF_HANDLER = ["progress", "report_usage", "reserve_budget", "settle_budget", "create_waitpoint"];
 
 const REPORTS = ["complete", "finish_messages", "fail", "delay", "give_back"];
@@ -82,11 +89,14 @@ const lockouts = new WeakSet<object>();
 export const isLockout = (error: unknown): boolean => error instanceof Refused && lockouts.has(error);
 
 export class Lease {
+  /** Set once the handler must stop. */
   reason?: CancelReason;
   /** The moment of the cancellation, on the monotonic clock. */
   cancelledAt = Infinity;
   /** The moment at which it got its slot, on the monotonic clock. */
   slotAt = 0;
+
+  /** True once the lease is known to be gone. */
   isLost = false;
   /** True once it has run out without an answer. The server may still accept its finished work. */
   hasLapsed = false;
@@ -96,7 +106,7 @@ export class Lease {
   isDropped = false;
   /** The server's time at which the handler has returned or thrown. */
   returnedAt?: number;
-  /** The calls in flight that outlast a lapse. */
+  /** The number of patient calls in flight. */
   openCalls = 0;
   isDecoded = false;
   /** Set when the task is decoded, if its execution has a seed. */
@@ -163,7 +173,10 @@ export class Lease {
     return this.#controller.signal;
   }
 
-  /** As `signal`, but after the execution's end it waits for the grace, because a result can still be stored. */
+  /**
+   * The signal of a body with an undo. After a cancellation it aborts only at the end of the grace period, because the
+   * body's result can still be stored.
+   */
   get shield(): AbortSignal {
     this.#shield ??= new AbortController();
     if (this.#isShieldDown) this.#shield.abort(this.signal.reason);
@@ -210,7 +223,7 @@ export class Lease {
     return this.limitMs > Math.max(this.task.lease_ttl_ms, 2 * this.ageMs);
   }
 
-  /** Cancels the run of a task that may no longer start, so that its handler is not called. */
+  /** Marks the task as started. If it may no longer start, this cancels the run, so that its handler is not called. */
   beginRun(parking?: Parking): void {
     this.#hooks = [];
     this.parking = parking;
@@ -262,6 +275,7 @@ export class Lease {
       this.reason = reason;
       this.cancelledAt = performance.now();
     }
+    // Reading `signal` aborts it. It is created lazily, because most handlers never use it.
     if (this.#controller) void this.signal;
     if (!(this.hasEnded && this.hasSteps2) || reason === "shutdown") this.dropShield();
     this.onCancel?.();
@@ -280,10 +294,12 @@ export class Lease {
     this.hasEnded ||= end === "cancelled" || end === "expired";
     // An attempt that has timed out before a retry leaves the execution runnable, in the same epoch.
     const isRetried = details?.lifecycle_phase === "runnable" && details.lease_epoch === this.task.lease_epoch;
+
     if ((this.hasEnded || (isRetried && this.#holdsUpRetry)) && !this.mayLinger) {
       this.mayLinger = true;
       if (this.isRunning) void this.writer.linger();
     }
+
     if (end === "cancelled") this.lose(end);
     else if (this.isParking) this.lose("parked");
     else this.lose(end === "expired" || isRetried ? "timeout" : "lease_lost");
@@ -380,7 +396,8 @@ export class Lease {
     try {
       for (let failures = 0; ; failures++) {
         const lingers = this.mayLinger && (operation === "write_steps" || operation === "give_back");
-        // One try follows the loss. If an earlier try has ended the lease, the server recognises this one.
+        // Try once more after the lease is lost. If an earlier try of this call ended the lease, the server recognises
+        // the repeat.
         const isLast = (this.isLost && !lingers) || (this.hasLapsed && !isPatient);
         try {
           return await call(beforeRetry);
@@ -389,8 +406,10 @@ export class Lease {
           if (isRefused(error, "stream_closed") && !this.isLost) await Promise.allSettled([this.#renew()]);
           if (error instanceof Refused) this.learn(error);
           if (isDenied(error) && !isBeyondKey(error) && error.code !== "foreign") lockouts.add(error);
+
           const waitsForRoom = REPORTS.includes(operation) || (this.waitsForRoom && this.reason !== "shutdown");
           if (isLast || !isOutage(error) || (isStoreFull(error) && !waitsForRoom)) throw error;
+
           this.start.hasMetOutage = true;
           beforeRetry();
           await pause(this.#retryPauseMs(failures, error));

@@ -1,4 +1,7 @@
-// Runs a message of an actor, and the pure messages that follow it, for one `finish_messages`.
+// Runs the messages of a durable actor, and reports them in one `finish_messages` call.
+//
+// The task is the *front*, the first message in the mailbox. If its method is pure, the task also carries *followers*,
+// later messages that run under the same lease. A follower that cannot run is left out, and becomes the next front.
 import { Activation, type Ended } from "../actors/activation.js";
 import { type AnyActor, laneOf, type Method, type Methods, taskOf } from "../actors/actor.js";
 import type { Members } from "../actors/defaults.js";
@@ -15,6 +18,7 @@ import { type Deployment, encodeResult, invoke, NO_STEPS, type Registration } fr
 import type { Lease } from "./lease.js";
 import { failure, type Outcome, outcomeOf } from "./outcome.js";
 
+/** The time after which no further follower starts. */
 const BATCH_MS = 100;
 
 /** The tells and reminders at which a batch ends. A single message may have more. */
@@ -60,7 +64,10 @@ function drawnDefaults(journal: Journal): Members | undefined {
   return step?.kind === "result" && typeof step.value === "string" ? (JSON.parse(step.value) as Members) : undefined;
 }
 
-/** The server takes no state with rejections alone, and no plain one that is too large once it is encrypted. */
+/**
+ * Returns true if an unchanged state should be written again, to encrypt it with the current key. The server accepts no
+ * state if all messages were rejected, or if encryption makes the state too large.
+ */
 function needsNewKey(lease: Lease, ends: Ended[]): boolean {
   if (!lease.hasStaleState || ends.every(({ isRejected }) => isRejected)) return false;
   return lease.codec.size(sizeOf(ends.at(-1)!.stored?.text)) <= STATE_BYTES_MAX;
@@ -76,7 +83,7 @@ export class MessageRun {
     private readonly deployment: Deployment,
   ) {}
 
-  /** Returns the body of the finish. */
+  /** Runs the front and its followers, and returns the JSON body of `finish_messages`. */
   async start(steps: Steps, state: State): Promise<string> {
     const { lease, own } = this;
     const { actor: part, id, execution_id, handle } = lease.task;
@@ -86,6 +93,7 @@ export class MessageRun {
         category: "actor_misused",
       });
     }
+
     const snapshot = JSON.parse(part.stored) as Wire["ActorSnapshot"];
     const before = storedOf(snapshot);
     const ends: Ended[] = [];
@@ -96,6 +104,7 @@ export class MessageRun {
         own.call(meOf(activation, part.sent_at, ctx), argument, steps);
       return invoke(lease, { task: own.task, handler }, this.deployment.middleware, pure ? NO_STEPS : steps);
     };
+
     try {
       checkNumbers(own.actor, part.stored);
       ends.push(await this.#end(own, execution_id, before, call, drawnDefaults(state.journal)));
@@ -103,8 +112,10 @@ export class MessageRun {
       if (error instanceof Unreadable && !state.activation) state.end({ type: "misuse", reason: error.message });
       throw error;
     }
+
     if (pure) await this.#follow(ends, JSON.parse(part.followers ?? "[]") as Wire["Follower"][]);
     this.#count = ends.length;
+
     const after = ends.at(-1)!.stored;
     const changed = after === before && !needsNewKey(this.lease, ends) ? undefined : after;
     const fields = {
@@ -115,6 +126,7 @@ export class MessageRun {
       schema: changed?.schema,
       delete: before && !after,
     };
+    // The state and the outcomes are already JSON text, so they are spliced in before the closing brace.
     const head = withValue(fields, changed?.text, "state", "").slice(0, -1);
     return `${head},"messages":[${ends.map(({ message }) => message).join()}]}`;
   }

@@ -1,4 +1,7 @@
-// Polls for one set of slots: decides when a poll is due, and repeats it through outages.
+// Polls for one set of slots: decides when a poll is due, and retries it through outages.
+//
+// Each set has two loops. The first long-polls. The second runs only while a large worker has a backlog, so that one
+// response is in transit while the other is processed.
 import { UNKNOWN_OUTCOMES } from "../api/connection.js";
 import { advisedMs, hasFault, isOutage, isRefused, messageOf, OutcomeUnknown } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
@@ -36,6 +39,7 @@ export interface PollHost {
   /** Returns true while too many outcomes wait for the server. */
   holdsTooMany(): boolean;
   offer(): Offer;
+  /** Starts the tasks of a response. `mayBeStale` means that it took a third of the lease. `Delivery` has the rest. */
   begin(tasks: Assignment[], mayBeStale: boolean, unreadMs: number, transitMs: number): void;
 }
 
@@ -62,16 +66,21 @@ export class Poller {
     private readonly slots: Slots,
   ) {}
 
-  /** Sends one poll after another. The loop that does not wait for work rests without a backlog. */
+  /** Sends one poll after another. If `waits` is false, this is the second loop, which runs only with a backlog. */
   async run(waits: boolean): Promise<void> {
     const { host, slots } = this;
     const { stopping, plan } = host;
+    // True while more tasks seem to be ready. A busy poll does not wait for work.
     let isBusy = false;
+    // The free places that the next poll needs.
     let roomMin = 1;
+    // Additional credits, to get past suspects that will be given back.
     let extra = 0;
+
     // A poll without handlers would claim what it cannot run. It may still get a handler.
     while (waits && host.offer().lanes.length === 0 && !stopping.aborted)
       await pause(plan.handlers.size > 0 ? 1000 : 100, stopping);
+
     while (!stopping.aborted) {
       if (!waits && !isBusy) {
         isBusy = await slots.backlog().then(() => true);
@@ -87,6 +96,7 @@ export class Poller {
         await pause(HELD_PAUSE_MS, stopping);
         continue;
       }
+
       const answer: Begun | undefined = await host.suspects.track(this.#claimAndBegin(waits, isBusy, extra));
       if (!answer) return;
       const { tasks, hasBacklog } = answer;
@@ -132,6 +142,7 @@ export class Poller {
     let blockedBeforeMs = 0;
     // The time of the first try that may have claimed tasks, although it got no response.
     let lostAt = Infinity;
+
     const body = () => {
       blockedBeforeMs = host.blocks.measure();
       // A repeat keeps an earned prefetch, because fewer credits would not recover all tasks of a lost answer.
@@ -148,6 +159,7 @@ export class Poller {
       });
     };
     const poll: Outgoing = { operation: "poll_tasks", id: host.plan.name, isSingle: true, body };
+
     for (; !stopping.aborted; failures++) {
       const sentAt = performance.now();
       // Beside a suspect, a poll is retried only to recover what it may have claimed.
@@ -174,6 +186,7 @@ export class Poller {
           pollIds.takesPrefetch = false;
           return { tasks: [], ask, sentAt, waitMs, unreadMs: 0 };
         }
+
         if (!isOutage(error) && !isRefused(error, "unavailable") && !(isRefused(error, "foreign") && failures))
           throw error;
         if (mayHaveClaimed(error)) lostAt = Math.min(lostAt, sentAt);

@@ -1,13 +1,18 @@
-// Names polls, so that a repeat recovers the tasks of a lost answer. Knows what the server's polls can do.
+// Gives polls their ids, and tracks what the server's version supports.
+//
+// If the response to a poll is lost, the worker repeats the poll with the same id, and gets the tasks that it claimed.
 import type { Connection } from "../api/connection.js";
 import { pause } from "../core/time.js";
 
-/** A stop reads the open poll to its end, so this bounds its time. */
+/** The time for which a poll waits for work. A shutdown waits for open polls, so it is short. */
 export const POLL_WAIT_MS = 2000;
 
 const VERSION_PAUSE_MS = 60_000;
 
-/** An id is the word `poll`, 64 random bits, and 1. A repeat ends in 0, and the server looks only that up. */
+/**
+ * An id is a UUID made of the word `poll` (706f6c6c), 64 random bits and a final 1. A repeat ends in 0 instead. The
+ * server searches for earlier claims only for such an id.
+ */
 export class PollIds {
   /** True while the server is known to fill an earned prefetch only with tasks that may wait. */
   takesPrefetch = false;

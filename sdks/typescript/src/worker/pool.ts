@@ -1,4 +1,15 @@
-// One life of a worker: polls for its free slots, runs the tasks, and stops in order.
+// Runs a worker from its start to its shutdown. A task passes through these modules in order:
+//
+//   poller    claims it, for the free places in `slots`
+//   suspects  starts tasks that may crash the worker one at a time
+//   pacer     spaces starts out, so that a blocking handler does not use up other tasks' timeouts
+//   start     gives it back if it has waited too long
+//   handle    loads its journal, and calls its handler or actor `method`
+//   outcome   reports it, through `lease` and `outbox`
+//
+// Meanwhile `keeper` renews its lease from a thread. To *give back* a task is to return it to its queue without using a
+// retry. A workflow *parks* when it gives up its lease to wait. A task's *terms* are the limits that the server sends
+// with it, such as its timeout and its retries.
 import { Connection, type ConnectionOptions } from "../api/connection.js";
 import type { Schedule } from "../client/schedule.js";
 import { LeaseholdError } from "../core/errors.js";
@@ -24,12 +35,13 @@ import { Slots } from "./slots.js";
 import { Delivery } from "./start.js";
 import { isSuspect, Suspects } from "./suspects.js";
 
+/** A worker's checked options, with its handlers and schedules. */
 export interface Plan extends Deployment {
   name: string;
   connection: ConnectionOptions;
   namespace?: string;
   slots: number;
-  /** Without it the worker earns one. */
+  /** If it is not set, the worker sizes its prefetch itself; see `earned.ts`. */
   prefetch?: number;
   lanes?: readonly string[];
   capabilities: readonly string[];
@@ -52,7 +64,7 @@ const POLL_END_MS = POLL_WAIT_MS + 1000;
 /** A task that has waited longer is renewed before it starts. */
 const FRESH_MS = 1000;
 
-/** The tasks without a start that are given back at once. Each needs a connection. */
+/** The most unstarted tasks that are given back at the same time. Each needs a connection. */
 const RETURNS_MAX = 32;
 
 /** The time that cancelled handlers have to stop, at the end of a stop. */
@@ -61,7 +73,7 @@ const CANCEL_WAIT_MS = 3000;
 /** The time after which a quiet run is logged, and a worker gives up whose slots are all held by cancelled handlers. */
 const STUCK_MS = 60_000;
 
-/** The tasks that a worker may hold for each slot and prefetch. It bounds the outcomes that wait for the server. */
+/** The most tasks that a worker holds for each slot or prefetch place. This bounds the unsent reports in an outage. */
 const HELD_FACTOR = 4;
 
 /** A handler whose result will still count is not stuck, although it was cancelled. */
@@ -86,6 +98,7 @@ export class Pool implements Host {
   readonly #pollIds: PollIds;
   readonly #presence: Presence;
   readonly #stopping = new AbortController();
+  /** Aborts the polls that are open now. */
   #hangUp = new AbortController();
   readonly #end = deferred();
   /** Each lease until its report is done. */
@@ -96,7 +109,7 @@ export class Pool implements Host {
   readonly #actorSlots: Slots;
   hasMetMailboxes = false;
   signalledAt = -Infinity;
-  /** The latest returns of tasks without a start. Each further one follows the oldest of these. */
+  /** The latest give-backs of unstarted tasks. Each further one waits for the oldest of these. */
   readonly #returns: Promise<boolean | void>[] = [];
   #polling?: Promise<unknown>;
   #error?: Error;
@@ -113,16 +126,19 @@ export class Pool implements Host {
     this.logger = plan.logger;
     this.warnOnce = warnOnce(plan.logger);
     this.telemetry = plan.telemetry;
+
     this.#id = `${builtin("node:os").hostname()}-${process.pid}-${crypto.randomUUID().slice(0, 8)}`;
     const { leaseMs, blockedMaxMs, graceMs } = plan;
     const exitsWhenFrozen = plan.exitWhenFrozen && !plan.testing;
     this.keeper = new Keeper(this, { leaseMs, blockedMaxMs, graceMs, exitsWhenFrozen });
     this.#cache = new Cache(plan.cacheBytes);
     this.#catalogue = new Catalogue(this);
+
     if (plan.prefetch === undefined && plan.slots > 1) this.#earned = new Earned(plan.slots, this.#pollIds);
     const pacer = () => new Pacer(plan.slots, this.blocks);
     this.#slots = new Slots({ slots: plan.slots, prefetch: plan.prefetch ?? 0 }, pacer(), this.#earned);
     this.#actorSlots = new Slots({ slots: plan.slots, prefetch: 0 }, pacer());
+
     const tasks = this.#offerFor(this.#slots).lanes;
     const actors = this.#offerFor(this.#actorSlots).lanes;
     for (const lane of tasks.filter((lane) => actors.includes(lane))) {
@@ -131,6 +147,7 @@ export class Pool implements Host {
           "use separate lanes.",
       );
     }
+
     const { name: worker_id, namespace } = plan;
     const slots = plan.slots * (tasks.length > 0 && actors.length > 0 ? 2 : 1);
     const kinds = [...plan.handlers.keys()].slice(0, 256);
@@ -185,12 +202,13 @@ export class Pool implements Host {
     return offer;
   }
 
-  /** Throws a refusal that comes at once. An outage is no error. */
+  /** Resolves once the worker polls. Throws if the server rejects the worker, but not during an outage. */
   async start(): Promise<void> {
     const fail = (error: unknown) => this.#fail(error);
     const announced = this.#presence.announce().catch(fail);
     announced.then(() => this.#presence.stay()).catch(fail);
     const ready = Promise.all([this.keeper.start().catch(fail), announced]);
+
     this.blocks.start(() => this.keeper.heartbeat());
     const watch = setInterval(() => {
       this.#logQuietRuns();
@@ -198,6 +216,7 @@ export class Pool implements Host {
       this.#stopIfStuck(this.#slots);
       this.#stopIfStuck(this.#actorSlots);
     }, 1000);
+
     const loops = (slots: Slots) => [true, false].map((waits) => this.#poller(slots).run(waits).catch(fail));
     this.#polling = ready
       .then(() => Promise.all([this.#slots, this.#actorSlots].flatMap(loops)))
@@ -206,7 +225,11 @@ export class Pool implements Host {
     if (this.#error) await this.done;
   }
 
-  /** Claims no more, starts no further step, and gives the handlers some time. It never throws. */
+  /**
+   * Stops claiming tasks and starting steps, and gives handlers `graceMs` to finish. It never throws.
+   *
+   * With `hangsUp`, open polls are aborted instead of being read to their end.
+   */
   async stop(graceMs = this.plan.graceMs, hangsUp = false): Promise<void> {
     if (hangsUp) this.#hangUp.abort();
     if (!this.isStopping) {
@@ -230,6 +253,8 @@ export class Pool implements Host {
     for (const lease of this.#running) lease.cancel("shutdown");
     const reported = within(CANCEL_WAIT_MS, Promise.all(this.#leases.values()));
     await Promise.all([polled, reported]);
+
+    // Wait for the tasks without a running handler, which are only being reported or given back.
     const running = new Set(this.#running);
     const late = [...this.#leases].filter(([lease]) => !running.has(lease));
     const returned = Promise.all(late.map(([, done]) => done));
@@ -238,6 +263,7 @@ export class Pool implements Host {
       left = this.#leases.size;
       await within(CANCEL_WAIT_MS, returned);
     }
+
     for (const lease of this.#leases.keys()) {
       const effect = "If it still has its lease, the task runs again after that lease expires.";
       lease.log.warn(`The handler did not stop in time for the shutdown. ${effect}`);
@@ -296,7 +322,11 @@ export class Pool implements Host {
     void this.stop(0);
   }
 
-  /** If it gives suspects back, the other tasks start once that is done. */
+  /**
+   * Registers a poll's tasks with the keeper, and queues them for slots.
+   *
+   * If suspects are given back, the other tasks start only afterwards.
+   */
   #begin(slots: Slots, tasks: Assignment[], mayBeStale: boolean, unreadMs: number, transitMs: number): void {
     const delivery = new Delivery(tasks.length, unreadMs, this.blocks.measure(), transitMs);
     const leases = tasks.map((task, at) => new Lease(this, task, delivery, at));
@@ -356,6 +386,7 @@ export class Pool implements Host {
     return !(quota ?? timeout ?? deadline);
   }
 
+  /** Takes one task from its claim to its report. `turn` resolves to false if it gets no slot. */
   async #work(slots: Slots, lease: Lease, turn: Promise<boolean>, mayBeStale: boolean): Promise<void> {
     const { start } = lease;
     let outcome: Outcome | undefined;
@@ -367,7 +398,8 @@ export class Pool implements Host {
       if (hasSlot && !start.hasHappened && slots.pacer.needsProbe(lease)) await slots.pacer.admit(lease);
 
       const mayStart = hasSlot && start.check();
-      // It may have been cancelled or replaced meanwhile, or after a pause of this process be with another worker.
+      // Meanwhile the task may have been cancelled or replaced. After a pause of this process, another worker may have
+      // it.
       if (mayStart && lease.ageMs > Math.min(FRESH_MS, this.plan.leaseMs)) await lease.confirm();
       if (mayStart && !this.isStopping && !lease.reason)
         outcome = await handle(lease, this.plan, this.#cache, this.#catalogue);
@@ -375,6 +407,7 @@ export class Pool implements Host {
       outcome = outcomeOf(lease, error);
     }
 
+    // Free the slot before reporting, so that a slow report does not delay the next handler.
     const hooks = lease.endRun();
     if (hooks) await hooks;
     if (!lease.frames.isFlushed) await lease.frames.settle();

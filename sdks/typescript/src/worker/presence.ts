@@ -1,5 +1,5 @@
-// Keeps a worker listed, and its tasks and schedules declared.
-// The repeats let the server tell a rollback from an old worker.
+// Keeps a worker in the server's worker list, and its tasks and schedules declared. The declarations are repeated, so
+// that the server can tell a rollback from an old worker that is about to stop.
 import { type Connection, VERSION } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import type { Schedule } from "../client/schedule.js";
@@ -33,10 +33,11 @@ export class Presence {
     this.#warn = warnOfChanges(host.logger);
   }
 
-  /** Registers and declares once. It throws only what no repeat can mend. */
+  /** Registers the worker, and declares its tasks and schedules if that is due. Throws only if retrying cannot help. */
   async announce(): Promise<void> {
     const { connection, logger } = this.host;
     const options = { signal: this.#leaving.signal, repeatable: true, overloadMs: ANNOUNCE_RETRY_MS };
+
     // Listed, a worker without handlers would make its lane look served.
     const hasLanes = this.worker.lanes.length > 0;
     try {
@@ -52,7 +53,9 @@ export class Presence {
         );
       }
     }
+
     await this.declareTasks(options.signal);
+
     if (performance.now() < this.#declareAt) return;
     this.#declareAt = performance.now() + DECLARE_MS;
     for (const [owner, set] of this.schedules) {

@@ -1,4 +1,7 @@
-// Gives the slots to claimed tasks: by priority, and then in the order of their arrival.
+// Assigns slots to claimed tasks by priority and then by arrival, and computes how many tasks a poll may claim.
+//
+// A poll asks for one *credit* per task. The *prefetch* is the number of tasks that may wait here without a slot. It is
+// either the user's setting, or earned (see `earned.ts`).
 import { type Deferred, deferred, nextTurn } from "../core/time.js";
 import { performance, setTimeout } from "../core/timers.js";
 import { type Earned, mayBePrefetched } from "./earned.js";
@@ -13,7 +16,7 @@ const PAUSE_MS = 60_000;
 
 export const CREDITS_MAX = 1024;
 
-/** The slots and prefetch from which a worker with a backlog has two polls open, each for half of them. */
+/** A worker with at least this many slots and prefetch places splits them over two polls while it has a backlog. */
 const SPLIT_FROM = 64;
 
 /** The longest wait under an earned prefetch, and the time between two looks at the queue. */
@@ -32,7 +35,7 @@ export const NO_ASK: Ask = { credits: 0, prefetch: 0 };
 interface Queue {
   priority: number;
   turns: Map<Lease, Deferred<boolean>>;
-  /** It lasts, because a new iterator would pass over all deleted entries again. */
+  /** Yields the next task. The iterator is kept, because a new one would skip over all deleted entries again. */
   heads: Iterator<Lease, unknown>;
 }
 
@@ -86,7 +89,7 @@ export class Slots {
     return prefetch > 0 && this.#room >= Math.max(prefetch >> 1, 1);
   }
 
-  /** Returns the credits of a poll that holds `held` so far. `release` must follow. */
+  /** Reserves the credits of a poll, in place of those that it `held` so far. `release` must follow. */
   ask(held: Ask, isBusy: boolean, isRetry = false): Ask {
     this.#count(held, -1);
     const size = this.#size;
@@ -149,20 +152,25 @@ export class Slots {
   enter(leases: Lease[], mayWait: (lease: Lease) => boolean): Promise<boolean>[] {
     const turns = leases.map(() => deferred<boolean>());
     const isOver = this.earned && this.running.size + this.#waiting + leases.length > this.limits.slots;
+
     // Tasks that must not wait take the free slots first, where their priority allows.
     const urgent = new Set(isOver ? leases.filter((lease) => !mayBePrefetched(lease)) : []);
     leases.forEach((lease, at) => urgent.has(lease) && this.#queue(lease, turns[at]!));
     leases.forEach((lease, at) => urgent.has(lease) || this.#queue(lease, turns[at]!));
     this.#hasHadTask = true;
     this.#advance();
+
+    // Give back the tasks that got no slot and must not wait.
     for (const lease of urgent) this.#endWait(lease, false);
     for (const lease of leases) if (lease.hold && !this.running.has(lease)) this.#queuedWithTimeout.add(lease);
     if (this.earned && this.#waiting > 0) this.#watch ??= setTimeout(() => this.#look(), LOOK_MS).unref();
+
     for (const lease of this.limits.prefetch > 0 ? leases : []) {
       if (mayWait(lease)) continue;
       this.#pausedUntil = performance.now() + PAUSE_MS;
       this.#endWait(lease, false);
     }
+
     const fair = this.limits.prefetch > this.limits.slots && leases.find(({ task }) => task.fair);
     if (fair) this.#shorten(fair);
     return turns.map(({ promise }) => promise);
@@ -185,7 +193,7 @@ export class Slots {
     return this.#queues.toReversed().flatMap(({ turns }) => [...turns.keys()]);
   }
 
-  /** Gives an earned queue back that stands behind long handlers. Another worker may have a free slot. */
+  /** Gives the earned queue back if it is stuck behind long handlers, because another worker may have a free slot. */
   #look(): void {
     this.#watch = this.#waiting > 0 ? this.#watch!.refresh() : undefined;
     // Handlers that block the event loop hold no slot at this moment, but they have used up the prefetch.
@@ -196,7 +204,7 @@ export class Slots {
     for (const lease of queued) this.#endWait(lease, false);
   }
 
-  /** A long queue in the worker would stand before the turns of all other keys. */
+  /** Limits the prefetch in a fair lane, where a long queue would let its tasks overtake those of all other keys. */
   #shorten({ host, task }: Lease): void {
     const most = (this.limits.prefetch = this.limits.slots);
     host.logger.warn(
@@ -228,7 +236,7 @@ export class Slots {
     this.#freed = undefined;
   }
 
-  /** Handlers without I/O would otherwise run the whole queue in one turn of the event loop. */
+  /** Fills free slots for up to `BURST_MS`. Handlers without I/O would otherwise run the whole queue in one turn. */
   #follow(): void {
     if (this.#burstAt === undefined) {
       this.#burstAt = performance.now();

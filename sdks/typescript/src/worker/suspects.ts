@@ -1,5 +1,6 @@
-// Keeps tasks apart that keep losing their workers. One may be the cause, and must not take the others along.
-// A crash counts against every lease that a worker holds. So a suspect starts only once no poll is open and all other
+// Isolates *suspects*: tasks that were reclaimed so often that they may be crashing their workers.
+//
+// A crash costs every task in the worker a reclaim. So a suspect starts only once no poll is open and all other
 // suspects are back at the server. `docs/design/workers.md#poison-tasks` explains the times.
 import { type Deferred, deferred, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
@@ -7,7 +8,7 @@ import type { Lease } from "./lease.js";
 
 type Task = Lease["task"];
 
-/** The reclaims in a row that make a task a suspect. One is enough if the task allows no more than these. */
+/** The reclaims in a row that make a task a suspect. One is enough if its `max_reclaim_count` is at most this. */
 const SUSPECT_FROM = 2;
 
 /** The least time for which a suspect with at most one reclaim left runs without another. */
@@ -28,7 +29,7 @@ const crashesAsSuspect = (task: Task) =>
 
 export const isSuspect = (task: Task): boolean => crashesAsSuspect(task) >= 0;
 
-/** Returns the time between its start and that of another suspect. It grows with each crash. */
+/** Returns the time between its start and that of another suspect: 1 s, 8 s, 64 s and so on with each crash. */
 function apartMs(task: Task): number {
   return Math.max(1000 * 8 ** Math.min(crashesAsSuspect(task), 5), isNearLimit(task) ? LAST_APART_MIN_MS : 0);
 }

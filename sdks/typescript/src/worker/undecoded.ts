@@ -5,7 +5,7 @@ import { show } from "./coding.js";
 import type { Lease } from "./lease.js";
 import { type Outcome, postpone } from "./outcome.js";
 
-/** The parks in a row after which their time has reached an hour. */
+/** Each park in a row doubles the next wait. After this many, the wait has reached its limit of an hour. */
 const DOUBLINGS_MAX = 12;
 
 const WAIT_MAX_S = 300;

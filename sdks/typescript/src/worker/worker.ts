@@ -21,6 +21,9 @@ export interface WorkerOptions extends Omit<ConnectionOptions, "fetch">, StepSet
   /**
    * The further tasks that it claims, which wait for a slot: 0 to 65,536. By default a worker with several slots
    * claims about 50 ms of work ahead while its handlers take at most 10 ms, and only tasks that a wait cannot harm.
+   *
+   * With an explicit number, a worker that serves a fair lane prefetches at most one task per slot. If a task has a
+   * quota or a time limit, the worker gives it back unless it has a slot, and stops prefetching for a minute.
    */
   prefetch?: number;
   /** The queues from which it claims. The default is the lanes of its tasks. */
@@ -103,6 +106,7 @@ export class Worker {
       codec,
       ...rest
     } = more;
+
     refuseUnknown(rest, "A worker");
     if (typeof name !== "string" || !name) throw new TypeError('A worker needs a name, as in new Worker("payments")');
     if (!Number.isInteger(slots) || slots < 1)
@@ -111,6 +115,7 @@ export class Worker {
       throw new RangeError(`prefetch must be an integer from 0 to 65536, got ${String(prefetch)}`);
     }
     if (typeof exitWhenFrozen !== "boolean") throw new TypeError("exitWhenFrozen must be true or false");
+
     this[plan] = {
       ...{ name, connection: { url, token, caFile, proxy }, namespace, slots, prefetch, lanes, capabilities },
       ...stepSettings(options),
@@ -142,7 +147,12 @@ export class Worker {
     return this;
   }
 
-  /** Wraps every run of a handler. The first middleware is the outermost. */
+  /**
+   * Wraps every run of a handler. The first middleware is the outermost.
+   *
+   * Middleware sees a step's error only after the step's last retry. To see the error of every try, use the step option
+   * `onError`. Middleware sees only the first message in a batch of pure methods, so do not use it for access checks.
+   */
   use(middleware: Middleware): this {
     this[plan].middleware.push(middleware);
     return this;
@@ -154,7 +164,14 @@ export class Worker {
     return this;
   }
 
-  /** Starts to work, and leaves signals to the application. It stops a running worker of this name and address. */
+  /**
+   * Starts the worker, and leaves signals to the application. It stops a running worker with the same name and address,
+   * so give the workers in one process different names.
+   *
+   * An unhandled rejection in a handler fails its run. An unhandled `StepFailed` does not, because the workflow may
+   * still await that step. If you install your own `unhandledRejection` listener, rejections no longer fail the run.
+   * Your listener also receives `StepFailed` errors, and should not exit the process for them.
+   */
   async start(): Promise<void> {
     const pool = await this.#launch({ handlesSignals: false });
     pool.done.catch((error: unknown) => pool.logger.error(`The worker stopped with an error: ${messageOf(error)}`));
@@ -170,7 +187,16 @@ export class Worker {
     await this.#pool?.done;
   }
 
-  /** Works until SIGTERM or SIGINT. The process exits with 1 at a second signal, or if a handler does not stop. */
+  /**
+   * Works until SIGTERM or SIGINT, and then shuts down gracefully. No new step starts during the shutdown.
+   *
+   * Handlers are cancelled after `grace`. The result of a cancelled handler is stored only if it has never read
+   * `ctx.signal`. If a handler is still running 3 s later, or on another signal, the process exits with code 1. It does
+   * so too if cancelled handlers occupy all slots for a minute.
+   *
+   * A handler that fails within 5 s of the signal returns to its queue, unless the error is in a step, is permanent or
+   * is excluded by `retryOn`, or `max_reclaim_count` is 0.
+   */
   async run(): Promise<void> {
     let askedAt: number | undefined;
     const stop = () => {
@@ -200,6 +226,7 @@ export class Worker {
     if (handlers.size + schedules.size === 0)
       throw new LeaseholdError(`The worker ${name} has no handler; add one with worker.on(task, handler).`);
     const pool = new Pool(this[plan], handlesSignals);
+
     const key = `${name} ${pool.connection.settings.urls.join()}`;
     const previous = started().get(key);
     const unserved = previous?.isStopping
@@ -211,6 +238,7 @@ export class Worker {
           `but does not poll its lanes ${unserved.join(", ")}. If both are meant to run, give each its own name.`,
       );
     }
+
     started().set(key, (this.#pool = pool));
     void Promise.allSettled([pool.done]).then(() => started().get(key) === pool && started().delete(key));
     await Promise.all([previous?.stop(0), pool.start()]);

@@ -30,6 +30,7 @@ export class Writer {
         if (entries.some(({ delayMs }) => delayMs !== undefined)) await this.#fixDelays(entries);
         return await this.#send(entries, { seen, park });
       } catch (error) {
+        // These are the outcomes of bodies that have run, which a lingering lease may still store.
         const late = entries.filter(({ kind, took_ms }) => kind === "gave_up" || took_ms !== undefined);
         // It has the same sequence, so the server knows it for a repeat if only the answer was lost.
         if (this.lease.hasEnded) await this.#sendLate(late);

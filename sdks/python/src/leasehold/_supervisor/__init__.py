@@ -17,4 +17,14 @@ latest, it kills the process after `blocked_max`. A step's timeout does not shor
 
 An `async def` handler usually stops when it is cancelled, so the supervisor kills nothing. Such a handler must kill its
 own subprocesses.
+
+`--processes`, `--max-tasks` and `--max-memory` each start a supervisor. `worker.run()` and `worker.lifespan` have none.
+
+A timed-out step that outlasts `grace` also gets its process replaced. The old process stops claiming, gives its healthy
+handlers up to `blocked_max`, and is killed with its subprocesses, unless they have left its session. Use `slots=1` if
+that must not affect other tasks. A retry that waits for the old handler waits until this kill.
+
+A second Ctrl-C skips the grace period. If the supervisor is killed, its processes exit within `grace` plus 10 s. On
+Windows, subprocesses are not killed, a frozen process is killed only after `blocked_max`, and `--max-memory` is
+rejected.
 """

@@ -24,9 +24,9 @@ class Word(StrEnum):
     ENDED = "ended"
     """The worker has ended. The details are true if cancelled handlers still run."""
     FROZEN = "frozen"
-    """As `OVERDUE`, from the keeper of a frozen worker."""
+    """The keeper sends this instead of `OVERDUE` while the worker is frozen."""
     SPENT = "spent"
-    """As `FROZEN`, and the server has refused all other leases too."""
+    """Like `FROZEN`, but all the worker's tasks are overdue, so the process can be killed immediately."""
 
 
 RETIRE = b"r"

@@ -22,6 +22,7 @@ ECHO_TIME = 1
 """The seconds in which a terminal and a wrapper may each deliver the same Ctrl-C."""
 
 CLOCK_STEP_MAX = 1
+"""The most seconds by which one pass advances the pool's clock."""
 
 
 class Pool:

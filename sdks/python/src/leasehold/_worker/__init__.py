@@ -1,13 +1,26 @@
-"""The inside of a running worker. All of it lives on one event loop.
+"""The implementation of a running worker. Apart from the keeper and blocking handlers, it runs on one event loop.
+
+A task passes through these modules in order:
 
 ```text
-service    polls for the free slots, and stops in order
-slots      gives each slot to the next task that waits
-starts     paces starts and polls after `stalls` of the loop; `timing` sends a task back that has waited too long
-keeper     renews the leases from a child process, whatever blocks this one
-retirement ends a supervised worker at its limits, or when `overdue` finds a handler that does not stop
-attempt    runs one task: its journal, its handler, its report
-lease      makes the calls of one task, through `batch` where it can
-threads    runs blocking handlers, and carries their calls to the loop
+service     polls for tasks, and shuts the worker down
+slots       queues a claimed task until a slot is free; `earning` sizes that queue
+suspects    starts tasks that may crash the worker one at a time
+timing      gives a task back if it has waited too long to start; `starts` prevents such waits
+attempt     loads the task's journal, calls its `handler` or actor `method`, and reports the `outcome`
+linger      holds the lease of a cancelled task until its code has really stopped
 ```
+
+These support them:
+
+```text
+lease       the state of one claimed task, and its calls to the server, which `batch` merges
+keeper      renews leases from a child process, so that a blocking handler loses none
+pause       holds renewals back, to return lost time to a task with a timeout
+threads     runs blocking handlers, and carries their calls to the event loop
+retirement  ends a supervised worker at its limits, or when `overdue` finds a handler that does not stop
+```
+
+To *give back* a task is to return it to its queue without using a retry. A workflow *parks* when it gives up its lease
+to wait. A task's *terms* are the limits that the server sends with it, such as its timeout and its retries.
 """

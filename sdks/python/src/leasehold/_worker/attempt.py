@@ -1,4 +1,9 @@
-"""Runs one task: reads its journal, calls its handler, and reports the outcome."""
+"""Runs one task: reads its journal, calls its handler, and reports the outcome.
+
+`Attempts.run` is the entry point. It waits for a slot (`_run_in_slot`), prepares the task (`_outcome`), runs the
+handler with or without the step runtime, and sends the resulting `Report` (`_report`). Most functions return none
+instead of a report if the lease has already ended, for example because the workflow has parked.
+"""
 
 from __future__ import annotations
 
@@ -34,15 +39,15 @@ from .starts import Starts
 from .timing import NotStarted
 
 WAIT_MAX_MS = 1000
-"""The time after its claim from which a task is renewed before it starts."""
+"""A task that starts later than this after its claim is renewed first, to check that its lease still holds."""
 
 RETURNS_MAX = 32
-"""The tasks without a start that are given back at once. Each needs a connection."""
+"""The most unstarted tasks that are given back at the same time. Each needs a connection."""
 
 UNSTARTED = Report("give_back", {"started": False})
 
 PATIENT_STEPS = {"retries": 150, "backoff": Backoff(maximum=600)}
-"""The defaults where a failure would pause a mailbox. They last about a day."""
+"""The step defaults of a message whose failure would pause its mailbox. The retries last about a day."""
 
 
 def _awaits_carried(error: BaseException) -> bool:
@@ -127,7 +132,10 @@ class Attempts:
     _returns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(RETURNS_MAX))
 
     async def run(self, lease: Lease, turn: Turn, free_slot: Callable[[], None], *, is_late: bool) -> bool:
-        """Returns true if a message must run again under this lease."""
+        """Runs and reports a task. Returns true if an actor's message must run again under this lease.
+
+        `is_late` means that the poll's response took so long that the lease may have expired.
+        """
         try:
             report = await self._run_in_slot(lease, turn, is_late=is_late)
             free_slot()
@@ -135,6 +143,7 @@ class Attempts:
                 handler = self.handlers.get(lease.task["execution_kind"])
                 failures.log_failure(lease, report, is_last=not failures.is_retried(lease, handler, report))
 
+            # The slot is already free, so a slow report does not delay the next handler.
             if report is UNSTARTED and not lease.is_lost:
                 async with self._returns:
                     await self._report(lease, UNSTARTED)
@@ -147,12 +156,14 @@ class Attempts:
             lease.log.warning("cannot report the outcome of %s, so the lease will expire: %s", lease.id, error)
         finally:
             free_slot()
+
         if lease.lingers and not self.is_closed:
             await let_go(lease, self.settings.grace)
         return False
 
     async def _run_in_slot(self, lease: Lease, turn: Turn, *, is_late: bool) -> Report | None:
         """Waits for a slot, and runs the handler unless the task must go back."""
+
         try:
             if is_late:
                 await _confirm(lease)
@@ -175,6 +186,7 @@ class Attempts:
         return report
 
     async def _outcome(self, lease: Lease) -> Report | None:
+        """Decodes the task, loads its journal if it needs one, and runs its handler."""
         kind, steps = lease.task["execution_kind"], lease.task.get("steps")
         if not (handler := self.handlers.get(kind)):
             return await self._unknown.decline(lease)
@@ -190,6 +202,7 @@ class Attempts:
             return None if is_parked else ever_later(lease, str(error))
         except LeaseholdError as error:
             return later(lease, f"cannot read the journal: {error}")
+
         if journal:
             if takes_steps:
                 return await self._with_steps(lease, handler, journal)
@@ -202,7 +215,10 @@ class Attempts:
         return await self._without_steps(lease, handler)
 
     async def _without_steps(self, lease: Lease, handler: Handler) -> Report | None:
-        """Runs the handler in the task of its attempt. Only a lease that lingers needs a second one."""
+        """Runs the handler in the attempt's own asyncio task, which an interruption cancels.
+
+        If the lease lingers, a second task keeps it until the handler has unwound.
+        """
         task = asyncio.current_task()
         assert task
         unwound: asyncio.Future[None] = task.get_loop().create_future()
@@ -219,17 +235,20 @@ class Attempts:
         report = await self._handle(lease, handler, None)
         lease.on_interrupt = lambda: None
         unwound.set_result(None)
+
         if self.is_closed:
             letting_go.cancel()
             return None
         if is_cancelled := task.cancelling() > 0:
             await _forget_cancellation()
         await letting_go
+
         # An event loop that ends cancels all tasks, which must use up no retry.
         is_cut_off = is_cancelled and not report.is_success and self.settings.is_stopping()
         return GIVE_BACK if lease.reason or is_cut_off else report
 
     async def _with_steps(self, lease: Lease, handler: Handler, journal: Journal) -> Report | None:
+        """Runs a workflow, again for each `Rerun`, and then returns its journal to the cache."""
         ending = None
         parks_on_bug = (handler.task.on_bug or self.on_bug) == "park"
         defaults = (PATIENT_STEPS if lease.mailbox.get("on_failure") == "pause" else {}) | self.step_defaults
@@ -237,6 +256,7 @@ class Attempts:
             lease.timeout_at = lease.claimed_at + ms(timeout, "timeout")
         if lease.task["attempt_index"] > 0:
             lease.frames.void_labels = journal.void_labels()
+
         try:
             while ending is None or isinstance(ending, Rerun):
                 run = Run(
@@ -245,6 +265,7 @@ class Attempts:
                 task = run.start(self._handle(lease, handler, run))
                 lease.on_interrupt = partial(_unwind, run, task)
                 ending = await drive(run)
+
                 has_failed = isinstance(ending, Report) and ending.operation == "fail"
                 # A failure starts the undos too, and a thread may have outlasted its step's timeout.
                 if lease.lingers or run.late or run.queue or (has_failed and journal.has_undos()):
@@ -258,6 +279,7 @@ class Attempts:
         return ending if isinstance(ending, Report) else None
 
     async def _handle(self, lease: Lease, handler: Handler, run: Run | None) -> Report:
+        """Calls the handler, and turns its result or exception into a report. With steps, that also ends the run."""
         try:
             lease.begin_handler()
             lease.check()
@@ -272,12 +294,14 @@ class Attempts:
         except NotStarted:
             report = GIVE_BACK
         except BaseException as error:
+            # An error of a handler that was told to stop must not use a retry.
             if lease.reason or (run and run.is_over):
                 if isinstance(error, Exception):
                     lease.log.warning(
                         "the handler of %s raised an exception while it was being stopped", lease.id, exc_info=error
                     )
                 return GIVE_BACK
+
             report = failed_under(lease, error)
             if run and handler.actor and not run.activation and isinstance(error, Unreadable):
                 run.end(Misuse(str(error)))
@@ -285,6 +309,7 @@ class Attempts:
                 report = _after_failure(lease, handler, run, error, report)
             elif run and isinstance(decisive(error), Delay):
                 self._check_delay(run)
+
         if run:
             run.end(report)
             if lease.timing and lease.timing.has_started:
@@ -300,9 +325,13 @@ class Attempts:
                 run.lease.warn_once("", text, name)
 
     async def _report(self, lease: Lease, report: Report) -> bool:
-        """Returns false if a finish has stored nothing, and its front must run again, alone."""
+        """Sends a report. If the server rejects its content, the task fails permanently instead.
+
+        Returns false if a `finish_messages` stored nothing. The first message must then run again, without followers.
+        """
         lease.is_ending, is_finish = True, report.operation == "finish_messages"
         lease.mailbox.pop("followers", None)
+
         try:
             if report.is_success:
                 await lease.check_in_time()
@@ -325,6 +354,8 @@ class Attempts:
             is_beyond_key = is_finish and (is_for_content(refusal) or refusal.code == "scope_missing")
             if report.operation == "fail" or is_outage(refusal) or (refusal.status in (401, 403) and not is_beyond_key):
                 raise
+
+            # A follower may be the cause, so the first message gets another chance alone.
             if is_finish and len(report.arguments["messages"]) > 1:
                 return False
             if report.operation == "give_back":

@@ -1,4 +1,8 @@
-"""Merges the calls that are ready together into one request. No timer fills a batch."""
+"""Merges a worker's concurrent calls into few requests.
+
+`Batcher.call` queues a call. `_gather` waits until the event loop stops producing further calls, and splits the queue
+into requests. Each uses the compact `exchange` route if it can, and otherwise the `batch` route.
+"""
 
 from __future__ import annotations
 
@@ -21,22 +25,23 @@ BYTES_MAX = 256 << 10
 """Keeps a body below the 1 MiB that many proxies allow."""
 
 REQUESTS_MAX = 2
-"""The unanswered requests from which further calls gather. One is enough if it writes steps."""
+"""Once this many requests are unanswered, further calls wait for a response. One is enough if it writes steps."""
 
 GATHER_MAX = 0.02
-"""The seconds for which they gather, so that silent connections block nothing."""
+"""The most seconds of that wait, so that a dead connection does not block other calls."""
 
 QUIET_TURNS = 3
+"""The queue is sent once this many turns of the event loop in a row have added nothing to it."""
 
 QUIET_WAIT_MAX = 0.1
-"""The seconds for which calls wait for quiet turns. Prefetched tasks follow each other without one."""
+"""The most seconds to wait for those turns. A stream of prefetched tasks would never allow them."""
 
 
 @dataclass(slots=True)
 class _Call:
     operation: str
     arguments: Callable[[], Json]
-    """Late, so that a poll counts the slots that became free meanwhile."""
+    """Is called only when the request is sent, so that a poll counts the slots that became free meanwhile."""
     size: int
     answer: asyncio.Future[Any]
     before_retry: BeforeRetry
@@ -64,6 +69,7 @@ class Batcher:
     def call(
         self, operation: str, arguments: Callable[[], Json], size: int = 0, before_retry: BeforeRetry = None
     ) -> asyncio.Future[Any]:
+        # `size` counts only the call's values. The 512 bytes estimate the rest, such as its handle.
         call = _Call(operation, arguments, size + 512, asyncio.get_running_loop().create_future(), before_retry)
         self._queue.append(call)
         self._gathering = self._gathering or asyncio.create_task(self._gather(), context=self._context.copy())
@@ -94,11 +100,14 @@ class Batcher:
         # The answer to a write brings the next steps of its runs, which then join the queued calls.
         if len(self._requests) >= REQUESTS_MAX or self._writing in self._requests:
             await asyncio.wait(self._requests, timeout=GATHER_MAX, return_when=asyncio.FIRST_COMPLETED)
+
         quiet, end = 0, time.monotonic() + QUIET_WAIT_MAX
         while quiet < QUIET_TURNS and (count := len(self._queue)) < CALLS_MAX and time.monotonic() < end:
             await asyncio.sleep(0)
             quiet = quiet + 1 if len(self._queue) == count else 0
         self._gathering = None
+
+        # A request has at most one poll.
         while self._queue:
             calls = [self._queue.popleft()]
             size, polls = calls[0].size, int(calls[0].operation == "poll_tasks")
@@ -110,6 +119,7 @@ class Batcher:
             self._start(calls)
 
     def _start(self, calls: list[_Call]) -> None:
+        """Sends a request. A lone poll may wait for work, so it does not count toward `REQUESTS_MAX`."""
         tasks = self._polls if [call.operation for call in calls[:2]] == ["poll_tasks"] else self._requests
         task = asyncio.create_task(self._send(calls))
         tasks.add(task)
@@ -142,6 +152,7 @@ class Batcher:
             self._after_error(calls, error)
 
     def _after_error(self, calls: list[_Call], error: Exception) -> None:
+        """Fails the calls of a request, or sends those again that the error may not concern."""
         polls = [call for call in calls if call.operation == "poll_tasks"]
         if len(calls) == 1 or is_outage(error):
             for call in calls:

@@ -30,6 +30,7 @@ PATIENCE_MS = 600_000
 """The time for which a task waits for a worker that knows its kind, on a server without a catalogue."""
 
 SIGHTS_MAX = 10_000
+"""The most executions of unknown kinds whose first sighting is remembered."""
 
 
 def _lacks_catalogue(error: LeaseholdError) -> bool:
@@ -67,6 +68,7 @@ async def _declare(transport: Transport, tasks: list[Json], actors: dict[str, in
 async def keep_declared(
     transport: Transport, handlers: Iterable[Handler], lanes: list[str], log: logging.Logger
 ) -> None:
+    """Declares the tasks every hour, or every 10 s during an outage."""
     handlers = list(handlers)
     tasks, warned = [one for handler in handlers for one in _declarations(handler, lanes, log)], Once()
     actors = {handler.actor: handler.schema for handler in handlers if handler.actor}
@@ -121,6 +123,10 @@ class UnknownKinds:
         return None
 
     def _decide(self, lease: Lease) -> Report:
+        """On an older server, postpones the task for `PATIENCE_MS` and then fails it.
+
+        An undo, or a workflow with stored steps, is never failed.
+        """
         task, seen = lease.task, self._first_seen
         kind, lane = task["execution_kind"], task["lane_id"]
         remedy = "a child or an undo runs in its parent's lane, unless its task sets a lane"

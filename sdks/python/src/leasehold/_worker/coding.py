@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 DOUBLINGS_MAX = 12
-"""The parks in a row after which their time has reached an hour."""
+"""Each park in a row doubles the next wait. After this many, the wait has reached its limit of an hour."""
 
 
 class _WaitingTask(Waiter):
@@ -38,6 +38,7 @@ class _WaitingTask(Waiter):
         self._operation = operation
 
     def patience(self) -> float:
+        """Returns the seconds before a stalled transfer is repeated. The minimum is a sixth of the lease."""
         # The lease is not renewed while the task makes up for lost time, so a retry must come before it expires.
         if not (timing := self._lease.timing):
             return math.inf
@@ -65,7 +66,10 @@ class _WaitingTask(Waiter):
 
 
 async def encoded(lease: Lease, operation: str, arguments: Json) -> Json:
-    """Waits for an absent store while the lease lasts. Giving the task back would repeat the work behind the value."""
+    """Encodes the values of a call. If the codec's store is down, it retries for as long as the lease lasts.
+
+    Giving the task back instead would repeat the work that produced the values.
+    """
     if operation not in REQUESTS:
         return arguments
     if lease.codec._layers and any(frame.get("mode") == "summary" for frame in arguments.get("frames", ())):
@@ -114,7 +118,10 @@ async def decoded(lease: Lease, operation: str, answer: Any) -> Any:
 
 
 async def open_task(lease: Lease) -> None:
-    """Decodes all but the journal, of which the cache may have most. A further run brings only a new state."""
+    """Decodes the task's payload and its actor's state. The journal is decoded later, because most of it may be cached.
+
+    If a message runs again under the same lease, only the state is new.
+    """
     if not lease.is_decoded:
         lease.task |= await _decode(lease, lambda coder: _task(coder, lease.task, lease.payload))
         lease.is_decoded = True
@@ -192,14 +199,20 @@ async def check_adoption(lease: Lease, spawn: Json) -> None:
 
 
 async def park(lease: Lease, error: CodecError, *, takes_steps: bool) -> bool:
-    """Parks as for a misuse of steps. Returns false for a plain handler, which a journal would keep from running."""
+    """Parks a workflow whose values cannot be decoded, for twice as long each time. Returns true if it has parked.
+
+    A plain handler cannot park, because that stores a journal, which would then keep the handler from running.
+    """
     await _show(lease, error)
     if not (takes_steps and (steps := lease.task.get("steps"))):
         return False
     lease.log.error("%s is waiting for the codec: %s", lease.id, error)
+
+    # Count the parks in a row. Each has left an error without a step name at the end of the journal.
     last = {"execution_id": lease.id, "after": max(steps["length"] - DOUBLINGS_MAX, 0)}
     newest = reversed((await lease.repeat_uncoded("list_steps", last))["items"])
     parks = sum(one["kind"] == "error" for one in takewhile(lambda one: "name" not in one, newest))
+
     entry = {"kind": "error", "reason": fitted(str(error), 4096), "category": "step_misused"}
     lease.writes, lease.is_ending = lease.writes + 1, True
     write = {

@@ -1,4 +1,7 @@
-"""Sizes the prefetch of a worker that was given none, by the speed of its handlers."""
+"""Sizes the prefetch of a worker that has no `prefetch` setting.
+
+The prefetch is *earned*: it starts at 0, and grows by at most one with each task that finishes quickly.
+"""
 
 from __future__ import annotations
 
@@ -9,20 +12,21 @@ from time import monotonic
 from .lease import Lease
 
 AHEAD = 0.05
-"""The seconds of work that wait in the worker."""
+"""The seconds of work that the prefetched tasks should add up to."""
 
 SLOW_FROM = 0.01
-"""The seconds of a handler beyond which a trip to the server hardly counts."""
+"""Handlers that take more seconds than this earn no prefetch, because a round trip to the server then hardly matters.
+"""
 
 TASKS_MAX = 512
 
 BYTES_MAX = 4 << 20
 
 MEMORY = 256
-"""The number of recent tasks that the moving means stand for."""
+"""The approximate number of recent tasks that the moving averages cover."""
 
 RECLAIMS_MIN = 10
-"""The `max_reclaim_count` from which a task can spare the reclaim that a killed worker costs it."""
+"""A killed worker costs each prefetched task a reclaim, so only tasks that allow this many are prefetched."""
 
 _LIMITS = frozenset(("quota_policy_id", "budget_ids", "deadline_at", "start_by"))
 

@@ -12,7 +12,7 @@ from .._values import Json, loads_verbatim
 from ..errors import OutcomeUnknown, Refused
 
 PAUSE = 60
-"""The seconds on the older routes, after a server or a proxy has lacked this one."""
+"""The seconds for which the older routes are used, after a server or a proxy has rejected this one."""
 
 _INITIAL = {"attempt_index": 0, "priority": 0, "retry_count": 0, "lease_reclaim_count": 0, "tags": {}}
 
@@ -57,6 +57,7 @@ class Exchange:
         others = [call for call in calls if call[0] != "complete"]
         if time.monotonic() < self._open_from or (len(others) == len(calls) and not has_poll(others)):
             return None
+
         results: list[bytes] = []
         completions = [_completion(arguments, results) for operation, arguments in calls if operation == "complete"]
         head = {"completions": completions, "items": items_of(others, is_alone=len(calls) == 1)}
@@ -74,6 +75,8 @@ class Exchange:
             if not self._has_answered:  # A proxy may also answer an unknown route with 5xx, or hang up.
                 self._open_from = time.monotonic() + PAUSE
             raise
+
+        # The server responds to the completions first. Restore the order of the calls.
         self._has_answered = True
         first, rest = iter(answers), iter(answers[len(completions) :])
         return [next(first if operation == "complete" else rest) for operation, _ in calls]

@@ -13,7 +13,10 @@ from .outcome import Report, decisive
 
 
 def match_retry_on(lease: Lease, handler: Handler, error: BaseException, report: Report) -> None:
-    """The server compares names, so a subclass gets the category of its listed class. Warns if it has none."""
+    """Gives an error the category of its base class in `retry_on`, because the server only compares names.
+
+    Warns if `retry_on` lists no such class.
+    """
     if report.arguments["failure_class"] != "transient" or is_retryable(lease, handler, report):
         return
     category = report.arguments["failure_category"]

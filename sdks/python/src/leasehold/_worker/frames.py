@@ -1,4 +1,9 @@
-"""Buffers the output of a lease, labels the frames of a body with its step, and withdraws those that do not count."""
+"""Buffers the frames of a task's output stream, and appends them one request at a time.
+
+A frame that a step's body emits is labelled with that step. A stream is append-only, so if the step runs again, the
+worker *withdraws* its earlier output by appending a *mark*: a `step_retry` frame with the same label. *Words* are the
+small pieces of text from a language model, which are merged into larger frames.
+"""
 
 from __future__ import annotations
 
@@ -20,10 +25,10 @@ FRAME_BYTES_MAX = 64 << 10
 APPEND_BYTES_MAX = 128 << 10
 
 WORDS_PAUSE = 0.08
-"""The least time from one append to the next, if that has only words."""
+"""The least seconds between two appends, if the second contains only words."""
 
 WORDS_MAX = 4096
-"""The most characters of a frame of words. They fit with any encoding."""
+"""The most characters in a frame of words. That many fit into a frame in any encoding."""
 
 
 @dataclass(slots=True)
@@ -32,12 +37,12 @@ class Output:
 
     label: str
     owes_mark: bool
-    """True in a later attempt of a message, whose readers may rely on marks alone."""
+    """True if a mark must precede its first frame, because an earlier attempt of this message may have written some."""
     has_frames: bool = False
     is_void: bool = False
     """True once another try takes its place. A body that outlasts its timeout must not mix its frames into those."""
     mark_payload: str | None = None
-    """Its last frame, if all were JSON. It stays empty once a frame was not."""
+    """The payload of a mark: the last frame if all were JSON, or empty if any was not. None before the first frame."""
 
 
 output: ContextVar[Output | None] = ContextVar("output", default=None)
@@ -130,9 +135,10 @@ class Frames:
             self._push(self._mark_of(own.label, own.mark_payload or ""))
 
     def _mark_of(self, label: str, last_json: str = "") -> _Buffered:
-        """Outside a mailbox, readers may know nothing of marks.
+        """Builds a mark that is harmless to a reader that does not know marks, as may happen outside a mailbox.
 
-        So a mark is empty after text, which they join, and repeats the last value after JSON, which they parse.
+        After text it is empty, because readers concatenate text. After JSON it repeats the last value, because readers
+        parse each frame.
         """
         if last_json.startswith(MAILBOX_MARK):
             last_json = " " + last_json

@@ -59,6 +59,7 @@ class Handler:
         self.is_async = any(
             map(inspect.iscoroutinefunction, (function, inspect.unwrap(function), type(function).__call__))
         )
+
         signature = inspect.signature(function)
         if is_method:
             signature = signature.replace(parameters=list(signature.parameters.values())[1:])
@@ -94,7 +95,10 @@ class Handler:
             raise Undecodable(reason, category="extractor_payload_decode") from None
 
     def _publish(self, run: Run | None, steps: object, ctx: object) -> None:
-        """Shows the arguments to libraries. A pure method has none, because its followers share its task."""
+        """Sets what `Context.current()` and `Steps.current()` return.
+
+        A pure method gets neither, because the later messages of its batch run in the same asyncio task.
+        """
         if not (run and run.activation and run.activation.method.is_pure):
             _current.ctx.set(ctx)
             _current.steps.set(steps if self._gets_steps else None)
@@ -109,15 +113,18 @@ class Handler:
         return completed(await self._value(lease, run, middleware), self.types[1], lease.codec)
 
     async def _value(self, lease: Lease, run: Run | None, middleware: Sequence[Middleware]) -> Any:
+        """Decodes the payload, and calls the handler inside its middleware."""
         payload = self._decode(data := lease.payload)
         if self._gets_steps and self._payload and data and (field := varying_field(data, payload, self.types[0])):
             remedy = "include the field in the payload, or compute it in a step"
             lease.warn_once("", f"the payload of %s omits %s, whose default changes on each run; {remedy}", field)
+
         steps, ctx = Steps(run) if run else None, Context(lease)
         if not self.is_async:
             return await self._in_thread(
                 payload, SyncSteps(steps) if steps else None, SyncContext(ctx), run, middleware
             )
+
         self._publish(run, steps, ctx)
         positional, named = self._arguments(payload, steps, ctx)
         lease.start()
@@ -126,6 +133,7 @@ class Handler:
                 return await self._bound(ctx)(*positional, **named)
             finally:
                 await ctx._end_run()
+
         async with AsyncExitStack() as stack:
             stack.push_async_callback(ctx._end_run)
             for manager in (wrap(ctx) for wrap in middleware):
@@ -138,6 +146,9 @@ class Handler:
     async def _in_thread(
         self, payload: Any, steps: SyncSteps | None, ctx: SyncContext, run: Run | None, middleware: Sequence[Middleware]
     ) -> Any:
+        """Calls a plain `def` in a thread. Its plain middleware runs there too, and asynchronous middleware on the
+        loop.
+        """
         self._publish(run, steps, ctx)
         positional, named = self._arguments(payload, steps, ctx)
         managers = [wrap(ctx) for wrap in middleware]

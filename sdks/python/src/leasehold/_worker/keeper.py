@@ -1,6 +1,13 @@
-"""Starts the process that renews leases, and tells it which ones the worker holds.
+"""Starts the *keeper*, a child process that renews leases, and tells it which ones the worker holds.
 
-That process lacks the application's setup, such as its certificates. While it fails, the worker renews by itself.
+A separate process keeps working while a handler blocks the event loop or holds the GIL. `keeper_process.py` is its
+code, and describes the lines that this module writes to it.
+
+The keeper lacks the application's setup, such as its certificates. If it cannot start or reach the server, the worker
+logs why and renews on its event loop (`stand_in`), so a blocking handler can then lose the leases.
+
+After 2 s of blocking, the keeper gives unstarted tasks with a time limit back (not on Windows), and the worker then
+claims fewer at a time. After 5 s it logs the running tasks.
 """
 
 from __future__ import annotations
@@ -60,7 +67,7 @@ def script_command(module: ModuleType) -> list[str]:
 
 
 def _is_due(lease: Lease, *, is_round: bool) -> bool:
-    """Returns true if the worker must renew a lease now in place of the keeper process."""
+    """Returns true if the worker must renew a lease now in place of the keeper. `is_round` is true once per period."""
     if not (timing := lease.timing):
         return is_round
     if timing.has_started:
@@ -78,15 +85,18 @@ class Keeper:
         self._settings = json.dumps(
             {"urls": servers.urls, "headers": servers.headers, "ca_file": servers.ca_file, "proxy": proxy}
         )
+
         # The keeper asks for the stacks of a blocked worker by a signal that is otherwise ignored.
         can_signal = hasattr(signal, "SIGURG") and signal.getsignal(signal.SIGURG) in (signal.SIG_DFL, None)
         if can_signal:
             faulthandler.register(signal.SIGURG, file=2)
             os.register_at_fork(after_in_child=lambda: faulthandler.unregister(signal.SIGURG))
+
         descriptor = link.socket.fileno() if link and sys.platform != "win32" else -1
         self._inherited = [descriptor] if descriptor >= 0 else []
         self._lease = lease
         self._arguments = [str(value) for value in (lease, blocked_max, can_signal, grace, descriptor)]
+
         self._unsent: list[str] = []
         self._lock = threading.RLock()
         """Guards the pipe and `_unsent`, because a blocking handler announces its start from its own thread."""
@@ -121,6 +131,7 @@ class Keeper:
         process.wait()
 
     def _learn(self, word: str, rest: str) -> None:
+        """Applies one line of the keeper's output."""
         if word == "!":
             self._failure = rest
         elif lease := self.held.get(word):
@@ -209,7 +220,10 @@ class Keeper:
             self._write()
 
     def start(self, lease: Lease) -> None:
-        """Takes a task out of those that the keeper may give back, or raises `NotStarted`. Any thread may call it."""
+        """Marks a task as started, so that the keeper no longer gives it back. Any thread may call it.
+
+        Raises `NotStarted` if the task has waited too long.
+        """
         timing = lease.timing
         assert timing
         with self._lock:
@@ -257,12 +271,14 @@ class Keeper:
             self._write()
 
     def _extend_holds(self) -> None:
+        """Postpones the time at which the keeper gives waiting tasks back, because this worker is not frozen."""
         for lease in self.held.values():
             if (timing := lease.timing) and not (timing.has_started or timing.is_late):
                 held_until = timing.held_until
                 timing.extend_hold()
                 self._announce_timing(lease)
                 self._write()
+                # If the write came after the old time, the keeper may already have given the task back.
                 timing.is_late |= time.monotonic() > held_until
 
     def _replace_if_dead(self) -> None:

@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 STALL = 5
+"""The seconds of a blocked event loop after which that is logged."""
 SILENCE_MIN = 3
 """The seconds without a sign of life after which the parent counts as frozen."""
 CHECK_PAUSE = 0.05
@@ -50,7 +51,7 @@ ADVICE_MAX = 2
 BATCH_MAX = 512
 LINGER_MS_MAX = 3_600_000
 LAST_SEQUENCE = 2**32 - 1
-"""Follows every write of the parent. The server does not store the number of an empty write that lingers."""
+"""A sequence number above all of the parent's writes. The server does not store it for an empty write that lingers."""
 LEASE_LOST = ("stale_lease", "lease_expired", "lease_revoked", "execution_not_active", "execution_not_found")
 
 
@@ -64,35 +65,54 @@ def is_retryable(item: dict[str, Any]) -> bool:
 
 
 class Keeper:
+    """The state that the keeper's threads share. The dictionaries are keyed by LEASE.
+
+    One thread reads the input (`listen`), one renews all leases in rounds (`run`), and one for each kind of time limit
+    acts on it (`repeat`). They iterate over copies, because the others change the dictionaries meanwhile.
+    """
+
     def __init__(self, lease: float, blocked_max: float, can_signal: bool, grace: float, link: int) -> None:
         self.lease, self.blocked_max, self.can_signal = lease, blocked_max, can_signal
         self.grace = grace
         self.link = link
         """The descriptor of the supervisor's socket, or -1."""
         self.is_supervised = link >= 0
+
         self.running: dict[str, str] = {}
         """The execution of each lease that the parent has not dropped, even if it is lost."""
         self.refused: dict[str, float] = {}
+        """The time at which the server rejected each lease's renewal."""
         self.lingering: dict[str, tuple[str, str]] = {}
+        """The execution and handle of each rejected lease whose handler may still be running."""
         self.waiting: dict[str, tuple[float, float]] = {}
+        """HELD_UNTIL and RENEW_UNTIL of each unstarted task with a time limit."""
         self.timeouts: dict[str, float] = {}
         self.pauses: dict[str, tuple[float, float]] = {}
         self.lapsed: set[str] = set()
-        """These are still renewed, so that the server starts no second copy of a handler that cannot be stopped."""
+        """The leases that expired without a response. They are still renewed, so that no second copy of a handler
+        starts.
+        """
         self.reports: dict[str, tuple[float, str]] = {}
+        """DUE and ITEM of each report that has not been delivered."""
         self.finished: set[str] = set()
         """The leases whose handlers have returned."""
+
         self.has_limits = threading.Event()
         self.read_until = 0.0
         """All that the parent has written before this time has been read."""
         self.retry_at = 0.0
         """The time that the last `Retry-After` has advised."""
+
         self.output = threading.Lock()
         self.settings = ""
         self.held: dict[str, tuple[str, str]] = {}
+        """The execution and handle of each lease that is being renewed."""
         self.renewed: dict[str, float] = {}
+        """The time at which the last successful renewal of each lease was sent."""
         self.heard = time.monotonic()
+        """The last time at which the parent's event loop was known to run."""
         self.preferred = 0
+        """The index of the server address in use."""
         self.failure: str | None = None
 
     def listen(self) -> None:
@@ -119,6 +139,7 @@ class Keeper:
         return os.read(0, READ_BYTES)
 
     def learn(self, line: str) -> None:
+        """Applies one line of input."""
         match line.split(" ", 3):
             case _ if not self.settings:
                 self.settings = line
@@ -130,6 +151,7 @@ class Keeper:
                 self.running[lease] = execution
             case ["-", lease]:
                 self.forget(lease)
+
             case ["w", lease, held_until, renew_until]:
                 self.waiting[lease] = (float(held_until), float(renew_until))
                 self.timeouts.pop(lease, None)
@@ -155,6 +177,7 @@ class Keeper:
         self.finished.discard(lease)
 
     def run(self) -> None:
+        """Renews all leases three times per lease period, and at least every 3 s."""
         period, reported = min(3, self.lease / 3), 0.0
         pause = period
         while True:
@@ -164,10 +187,12 @@ class Keeper:
             if silence > STALL and reported != self.heard:
                 reported = self.heard
                 self.report_stall(list(self.running.copy().values()), silence)
+
             # A prefetched task starts or goes back before it needs a renewal, which a paused machine could make late.
             fresh = {lease for lease in self.waiting.copy() if began - self.renewed.get(lease, began) < period / 2}
             is_done = self.renew_all([lease for lease, _ in held if lease not in fresh])
             self.linger()
+
             # A frozen parent cannot act on a lapse, and only a refusal lets its supervisor kill it.
             for lease, _ in () if self.is_supervised and self.is_frozen() else held:
                 self.check_lapse(lease, began)
@@ -363,6 +388,7 @@ class Keeper:
         settings = json.loads(self.settings)
         url, timeout = urlsplit(settings["urls"][self.preferred]), max(self.lease / 6, 1)
         (host, login), path, headers = settings["proxy"] or (url.netloc, {}), url.path, settings["headers"]
+
         connection = http.client.HTTPConnection(host, timeout=timeout)
         try:
             if url.scheme == "https":

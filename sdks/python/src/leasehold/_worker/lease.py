@@ -1,4 +1,17 @@
-"""One claimed task: the calls under its lease, its frames, and the reason why its handler must end."""
+"""One claimed task: the calls under its lease, its frames, and the reason why its handler must stop.
+
+A lease can end early in two ways. It is *lost* once the server has rejected it. It has *lapsed* if it expired on this
+machine's clock without a response. A lapse is only a suspicion, which a later renewal can undo. After a cancellation or
+a timeout, a lost lease may also *linger*; see `linger.py`.
+
+A lapse cancels an `async def`. A plain `def` keeps running, and its result or current step is stored afterwards, unless
+it raises, reads `ctx.cancelled` or calls `ctx` or `steps` before the renewal.
+
+At a shutdown, the result of a cancelled plain `def` without steps is stored if it arrives within 3 s, and the handler
+has not learned of the shutdown through `ctx`. Under `worker.run()`, a handler that fails within 5 s of the signal
+returns to its queue, unless the error is in a step, is permanent or is excluded by `retry_on`, or `max_reclaim_count`
+is 0.
+"""
 
 from __future__ import annotations
 
@@ -35,12 +48,13 @@ if TYPE_CHECKING:
 Reason = Literal["cancelled", "timeout", "lease_lost", "parked", "shutdown"]
 
 OVERDUE_PAUSE = 0.5
+"""The seconds between two renewals of a task that is past its time limit."""
 
 SIGNAL_WINDOW = 5
 """The seconds after SIGTERM or SIGINT in which a handler may fail because its subprocess got the same signal."""
 
 _OF_HANDLER = ("progress", "report_usage", "reserve_budget", "settle_budget", "create_waitpoint")
-"""The calls that fail at the lapse, because a running handler waits for them."""
+"""The calls that stop retrying at a lapse, because a running handler waits for them. All others are *patient*."""
 
 _OUTCOMES = ("complete", "finish_messages", "fail")
 
@@ -68,7 +82,7 @@ def _is_full_store(error: LeaseholdError) -> bool:
 
 
 def is_for_content(error: BaseException) -> bool:
-    """Returns true if a call is refused for what it holds, and not for the state of the server or of the key."""
+    """Returns true if a call was rejected for its content, and not because of an outage or an invalid API key."""
     if not isinstance(error, Refused) or is_outage(error) or error.code == "unavailable":
         return False
     return error.status not in (401, 403) or error.code in ("namespace_refused", "lane_refused", "limit_refused")
@@ -83,21 +97,26 @@ class Lease:
         self.mailbox: Json = task.get("actor") or {}
         """Set for the message of an actor, and for an ordered task."""
         self.timeout_at: float = self.terms.get("attempt_timeout_at", math.inf)
+
         steps_version = (task.get("steps") or {}).get("version") or 1
         self.has_steps_2 = steps_version >= 2
         self.has_steps_3 = steps_version >= 3
         self.has_steps_4 = steps_version >= 4
+
         self.id: str = task["id"]
         self.key = str(next(_keys))
         """Names it to the keeper."""
         self.handle: str = task["handle"]
         self.claimed_at: int = task["lease_expires_at"] - task["lease_ttl_ms"]
+
         self.timing: Timing | None = None
         """Set if it has a time limit."""
         self.renewal_pause: RenewalPause | None = None
         """Set while a renewal could time it out."""
         self.keeper: Keeper | None = None
+
         self.reason: Reason | None = None
+        """Set once the handler must stop."""
         self.signalled_at = -math.inf
         """The monotonic time of the last signal to stop that has arrived during the run."""
         self.is_reason_seen = False
@@ -105,6 +124,7 @@ class Lease:
         self.on_interrupt: Callable[[], object] = lambda: None
         self.hold: Callable[[], AbstractContextManager[None]] = nullcontext
         """Keeps the run from parking during a call of `ctx`."""
+
         self.is_lost = False
         """True once the server has shown that the lease is gone."""
         self.has_lapsed = False
@@ -113,8 +133,9 @@ class Lease:
         self.is_in_thread = False
         """True once a blocking handler has been passed to its thread, where no cancellation stops it."""
         self._loop = asyncio.get_running_loop()
+
         self.open_calls = 0
-        """The calls in flight that outlast a lapse."""
+        """The number of patient calls in flight."""
         self._has_returned = False
         self._missed_limit: float | None = None
         """The time limit, if the handler has returned after it."""
@@ -122,6 +143,7 @@ class Lease:
         self._calling_since = 0
         self._calling_ms = 0
         """The time during which at least one of its calls was waiting for the server, or it waited in a prefetch."""
+
         self.lingers = False
         """True from a cancellation or a timeout until the worker lets go. Undos, retries and successors wait."""
         self.work: set[asyncio.Future[Any]] = set()
@@ -131,9 +153,11 @@ class Lease:
         """The seconds beyond the grace for which it lingers, because a supervisor is going to kill its work."""
         self.is_ending = False
         """True while a call of our own may end the lease. A refused renewal then interrupts nothing."""
+
         self.thread_time: float | None = None
         """The seconds that a blocking handler has taken in its thread."""
         self.writes = 0
+        """The sequence number of the last write to the journal."""
         self.doubts = 0
         """The times that its runs have given up on a step whose outcome an earlier run had."""
         self.awaits_room: Callable[[], bool] = lambda: False
@@ -209,6 +233,7 @@ class Lease:
         return self.reason in (None, "shutdown") and not (self.is_reason_seen or self.is_lost)
 
     def lose(self, details: Mapping[str, Any]) -> None:
+        """Handles the server's rejection of the lease. Its `details` say why, and so which reason the handler gets."""
         has_ended = details.get("terminal_outcome") in ("cancelled", "expired")
         if details.get("terminal_outcome") == "expired" and not self.is_lost:
             self.log.error(
@@ -216,23 +241,29 @@ class Lease:
             )
         self.lingers |= not self.is_lost and (has_ended or self._holds_up_retry(details))
         self.is_lost = True
+
         if not self.is_ending:
             match details.get("terminal_outcome"), details.get("lifecycle_phase"):
                 case "cancelled", _:
                     self.interrupt("cancelled")
+                # An unchanged epoch shows that no other worker has claimed it, so this attempt has timed out.
                 case ("expired", _) | (_, "runnable") if details.get("lease_epoch") == self.task["lease_epoch"]:
                     self.interrupt("timeout")
                 case _:
                     self.interrupt("lease_lost")
 
     def _holds_up_retry(self, details: Mapping[str, Any]) -> bool:
-        """Returns true if a refusal may stand for the retried timeout of a message, or of a task with a quota."""
+        """Returns true if the attempt seems to have timed out, and its retry waits for this lease.
+
+        That applies to a message and to a task with a quota, which must not run beside their earlier attempt.
+        """
         is_exclusive = bool(self.mailbox or self.terms.get("quota_policy_id"))
         is_unclaimed = details.get("lease_epoch") == self.task["lease_epoch"]
         is_waiting = details.get("lifecycle_phase") == "runnable"
         return is_exclusive and is_unclaimed and is_waiting and "attempt_timeout_at" in self.terms
 
     def lapse(self) -> None:
+        """Notes that the lease has expired on this machine's clock, and cancels the handler if that is possible."""
         if self.has_lapsed:
             return
         self.has_lapsed = True
@@ -324,7 +355,7 @@ class Lease:
         self._interrupt_if_lapsed()
 
     def end_handler(self, *, has_bodies: bool) -> None:
-        """Keeps the time that an outcome takes to be stored from counting against it."""
+        """Notes whether the handler returned within its time limit, so that a slow report cannot make it late."""
         self._has_returned = not has_bodies
         if not self.timing:
             return
@@ -358,7 +389,7 @@ class Lease:
             raise LeaseLost
 
     async def call(self, operation: str, arguments: Json | None = None, size: int = 0) -> Any:
-        """Makes a call that the handle proves. During the renewal pause, a renewal returns none and is not sent."""
+        """Makes a call under this lease. During the renewal pause, a renewal returns none and is not sent."""
         return await self.repeat(operation, {"execution_id": self.id, "handle": self.handle, **(arguments or {})}, size)
 
     async def repeat(self, operation: str, arguments: Json, size: int = 0) -> Any:
@@ -417,12 +448,14 @@ class Lease:
     async def _repeat(
         self, operation: str, arguments: Json, size: int, before_retry: BeforeRetry = None, *, is_patient: bool
     ) -> Any:
+        """Sends a call, with a growing pause between tries. Raises `LeaseLost` if the server rejects the lease."""
         pause = 0.02
         while True:
             if operation == "renew" and self.is_renewal_paused:
                 return None
 
-            # One try follows the loss. If an earlier try has ended the lease, the server recognises this one.
+            # Try once more after the lease is lost. If an earlier try of this call ended the lease, the server
+            # recognises the repeat.
             is_last = (self.is_lost and not self.lingers) if is_patient else (self.is_lost or self.has_lapsed)
             began = time.monotonic()
             try:
@@ -441,6 +474,7 @@ class Lease:
                             await self.call("renew")
                     self.lose(error.details)
                     raise LeaseLost from None
+
                 if is_last and self._has_unseen_lapse:
                     self._cancel_for_lapse()
                     raise LeaseLost from None

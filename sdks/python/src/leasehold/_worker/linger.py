@@ -1,6 +1,8 @@
-"""Ends a run that was cancelled or has timed out, so that no undo, retry or next message runs before its effect.
+"""Ends a run that was cancelled or has timed out, so that no undo, retry or next message overtakes its side effects.
 
-The lease lingers while bodies and threads still run. It stores their results, and then the worker lets go.
+The server rejects most calls under such a lease, but lets it *linger*: the work that follows waits until the worker
+gives the lease back, or the lease expires. The worker keeps it while step bodies and threads are still running, and
+stores their results, so that their undos run too.
 """
 
 from __future__ import annotations
@@ -29,6 +31,7 @@ async def let_go(lease: Lease, grace: float, run: Run | None = None) -> None:
     end = grace_end = time.monotonic() + grace
     pause = UNWIND_TIME
     is_kept = lease.lingers and (lease.has_steps_2 or not run)
+
     while True:
         if lease.work:
             await asyncio.wait(lease.work, timeout=max(min(pause, end - time.monotonic()), UNWIND_TIME))
@@ -37,7 +40,9 @@ async def let_go(lease: Lease, grace: float, run: Run | None = None) -> None:
             end = grace_end + (lease.kill_wait if is_kept else 0)
         if not (run and run.late) and (not lease.work or time.monotonic() >= end):
             break
+        # Extend the lease three times per period.
         pause = min(lease.task["lease_ttl_ms"], LINGER_MS_MAX) / 3000
+
     if run and (lost := [entry.members["name"] for entry in run.queue if "undo" in entry.members]):
         lease.log.warning(
             "%s lost its lease before these steps were stored, so their undos may not run: %s", lease.id, lost

@@ -1,4 +1,8 @@
-"""Runs a message of an actor, and the pure messages that follow it, for one `finish_messages`."""
+"""Runs the messages of a durable actor, and reports them in one `finish_messages` call.
+
+The task is the *front*, the first message in the mailbox. If its method is pure, the task also carries *followers*,
+later messages that run under the same lease. A follower that cannot run is left out, and becomes the next front.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +28,7 @@ from .lease import Lease
 from .outcome import Report, failed, is_rejection
 
 BATCH_TIME = 0.1
+"""The seconds after which no further follower starts."""
 
 ITEMS_MAX = 96
 """The changes of reminders in one batch. An older server counts the tells too."""
@@ -66,12 +71,14 @@ class MethodHandler(Handler):
             raise Permanent(
                 f"{self.kind} is an actor method, but was submitted as a task; {remedy}", category="actor_misused"
             )
+
         snapshot = json.loads(part["stored"])
         before = Stored.of(snapshot)
         front = {"execution_id": lease.task["execution_id"], "sent_at": part.get("sent_at")}
         ends = [await self._end(run, front, before, partial(self._value, lease, run, middleware))]
         if self.method.is_pure:
             await _follow(run, ends, json.loads(part.get("followers", "[]")), handlers)
+
         finish = present(version=snapshot.get("version"), pure=self.method.is_pure or None)
         if (after := ends[-1].stored) != before or _needs_new_key(lease, ends):
             finish |= {"state": Verbatim(after.data), "schema": after.schema} if after.data else {"delete": True}
@@ -118,7 +125,10 @@ class MethodHandler(Handler):
 
 
 def _needs_new_key(lease: Lease, ends: list[Ended]) -> bool:
-    """The server takes no state with rejections alone, and no plain one that is too large once it is encrypted."""
+    """Returns true if an unchanged state should be written again, to encrypt it with the current key.
+
+    The server accepts no state if all messages were rejected, or if encryption makes the state too large.
+    """
     if not (lease.mailbox.get("is_stale") and (state := ends[-1].stored.data)):
         return False
     return lease.codec._size(len(state)) <= STATE_BYTES_MAX and any(

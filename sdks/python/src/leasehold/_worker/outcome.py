@@ -18,7 +18,7 @@ GIVE_BACK_MS = 5000
 GIVE_BACK_MS_MAX = 300_000
 
 NOTE = "_leasehold_note"
-"""An error's member with ASCII text that ends its stored reason, and is never cut."""
+"""The name of an exception's attribute with ASCII text, which is appended to the stored reason and never truncated."""
 
 _OWN_CATEGORIES = (
     "actor_misused",
@@ -100,7 +100,7 @@ def failed(error: BaseException, now: int = 0) -> Report:
 
 
 def failed_under(lease: Lease, error: BaseException) -> Report:
-    """As `failed`, with the rules of a mailbox if the task has one."""
+    """Like `failed`, but marks a message's rejection by its category, so that it does not pause the mailbox."""
     report = failed(error, lease.now())
     if lease.mailbox and report.operation == "fail" and is_rejection(error):
         report.arguments["failure_category"] = fitted(REJECTED + report.arguments["failure_category"], 256)

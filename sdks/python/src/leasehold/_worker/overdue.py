@@ -13,7 +13,7 @@ from ..errors import LeaseholdError
 from .lease import OVERDUE_PAUSE, Lease, LeaseLost
 
 UNWIND_TIME = 0.25
-"""The seconds that are added to the grace, at whose end a shielded body is only just cancelled."""
+"""The seconds that are added to the grace period, because a shielded body is cancelled only when that period ends."""
 
 
 @dataclass
@@ -24,7 +24,10 @@ class _Work:
     probe: asyncio.Task[None] | None = None
 
     def has_grace_begun(self) -> bool:
-        """An outage kills nothing, so the grace after a lapse begins when the server answers again."""
+        """Returns true once the work was told to stop.
+
+        An outage must not get a process killed, so after a lapse this waits until the server responds again.
+        """
         if self.lease.has_lapsed and self.lease.reason and not self.lease.is_lost:
             self.probe = self.probe or asyncio.create_task(self._await_server())
             return self.probe.done()

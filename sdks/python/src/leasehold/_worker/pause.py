@@ -38,7 +38,11 @@ class RenewalPause:
         self._open_since = math.inf
 
     def _fit_into(self, seconds: float, timing: Timing) -> None:
-        """Limits the pause for delays before the start. A task that needs more goes back."""
+        """Keeps the pause for delays before the start within `seconds`, so that the lease survives it.
+
+        The time is divided between `early`, by which the claim may have preceded the response, and the wait in this
+        worker. A task that needs more of either is given back.
+        """
         slack = seconds - MARGIN
         unread = timing.timeout_at - timing.earliest_timeout
         transit = timing.delivery.transit
@@ -57,6 +61,7 @@ class RenewalPause:
 
     @property
     def ends_at(self) -> float:
+        """The timeout plus the lost time. It is infinite during a retry, and while a timely result is reported."""
         extended_limit = self._limit + self._periods_total
         # A wait that began in time moves the limit as fast as the clock runs.
         if self._has_returned_in_time or self._open_since < extended_limit:

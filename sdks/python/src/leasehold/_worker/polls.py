@@ -1,4 +1,7 @@
-"""Names polls, so that a repeat recovers the tasks of a lost answer, and learns which members the server takes."""
+"""Gives polls their ids, and tracks what the server's version supports.
+
+If the response to a poll is lost, the worker repeats the poll with the same id, and gets the tasks that it claimed.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +27,10 @@ def may_have_claimed(error: Exception) -> bool:
 
 
 class PollIds:
-    """An id is the word `poll`, 64 random bits, and 1. A repeat ends in 0, and the server looks only that up."""
+    """An id is a UUID made of the word `poll`, 64 random bits and a final 1.
+
+    A repeat ends in 0 instead. The server searches for earlier claims only for such an id.
+    """
 
     def __init__(self) -> None:
         self._is_older = False

@@ -1,4 +1,8 @@
-"""Retires a supervised worker: it claims no more, and ends once only overdue handlers are left."""
+"""Retires a supervised worker: it stops claiming, and exits once only overdue handlers are left.
+
+A handler is *overdue* if it still runs a grace period after its cancellation. Its lease is *spent* if it also has no
+call in flight, so that killing the process loses nothing.
+"""
 
 from __future__ import annotations
 
@@ -92,7 +96,7 @@ class Retirement:
             slots.close()
 
     async def obey(self, stop: Callable[[], None]) -> None:
-        """Retires when the supervisor allows it, and stops when that has died."""
+        """Retires when the supervisor says so, and stops the worker if the supervisor dies."""
         with suppress(ConnectionError):
             while await asyncio.get_running_loop().sock_recv(self.link.socket, 1):
                 self._retire_now("a cancelled handler did not stop within the grace period")
@@ -116,7 +120,10 @@ class Retirement:
             await asyncio.sleep(LOOK_PAUSE)
 
     def _ask_to_retire(self, execution_id: str, spent: set[Lease]) -> None:
-        """Healthy handlers may take long. So a worker that has some works on until a replacement can start."""
+        """Reports an overdue handler. Without healthy handlers, the worker retires immediately.
+
+        Otherwise it keeps working until the supervisor has room for a replacement, because they may take long.
+        """
         self.link.send(Word.OVERDUE, execution_id)
         if self.reason or all(slots.running <= spent for slots in self._slots):
             self._retire_now(overdue_reason(execution_id))

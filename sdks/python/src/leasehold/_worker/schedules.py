@@ -21,7 +21,7 @@ class Schedules:
         """The last warnings of each set of schedules that the server has accepted."""
 
     async def keep_declared(self, pause: float) -> None:
-        """The repeats let the engine tell a rollback from an old worker."""
+        """Repeats the declaration, so that the server can tell a rollback from an old worker that is about to stop."""
         while self._worker._schedules:
             await asyncio.sleep(pause)
             pause = await self.declare()

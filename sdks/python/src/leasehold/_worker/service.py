@@ -1,4 +1,12 @@
-"""Polls for the free slots, keeps the worker listed and its schedules declared, and stops in order."""
+"""Runs a worker from its start to its shutdown.
+
+`Service.run` starts the background tasks, called *chores*: the polls, the keeper's heartbeat, and the repeated
+declarations of the worker, its tasks and its schedules. An error in any chore stops the worker. Each claimed task gets
+an asyncio task (`_attempt`).
+
+Tasks and actors have separate `Slots`, and each has two poll loops. The first long-polls. The second runs only while a
+large worker has a backlog, so that one response is in transit while the other is processed.
+"""
 
 from __future__ import annotations
 
@@ -43,19 +51,19 @@ CANCEL_GRACE = 3
 """The seconds that cancelled handlers have to unwind, and their tasks to be given back."""
 
 HELD_FACTOR = 4
-"""The tasks that a worker may hold for each slot and prefetch. It bounds the outcomes that wait for the server."""
+"""The most tasks that a worker holds for each slot or prefetch place. This bounds the unsent reports in an outage."""
 
 HELD_PAUSE = 0.02
 
 FINISH_WAIT = 0.01
-"""The seconds for which a poll waits to travel with the finish of a message. A slow method gets no more."""
+"""The most seconds for which a poll waits to share a request with the report of an actor's message."""
 
 STUCK_MAX = 60
 """The seconds for which cancelled handlers may hold all slots of a worker without a supervisor."""
 
 
 class Service:
-    """One life of a worker."""
+    """One run of a worker, from `run` until it has stopped."""
 
     def __init__(self, worker: Worker, transport: Transport) -> None:
         if not worker._handlers:
@@ -70,6 +78,7 @@ class Service:
         self._batcher = Batcher(transport)
         self._instance = f"{socket.gethostname()[:64]}-{os.getpid()}-{secrets.token_hex(4)}"
         self._poll_ids = PollIds()
+
         # Actors have slots of their own, so that handlers which wait for them cannot take all.
         self._slots = {
             Slots(worker._slots, prefetch, self._stops): self._offer(lanes, has_actors=has_actors)
@@ -78,6 +87,7 @@ class Service:
         }
         self._starts = self.attempts.starts
         self._throttles = {slots: Throttle(self._starts, slots.count) for slots in self._slots}
+
         self._retirement: Retirement | None = None
         if worker._supervision:
             self._retirement = Retirement(worker._supervision, self._slots, worker._grace, worker._blocked_max)
@@ -121,11 +131,12 @@ class Service:
             lease.signalled_at = time.monotonic()
 
     async def run(self, on_start: Callable[[], object]) -> None:
-        """Works until it is stopped or cancelled. Raises the error that no repeat can mend."""
+        """Works until it is stopped or cancelled. Raises any error that retrying cannot fix."""
         worker, retirement = self._worker, self._retirement
         self._transport.io()  # Imports aiohttp, which must not count as a blocked loop.
         times = worker._lease_ms / 1000, worker._blocked_max, worker._grace
         self._keeper = Keeper(self._transport.servers(), *times, retirement.link if retirement else None, self._log)
+
         chores = [self._chore(self._tick()), self._chore(self._keeper.stand_in(self._batcher))]
         chores.append(self._chore(self._poll_ids.watch_version(self._transport)))
         chores.append(self._chore(self._starts.stalls.watch()))
@@ -142,6 +153,9 @@ class Service:
                     "use separate lanes",
                     lane,
                 )
+
+            # Declare the schedules before the first poll, so that a rejected set stops the worker before it claims
+            # anything.
             schedules = Schedules(worker, self._transport)
             pause = await schedules.declare()
             polling = [self._chore(self._poll(slots, waits=waits)) for slots in self._slots for waits in (True, False)]
@@ -149,6 +163,7 @@ class Service:
             chores += [*polling, self._chore(self._stay_listed()), self._chore(schedules.keep_declared(pause))]
             self._log.info("worker %s polls %s", worker.name, ", ".join(worker.lanes))
             on_start()
+
             try:
                 await self._stopped.wait()
             finally:
@@ -163,6 +178,7 @@ class Service:
             self._batcher.close()
             self._keeper.close()
             await asyncio.wait(chores)
+
             with suppress(LeaseholdError, TimeoutError):  # The entry expires by itself.
                 async with asyncio.timeout(1):
                     gone = {"worker_instance_id": self._instance, "reason": "stopped"}
@@ -192,23 +208,29 @@ class Service:
         return [lease for slots in self._slots for lease in slots.running]
 
     async def _drain(self, polling: list[asyncio.Task[None]]) -> None:
+        """Gives unstarted tasks back, and cancels the handlers that do not finish within the grace period."""
         self._log.info("worker %s is shutting down; running tasks have %g s to finish", self._worker.name, self._grace)
         for slots in self._slots:
             slots.close()
         poll_end = time.monotonic() + (0 if self._hangs_up else POLL_WAIT + 1)
+
         if self._tasks:
             await asyncio.wait(self._tasks, timeout=self._grace)
         for lease in self._running():
             lease.shut_down()
+
+        # Let open polls finish, because tasks that they claim must be given back.
         await asyncio.wait(polling, timeout=max(poll_end - time.monotonic(), 0))
         for poll in polling:
             poll.cancel()
+
         while self._tasks:
             unreported = len(self._tasks) - len(self._running())
             await asyncio.wait(self._tasks, timeout=CANCEL_GRACE)
             # A long queue needs more time to go back, and gets it while it shrinks.
             if not 0 < len(self._tasks) - len(self._running()) < unreported:
                 break
+
         for lease in self._running():
             effect = "if it still has its lease, the task runs again after that lease expires"
             lease.log.warning("the handler of %s did not stop in time for the shutdown; %s", lease.id, effect)
@@ -219,15 +241,20 @@ class Service:
         return present(**offer, capabilities=worker._offered(actors=has_actors) or None)
 
     async def _poll(self, slots: Slots, *, waits: bool) -> None:
-        """Sends one poll after another. The loop that does not wait for work rests without a backlog."""
-        room_min, is_busy, is_full, joins = 1, False, False, False
+        """Sends one poll after another. Without `waits`, this is the second loop, which needs a backlog."""
+        room_min = 1  # The free places that the next poll needs.
+        is_busy = False  # The last response suggested that more tasks are ready.
+        is_full = False  # The last response used all its credits.
+        joins = False  # The next poll should share a request with the reports.
         throttle = self._throttles[slots]
-        extra = 0
+        extra = 0  # Additional credits, to get past suspects that will be given back.
+
         while self._claims:
             if not waits and (throttle.is_on or not is_busy):
                 slots.backlog.clear()
                 is_busy = is_full = await slots.backlog.wait()
                 continue
+
             if throttle.is_on:
                 await throttle.wait()
             if (pause := self._suspects.pause) or not slots.has_room(room_min, was_full=is_full):
@@ -239,10 +266,12 @@ class Service:
             if len(self._tasks) >= self._held_max:
                 await asyncio.sleep(HELD_PAUSE)
                 continue
+
             credits = Credits()
             with self._suspects.open_poll():
                 leases = await self._claim(slots, credits, extra, waits=waits, is_busy=is_busy, joins=is_busy or joins)
             extra = await self._suspects.rest_after_poll(leases)
+
             count = len(leases)
             is_busy = credits.show_backlog(count)
             is_full = count == credits.total
@@ -250,17 +279,21 @@ class Service:
                 slots.backlog.set()
             # With a backlog, a poll waits until half of the queue is free.
             room_min = min(max(slots.prefetch // 2, 1), CREDITS_MAX) if is_busy or count > 1 else 1
+
+            # An actor's next message is ready only after this one is reported. A poll in the same request gets it
+            # immediately.
             followed = [lease for lease in leases if lease.mailbox.get("has_next")] if waits and not is_busy else []
             joins = bool(followed) and await slots.wait_for_ends(followed, FINISH_WAIT)
 
     async def _claim(
         self, slots: Slots, credits: Credits, extra: int, *, waits: bool, is_busy: bool, joins: bool
     ) -> list[Lease]:
-        """Repeats one poll until it is answered, and begins its tasks. If it `joins`, it travels with the reports."""
+        """Retries one poll until the server responds, and starts its tasks. `joins` batches it with reports."""
         lease_ms, batcher = self._worker._lease_ms, self._batcher
         fixed = {**self._slots[slots], "lease_ttl_ms": lease_ms, "payload_json": False}
         if not self.attempts.settings.skips_time:  # Only the server's timer follows a clock that skips.
             fixed["capabilities"] = [*fixed.get("capabilities", ()), TIMEOUTS_CAPABILITY]
+
         at_most = self._retirement.tasks_left if self._retirement else CREDITS_MAX
         slots.ask(credits, is_busy=is_busy, at_most=at_most)
         id = self._poll_ids.first()
@@ -268,7 +301,7 @@ class Service:
         stalls = self._starts.stalls
         stalled_before = 0.0
         wait_ms = 0
-        unanswered_since = math.inf
+        unanswered_since = math.inf  # When the first try was sent that may have claimed tasks without a response.
 
         def request() -> Json:
             nonlocal stalled_before, wait_ms
@@ -298,6 +331,7 @@ class Service:
                     return []
                 if not is_outage(error):
                     raise
+
                 if waits and not outages:
                     self._log.warning("%s. The worker keeps trying", error)
                 outages += 1
@@ -312,7 +346,8 @@ class Service:
             if waits and outages:
                 self._log.info("the server is reachable again")
 
-            # An answer may have lain unread while the loop was blocked.
+            # The response may have gone unread while the loop was blocked. If it took a third of the lease, its tasks
+            # are renewed before they start.
             took = time.monotonic() - sent
             is_late = took > lease_ms / 3000
             delay = max(sent - unanswered_since, took - POLL_WAIT if is_late else 0, 0)
@@ -322,16 +357,19 @@ class Service:
         return []
 
     def _begin(self, slots: Slots, tasks: list[Json], delivery: Delivery, *, is_late: bool) -> list[Lease]:
+        """Registers a poll's tasks with the keeper, queues them for slots, and creates an asyncio task for each."""
         leases = [Lease(task, self._batcher, self._log, self._warned, self._worker._codec) for task in tasks]
         if leases:
             self._starts.enter(leases, delivery)
             self._keeper.hold(leases)
+
         admitted = list(filter(self._admits, leases))
         turns = dict(zip(admitted, slots.enter(admitted, self._is_limited), strict=True))
         no_slot = self._no_slot()
         if self._retirement and slots.earning:
             for turn in turns.values():
                 turn.add_done_callback(self._retirement.discount_unstarted)
+
         for lease in leases:
             task = asyncio.create_task(self._attempt(slots, lease, turns.get(lease, no_slot), is_late))
             self._tasks.add(task)
@@ -381,6 +419,7 @@ class Service:
             self._suspects.leave(lease)
 
     async def _tick(self) -> None:
+        """Tells the keeper that the event loop runs. Fails the worker if stuck handlers keep occupying all slots."""
         last = useful = time.monotonic()
         while True:
             await asyncio.sleep(min(self._worker._blocked_max / 3, 1))

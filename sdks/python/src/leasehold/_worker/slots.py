@@ -1,4 +1,8 @@
-"""Gives the slots to claimed tasks: by priority, and then in the order of their arrival."""
+"""Assigns slots to claimed tasks by priority and then by arrival, and computes how many tasks a poll may claim.
+
+A poll asks for one *credit* per task. The *prefetch* is the number of tasks that may wait here without a slot. It is
+either the user's setting, or earned (see `earning.py`).
+"""
 
 from __future__ import annotations
 
@@ -18,15 +22,15 @@ Turn = asyncio.Future[bool]
 """True once a task has a slot, or false if it gets none."""
 
 PREFETCH_PAUSE = 60
-"""The seconds without prefetch after a task that must not wait. Each poll would claim its like again."""
+"""The seconds without prefetching after a task that must not wait, because further polls would claim similar tasks."""
 
 CREDITS_MAX = 1024
 
 SPLIT_FROM = 64
-"""The slots and prefetch from which a worker with a backlog has two polls open, each for half of them."""
+"""A worker with at least this many slots and prefetch places splits them over two polls while it has a backlog."""
 
 EARNED_WAIT_MAX = 0.25
-"""The seconds after which a task under an earned prefetch sends the whole queue back, for other workers."""
+"""Once a task has waited this many seconds in an earned prefetch, the whole queue is given back to other workers."""
 
 
 @dataclass(eq=False, slots=True)
@@ -35,7 +39,7 @@ class Credits:
 
     total: int = 0
     prefetch: int = 0
-    """The part of an earned prefetch, which has no free slot. The server fills it only with tasks that may wait."""
+    """The part of `total` that has no free slot. The server fills it only with tasks that may wait."""
 
     def show_backlog(self, count: int) -> bool:
         """Returns true if an answer with so many tasks suggests that more are ready."""
@@ -113,14 +117,19 @@ class Slots:
         self.freed.set()
 
     def enter(self, leases: list[Lease], is_limited: Callable[[Lease], bool]) -> list[Turn]:
-        """Queues the tasks of one poll. A limited one gets a slot now or never. `leave` must follow for each."""
+        """Queues the tasks of one poll. A task that `is_limited` gets a slot now or never. `leave` must follow for
+        each.
+        """
         turns = [asyncio.get_running_loop().create_future() for _ in leases]
         arrivals = list(zip(leases, turns, strict=True))
+
         if self.earning and not all(map(may_wait, leases)):
             self.earning.reset()  # Further credits without a slot would probably stay unused.
         is_crowded = bool(self.earning) and self._claimed + len(leases) > self.count
         if is_crowded:
+            # Tasks that must not wait take the free slots first.
             arrivals.sort(key=lambda arrival: may_wait(arrival[0]))
+
         for lease, turn in arrivals:
             if (priority := lease.task["priority"]) not in self._waiting:
                 self._waiting[priority] = OrderedDict()
@@ -130,6 +139,8 @@ class Slots:
         self._claimed += len(leases)
         self._has_had_task |= bool(leases)
         self.advance()
+
+        # Give back the tasks that got no slot and must not wait.
         if is_crowded:
             for lease in leases:
                 if lease not in self.running and not may_wait(lease):
@@ -139,8 +150,9 @@ class Slots:
             self._prefetch_from = time.monotonic() + PREFETCH_PAUSE
             if lease not in self.running:
                 self.leave(lease)
+
         if self._prefetch > self.count and (fair := next((one for one in leases if one.task.get("fair")), None)):
-            # A long queue in the worker would stand before the turns of all other keys.
+            # A long queue in this worker would let its tasks overtake those of all other fairness keys.
             self._prefetch = self.count
             fair.log.warning(
                 "the lane %r uses fair scheduling, so this worker prefetches at most %d tasks",

@@ -1,6 +1,7 @@
-"""Paces starts and polls, so that a handler that blocks the process does not use up the time of other tasks.
+"""Paces starts and polls, so that a handler that blocks the process does not use up the timeouts of other tasks.
 
-A worker whose tasks have no time limits is never slowed down.
+After the event loop has been blocked, the next handler may block it again. So `Starts` first lets pending reports reach
+the server, and `Throttle` makes polls claim fewer tasks. Without time limits, neither slows a worker down.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""Starts tasks that keep losing their workers apart, so that only the one that kills workers uses up its reclaims.
+"""Isolates *suspects*: tasks that were reclaimed so often that they may be crashing their workers.
 
-`docs/design/workers.md#poison-tasks` explains the times.
+A crash costs every task in the worker a reclaim. So suspects start one at a time, and only the guilty one uses up its
+reclaims. `docs/design/workers.md#poison-tasks` explains the times.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from contextlib import contextmanager, nullcontext, suppress
 from .lease import Lease
 
 SUSPECT_FROM = 2
-"""The reclaims in a row that make a task a suspect. One is enough if the task allows no more than these."""
+"""The reclaims in a row that make a task a suspect. One is enough if its `max_reclaim_count` is at most this."""
 
 LAST_APART_MIN = 60
 """The least seconds for which a suspect with at most one reclaim left runs without another."""
@@ -51,7 +52,7 @@ def _is_near_limit(lease: Lease) -> bool:
 
 
 def _time_apart(lease: Lease) -> float:
-    """Returns the seconds between its start and that of another suspect. They grow with each crash."""
+    """Returns the seconds between its start and that of another suspect: 1, 8, 64 and so on with each crash."""
     seconds = math.pow(8, min(_crashes_as_suspect(lease), 5))
     return max(seconds, LAST_APART_MIN) if _is_near_limit(lease) else seconds
 
@@ -69,7 +70,7 @@ def _pause_at_start(lease: Lease) -> float:
 
 
 class Suspects:
-    """One suspect starts at a time, with no poll open. The others go back, as a crash costs each lease a reclaim."""
+    """Admits one suspect at a time, and gives the others back. It starts only once no poll is open."""
 
     def __init__(self) -> None:
         self._admitted: Lease | None = None

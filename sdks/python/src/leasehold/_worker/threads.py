@@ -26,10 +26,11 @@ T = TypeVar("T")
 Job = Callable[[], None]
 
 IDLE_MAX = 60
+"""The seconds after which an idle thread exits."""
 
 
 class Guest:
-    """A thread that runs a handler or one of its branches."""
+    """A thread that runs a handler or one of its branches, with its calls that are running on the event loop."""
 
     def __init__(self) -> None:
         self.calls: set[asyncio.Task[Any]] = set()
@@ -38,6 +39,7 @@ class Guest:
 
 guest: ContextVar[Guest | None] = ContextVar("guest", default=None)
 _caller: ContextVar[tuple[int, SimpleQueue[Any] | None] | None] = ContextVar("caller", default=None)
+"""In a call from a thread: that thread's id, and the queue through which it accepts jobs while it waits."""
 
 checkpoint: ContextVar[Callable[[], object]] = ContextVar("checkpoint", default=lambda: None)
 """Runs in a handler's thread before each of its calls, and before its error reaches the event loop."""
@@ -61,6 +63,7 @@ def _serve(job: Job) -> None:
             with suppress(KeyError):
                 del _idle[jobs]
                 break
+            # `_hand_over` has just taken this thread's queue, so a job is about to arrive.
             job = jobs.get()
     _django.release(is_last=True)
 

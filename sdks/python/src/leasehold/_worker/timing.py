@@ -15,7 +15,8 @@ from .._values import Json
 from .stalls import Stalls
 
 POLL_WAIT = 2
-"""The seconds of one poll. A stop reads the open poll to its end, because a proxy may hide a hang-up."""
+"""The seconds for which a poll waits for work. A shutdown waits for open polls, because a proxy may hide a disconnect.
+"""
 
 WAIT_MAX = 1
 """The seconds that a task may lose before its start, unless a tenth of its limit is less."""
@@ -74,6 +75,7 @@ class Timing:
         """The seconds that it has lost apart from stalls, such as those in which its calls were retried."""
         self.wait_max = limit / 2 if is_exempt else min(WAIT_MAX, limit / 10)
 
+        # The server's claim happened between this time and the arrival of the response.
         earliest_claim = delivery.arrived_at - delivery.stalled - self.waited
         self.timeout_at = delivery.arrived_at + timeout
         """The time by which its timeout has certainly passed on the server."""

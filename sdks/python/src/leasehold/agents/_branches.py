@@ -1,4 +1,8 @@
-"""Describes the branch of a handler that starts an agent, so that a later run of the handler can recognise it."""
+"""Describes the branch of a handler that starts an agent, so that a later run of the handler can recognise it.
+
+A *branch* is an asyncio task of the handler. Its id derives from its function and its position in the order of
+creation, and from those of the tasks that created it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Turns the calls of an agent into steps, whatever its library."""
+"""Turns the model calls and tool calls of an agent into steps, independently of the agent's library.
+
+An adapter creates one `Calls` for each run of an agent, and passes everything through `model`, `tool`, `once` and
+`approved`. The agent's *context* is the application's object that tools may change (`deps` or `context`). A step stores
+those changes with its result, so that a resumed agent gets them without running the tool again.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +40,7 @@ REJECTION = "A person has not approved this call."
 SUBJECT_BYTES_MAX = 4096
 
 MODEL_RETRIES = 15
-"""With the default backoff they last ten minutes."""
+"""The retries of a model call. With the default backoff they last ten minutes."""
 
 INNER_PAUSES_MS = (1000, 30_000, 300_000)
 """The least pauses of a step whose inner agent cannot reach its model. That step has only three retries."""
@@ -231,6 +236,7 @@ class Calls:
 
     async def tool(self, label: str, name: str, arguments: object, body: Body, meter: Meter | None = None) -> Any:
         """Runs the application's code, which may have effects and may change the context."""
+        # An inner agent's tool cannot be a step, so it only gets its own idempotency key.
         if step := Step.current():
             agent = self._inner or Agent(self._name, "", None, 0)
             outer = _current.step.set(self._shared.inner_step(step, name, arguments, agent))
@@ -257,6 +263,7 @@ class Calls:
 
         with self._shared.loans.lend(self.steps, watch):
             stored = await self.run(label, watched, meter=meter)
+
         if _has_changes(stored) and not has_run:
             self._repeat(step_name, stored, name, meter)
         if watch.unapplied and self._is_last_result(step_name):
@@ -301,14 +308,17 @@ class Calls:
         """
         if not ((steps := self.steps) and (current := Steps.current())):
             return await work()
+
         # A parallel call of the same code must not take this name meanwhile.
         watch, is_old, step = self._watch, self.has_step(label), self.names.take(label)
         if meter:
             watch.ignore(meter.total)
+
         if is_old:
             stored = await steps.run(step, lambda _: None)
             self._repeat(f"{self._name}/{step}", stored, name, meter)
             return unpack(stored["result"])
+
         own, before, stored = CallbackSteps(current._run, current._prefix), state(), None
         with measuring(meter), watch.callback(lambda: not own.is_used):
             outer = _current.steps.set(own)
@@ -322,6 +332,7 @@ class Calls:
                 if not stored:
                     fault = "returns or sets a value that cannot be stored, so each run repeats it"
                     self._ctx._lease.warn_once(name, f"%s has an agent whose %s {fault}", name)
+
         if stored:
             await steps.run(step, lambda _: stored)
         return result
@@ -418,7 +429,7 @@ class Calls:
             raise
 
     async def _asked(self, ask: Ask, model: Hashable, words: Words | None, *, needs_stream: bool) -> object:
-        """Streams if that is of use. A stream that may have lost its end is repeated as a whole."""
+        """Calls the model, with a stream if one is needed. If the stream may be truncated, calls again without one."""
         has_begun = False
 
         async def write(text: str) -> None:
@@ -445,6 +456,7 @@ class Calls:
         return response
 
     async def _counted(self, ask: Ask, write: Write | None) -> tuple[object, int, str]:
+        """Calls the model under a reservation of the budget, and settles the tokens even if the call fails."""
         if self._budget is None:
             return await ask(write)
         async with self._ctx.reserve(self._budget, tokens=self._options.get("reserve", 1)) as reserved:
@@ -472,6 +484,7 @@ class Calls:
         if not (steps := self.steps):
             raise nested_approval(tool)
         asked: str = await steps.run(self.names.take(f"{tool}/{id}/arguments"), lambda _: arguments)
+
         wait, shows = self._options.get("approval", Wait.approval()), self._options.get("show_arguments")
         subject = tool if shows is False else f"{tool} {asked}"
         if shows is None and self._ctx._lease.codec._layers and "subject" not in wait.options:
@@ -481,6 +494,7 @@ class Calls:
             )
         if (size := len(subject.encode(errors="replace"))) > SUBJECT_BYTES_MAX:
             subject = f"(cut from {size} bytes) {subject}"
+
         name = self.names.take(f"{tool}/{id}/approval")
         async with self._shared.asking:
             resumed = await steps.wait(name, replace(wait, options={"subject": subject, **wait.options}))

@@ -34,12 +34,16 @@ Parts = dict[int, object]
 
 
 class _Node(NamedTuple):
+    """A snapshot: the object itself, the snapshots of its members, and a copy if it is a set or buffer."""
+
     value: object
     members: dict[Any, _Node] | None
     contents: object = None
 
 
 class _Waiting(NamedTuple):
+    """A stored change, with the tool that made it and its position in the journal."""
+
     change: Json
     tool: str
     seq: int
@@ -92,6 +96,7 @@ class Watch:
 
     @contextmanager
     def _running(self, counts: Callable[[], bool]) -> Iterator[None]:
+        """Tracks a body while it runs. It takes a snapshot if none was running, and notes objects that others share."""
         if self._is_idle:
             self._stored = self._kept = self._snapshot()
         if self._kept.members:
@@ -120,6 +125,7 @@ class Watch:
             try:
                 yield
             except BaseException:
+                # Undo only if no other body is running, and leave objects alone that another watch has too.
                 if sum(counts() for counts in self._bodies) == 1:
                     shared = {id(part) for other in list(self._beside) for part in _parts(other._kept)}
                     _restore(self._kept, shared, is_root=True)
@@ -277,6 +283,7 @@ def is_stored(change: Json) -> bool:
 
 
 def _members(value: Any, *, is_root: bool) -> Mapping[Any, object] | None:
+    """Returns the tracked members of an object, or none if it is not looked into."""
     if isinstance(value, dict):
         return value
     if isinstance(value, list | tuple):

@@ -1,7 +1,10 @@
-"""Names the tool calls of the agents in the body of a step. Their idempotency keys derive from those names.
+"""Names the tool calls of *inner agents*, which run inside the body of a step.
 
-Equal calls are numbered. Two agents may make them in another order in the next try, and a service would then give each
-the other's response. So if a try may have several agents, the journal records which agent has which number.
+Such calls cannot be steps themselves, but each needs an idempotency key that stays the same when the outer step is
+retried. The key derives from the call's name: the tool, a digest of its arguments, and a number if equal calls repeat.
+
+Two agents may make equal calls in a different order in the next try. A service would then give each agent the other's
+response. So if a try may have several agents, the journal records the *owner* of each name.
 """
 
 from __future__ import annotations
@@ -24,7 +27,7 @@ from ._branches import UNORDERED, branch_id
 from ._names import clean, digest_of, numbered
 
 _LIBRARIES = ("pydantic_ai.", "pydantic_graph.", "agents.run", "leasehold.")
-"""Their tasks are no branches of the application."""
+"""The asyncio tasks that these modules create do not count as branches of the application."""
 
 
 class Agent(NamedTuple):
@@ -33,6 +36,7 @@ class Agent(NamedTuple):
     input: str
     """The digest of its input."""
     branch: str
+    """The id of the asyncio task that started it, `UNORDERED`, or empty for the step's body itself."""
     name: str | None
     repeat: int
     """The number of earlier runs with the same input and branch."""
@@ -76,7 +80,7 @@ class InnerNames:
         return agent
 
     def take(self, label: str, agent: Agent) -> str | None:
-        """Returns none if the name may be another agent's."""
+        """Returns the name for an agent's next call, or none if the name could belong to another agent."""
         with self._lock:
             if name := self._choose(clean(label), agent):
                 self._taken.add(name)
@@ -91,6 +95,7 @@ class InnerNames:
                 await run._block(Need("write", name))
 
     def _record(self, name: str, agent: Agent) -> None:
+        """Notes the owner of a name. Owners are written to the journal only once there may be several agents."""
         if not self._owner(name) and self._entry(name) not in self._queued:
             self._unrecorded[self._entry(name)] = agent
         if len(self._agents) < 2 and not (agent.branch or agent.name):
@@ -102,10 +107,14 @@ class InnerNames:
         self._unrecorded.clear()
 
     def _choose(self, label: str, agent: Agent) -> str | None:
+        """Finds the name that this call had in an earlier try, or a new one. Returns none if that is uncertain."""
         names = (name for number in count(1) if (name := numbered(label, number)) not in self._taken)
+
+        # Look through the names of earlier tries, and collect those whose owner may be this agent in a changed form.
         absent = {}
         while owner := self._owner(free := next(names)):
             if self._owner(owner.input):
+                # Equal agents started in no fixed order (see `add`), so nothing tells which one had this name.
                 return None
             if owner == agent:
                 return free
@@ -113,11 +122,17 @@ class InnerNames:
                 absent[free] = owner
 
         arrived = {one.branch for one in self._agents}
+        # The owner had this input in another branch. If that branch has started a different agent in this try, the
+        # input has moved here. Otherwise the owner may still be on its way.
         if moved := next((name for name, owner in absent.items() if owner.input == agent.input), None):
             return moved if absent[moved].branch in arrived else None
+
+        # The owner ran in this branch with another input. It is this agent, provided that the branch is identifiable.
         if changed := next((name for name, owner in absent.items() if owner.branch == agent.branch), None):
             return None if agent.branch == UNORDERED else changed
 
+        # The call seems to be new. That is certain only if each absent owner's branch has started an agent or is still
+        # open. If one has vanished, this agent may be its replacement, and a new key would repeat a side effect.
         missing = {owner.branch for owner in absent.values()} - arrived
         return None if missing and missing - set(map(_branch, list(self._tasks.open))) else free
 
@@ -132,6 +147,7 @@ class InnerNames:
         return Agent(*decode(record.value)) if record and record.value else None
 
     def _entry(self, name: str) -> str:
+        """Returns the name of the journal entry that stores the owner of a name."""
         return f"{INNER}key/{digest_of([self._outer_key, name])}"
 
 

@@ -19,6 +19,7 @@ def digest_of(value: object) -> str:
 
 
 def clean(label: str) -> str:
+    """Returns a label that is valid in a step name. If it had to change, `~` and a digest (17 bytes) keep it unique."""
     if (fit := fitted(label, LABEL_BYTES_MAX - 17).replace("#", "_")) == label:
         return label
     return f"{fit}~{digest(label.encode(errors='surrogatepass'))}"

@@ -1,8 +1,9 @@
-"""Keeps a retried tool from changing its context twice.
+"""Keeps a retried tool from changing its agent's context twice.
 
 Of several parallel tools, the first to return stores the changes of all. If another then fails or is interrupted, its
-changes stay. So the context is compared around each stretch of a tool's code between two awaits, which shows whose a
-change is. The next try first undoes the changes of the earlier ones. If it cannot, it fails once it repeats one.
+changes stay in the context. To find out which tool made a change, the context is compared before and after each
+*stretch*, the code of a tool between two awaits. The next try first undoes the changes of the earlier tries. If it
+cannot, it fails as soon as it repeats one of them.
 """
 
 from __future__ import annotations
@@ -128,6 +129,7 @@ class Overlaps:
 
         began = time.thread_time()
         self._collect(tries)
+        # The comparison after the stretch costs about as much again.
         own.seconds_left -= 2 * (time.thread_time() - began)
         try:
             yield

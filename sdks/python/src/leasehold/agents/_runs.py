@@ -3,6 +3,13 @@
 Runs are numbered in the order of their first starts: `support`, `support#2`. Parallel branches may start in another
 order next time, so a run looks for the stored one with its input. Among equal inputs, the branch decides.
 If that leaves a doubt, the execution parks, unless those runs have fixed instructions and have called no tool.
+
+`Runs.claim` tries these in order:
+
+* `_exact` finds a stored run with the same input, and `_by_branch` chooses among several.
+* `_in_order` takes the next stored run, if the handler starts its agents one after another.
+* `_changed` takes the most similar stored run with the same prompt, unless another branch is about to claim it.
+* `_with_new_prompt` decides between a changed prompt and a new run.
 """
 
 from __future__ import annotations
@@ -96,10 +103,13 @@ def qualified(agent: str) -> str:
 
 @dataclass(frozen=True)
 class _Stored:
+    """A run of an agent as the journal has it. The texts are digests."""
+
     prompt: str | None = None
     context: str | None = None
     settings: str | None = None
     was_beside: bool = False
+    """True if it started while other branches were open."""
     seq: int = 0
     """The position of its first step in the journal."""
     data: str | None = None
@@ -431,6 +441,7 @@ def _asks_for_tools(response: Json) -> bool:
 
 async def _let_branches_reach(claim: _Claim, stored: _Stored) -> None:
     """Waits until branches with a closer input have had time to claim this run. Later outcomes keep their order."""
+    # Closer matches go first. A different input outweighs different arguments, which outweigh a different branch.
     distance = 4 * sum(stored.differences(claim.digests))
     distance += 2 * (stored.arguments != claim.branch.arguments) + (stored.branch != claim.branch.id)
     await claim.run.order.turn(0, lambda: (stored.seq + 0.5, distance))

@@ -1,7 +1,15 @@
 """The Django app. It adds `manage.py leasehold_worker`. See also the modules `backend` and `testing`.
 
+## Tasks
+
+A task's kind is its function's path, and its payload is `{"args": [...], "kwargs": {...}}`. `enqueue` raises an error
+if the arguments are not JSON serializable or exceed 1 MiB. Priorities from -100 to 100 become 0 to 200. Django's
+default becomes 100, while the SDK's default is 0, so in a shared lane Django tasks run first.
+
 ## Results and signals
 
+* `READY` means that the task is in the outbox, or waits for a worker, its `run_after` time or a retry. `FAILED` means
+  that it failed permanently, expired or was cancelled. You can read a result until retention removes the execution.
 * `result.errors`: One entry per failed attempt, with up to 4 KiB of traceback. A timeout appears as `TimeoutError`, and
   a cancellation as `ExecutionFailed`.
 * Django's `task_enqueued` signal is sent after your transaction commits.
@@ -33,6 +41,29 @@ During an outage it retries for up to 10 seconds before the commit and 90 second
 Processes with version 0.4.0 of the SDK can run at the same time, but do not read or write the outbox. Their
 `get_result` finds a task only after it has reached the server.
 
+Tasks can reach the server in any order. `deadline` and `start_within` count from when the server receives the task. If
+your web processes use a namespace-scoped API key, also set `namespace` in `OPTIONS`, so that the worker submits to the
+same namespace. The server keeps each idempotency key for seven days, even if `retention` is shorter. On Valkey or
+Redis, allow about 540 bytes for each task, which is 3 GB at ten tasks a second.
+
+With a codec, the arguments are encrypted in the outbox, and large values are uploaded only after the commit. When you
+rotate encryption keys, keep the old key until all rows that it encrypted have been sent.
+
+If the server rejects a task, the worker logs the error and retries at least every five minutes. It stops an hour before
+the idempotency key expires, because a later send could create a duplicate. The row is kept, and the task's result is
+`FAILED`. Such a task may still have run, if the server accepted it but the response was lost. Once you have checked
+that it did not run, read its arguments with `get_result(row.id)`, enqueue it again, and delete the row. The rows belong
+to the model `leasehold.django.models.OutboxTask`. `python manage.py check --database default` warns about tasks that
+cannot be sent (`leasehold.W003`), and about a missing outbox table (`leasehold.W002`).
+
+To add the table to another database, run `migrate --database ALIAS`, and allow the app `leasehold` in your routers. You
+can deploy before or after you migrate: running processes use the table as soon as it exists. Before a downgrade, let a
+worker empty the outbox, which takes longer on SQLite. `migrate leasehold zero` refuses to drop a table that has rows.
+
+If Django and the Leasehold server use the same PostgreSQL database, `enqueue` can skip the outbox and write directly
+into the store. Add `"within": "default"` to the backend's `OPTIONS`, where `default` is that database's name in
+`DATABASES`. You need this only if you have turned Django's autocommit off, because the outbox requires autocommit.
+
 ## SQLite
 
 On SQLite, a write on one connection can make a transaction on another fail with "database is locked". So, where
@@ -54,6 +85,14 @@ deletes them.
 
 You can also name a worker on the command line: `leasehold_worker shop.work:worker`. A worker that you name this way
 runs without a supervisor, unless you pass `--processes`, `--max-tasks` or `--max-memory`.
+
+By default the worker takes tasks from every queue in `QUEUES` or in a `@task`. It has 1 slot if the default database is
+SQLite, and otherwise 32, or the size of Django's connection pool if that is smaller. Every task, including a coroutine,
+has its own thread and database connections. The supervisor replaces a process whose task exceeds its `timeout` by 25
+seconds (the worker's `grace`). A task that no worker has imported waits ten minutes, and then fails.
+
+Any app's `tasks.py` can add handlers with `@worker.on`. If you do not give your `Worker` a `url`, it uses the
+connection settings in `TASKS`.
 """
 
 from __future__ import annotations

@@ -36,6 +36,15 @@ class Engine(testing.Engine):
 
     The test's transaction never commits, so the kit treats the end of your outermost `atomic` block as the commit. This
     applies to `enqueue`, and to `client.submit` with `within=connection`.
+
+    The kit needs no change to your settings, and does not use the outbox. `mock.patch` and `override_settings` also
+    apply to tasks. `timezone.now()` returns the real time even after you skip time, so a `run_after` of
+    `timezone.now()` plus one day still means a one-day delay.
+
+    A task that you enqueue without the kit, for example in `setUpTestData`, is never sent. Your own `on_commit`
+    callbacks need Django's `captureOnCommitCallbacks(execute=True)` as usual, except inside a task. The test and its
+    tasks share one connection, so do not call `advance` inside `atomic`. To test locks or deferred constraints, use
+    `TransactionTestCase` or `django_db(transaction=True)`, where each task has its own connection.
     """
 
     def __init__(
