@@ -35,6 +35,13 @@
 //!
 //! Each connection between nodes is limited to 1,024 pending calls or 16 MiB. Additional calls fail with
 //! `resource_exhausted`.
+//!
+//! A node that joins a running cluster becomes ready only after another node has connected to it, unless its weight is
+//! 0. Each node opens up to two connections to every other node. A rebalance moves up to 8 partitions at a time from
+//! each node.
+//!
+//! Calls to a crashed node's partitions wait up to 2 s, or 20 s on a slow store, and then get a retryable error. The
+//! embedded `Client` retries the submit of an ordinary task for up to 30 s.
 
 pub use leasehold_actors::cluster::{ClusterOptions, ClusterReport, LinkReport, LostNode};
 pub use leasehold_link::{Network, Pipes, Tcp, Tls};
@@ -83,6 +90,7 @@ pub(crate) async fn complete(mut options: ClusterOptions, store_url: Option<Stri
         }
         options.address = address;
     }
+
     if let Some((scheme, http)) = options.http_address.split_once("://")
         && let Some(http) = anywhere(http)
         && let Some((host, _)) = options.address.rsplit_once(':')

@@ -30,6 +30,8 @@ async fn serve(mut args: DashboardArgs) -> Result<ExitCode, String> {
     let words = args.prefix.split('/').filter(|word| !word.is_empty());
     options.prefix = words.flat_map(|word| ["/", word]).collect();
     options.check().map_err(|error| detail(&error))?;
+
+    // The pages offer only what the command's key is allowed to do.
     let engine = args.client(crate::config::server_address).await.map_err(|error| error.to_string())?;
     options.server = Some(args.connection.url.clone());
     let me = engine.whoami().await.map_err(|error| detail(&error))?;
@@ -40,6 +42,7 @@ async fn serve(mut args: DashboardArgs) -> Result<ExitCode, String> {
     if args.read_only || me.read_only {
         caller = caller.read_only();
     }
+
     let mut stop = Stop::new().map_err(|error| format!("cannot install signal handlers: {error}"))?;
     let (listener, address) = crate::dev::listen(args.port).await?;
     let (home, url) = (options.prefix.clone(), format!("http://{address}{}", options.prefix));
@@ -47,6 +50,7 @@ async fn serve(mut args: DashboardArgs) -> Result<ExitCode, String> {
     if !home.is_empty() {
         router = router.route("/", axum::routing::get(move || std::future::ready(Redirect::to(&home))));
     }
+
     if args.connection.json {
         output::json(&serde_json::json!({ "dashboard": url }));
     } else {
@@ -59,6 +63,7 @@ async fn serve(mut args: DashboardArgs) -> Result<ExitCode, String> {
     if args.open {
         leasehold_cli::open_browser(&url);
     }
+
     // Nothing is lost with an open page, so its requests are not waited for.
     tokio::select! {
         Err(error) = leasehold_http::serve(listener, router, std::future::pending()) => {

@@ -1,4 +1,5 @@
-//! A node inside your program, with its options, the details of its live actors, its dashboard and the inboxes for transactional submits.
+//! A node inside your program, with its options, the details of its live actors, its dashboard and the inboxes for
+//! transactional submits.
 
 #[cfg(feature = "dashboard")]
 pub mod dashboard;
@@ -201,6 +202,9 @@ impl NodeBuilder {
     /// The engine starts as many threads as your runtime has, but leaves one core free on a multi-core machine. These
     /// threads stop with the node.
     ///
+    /// It does not wait for a store that is unreachable or still starting, but returns a `transport` error of the kind
+    /// `Timeout`.
+    ///
     /// # Errors
     ///
     /// `invalid_input` without a store; `transport` for what the store
@@ -238,6 +242,7 @@ impl NodeBuilder {
         let heartbeat_has_own_thread = url.is_some() && self.clock.is_none();
         let clock = self.clock.unwrap_or_else(|| Arc::new(SystemClock::default()));
         let entropy = self.entropy.unwrap_or_else(|| Arc::new(SystemEntropy::default()));
+
         #[cfg(feature = "sqlite")]
         let mut sqlite = None;
         let (backend, label) = match self.store {
@@ -276,6 +281,7 @@ impl NodeBuilder {
                 (backend, label)
             }
         };
+
         let mut env = Env::new(backend.clone(), clock, entropy, self.options);
         env.keeps_all = self.keeps_all;
         match Box::pin(start(env, self.cluster, url, heartbeat_has_own_thread)).await {
@@ -286,7 +292,7 @@ impl NodeBuilder {
                 sqlite,
             }),
             Err(error) => {
-                // A file must not stay locked by a node that never was.
+                // Release the lock on a SQLite file, so that the caller can try again.
                 backend.close().await;
                 Err(refused(label, error))
             }
@@ -307,6 +313,7 @@ async fn start(
         address = Some(cluster.address.clone());
         env = env.clustered(cluster);
     }
+
     let no_thread = |error| StoreError::refused(format!("The heartbeat thread cannot be started: {error}."));
     let thread = if heartbeat_has_own_thread { Some(HeartbeatThread::start().await.map_err(no_thread)?) } else { None };
     env.heartbeat_runtime = thread.as_ref().map(|thread| thread.runtime.clone());
@@ -314,6 +321,7 @@ async fn start(
     if let Some(thread) = thread {
         thread.follow(&engine);
     }
+
     let offset_ms = engine.env().time.offset_ms();
     if offset_ms.unsigned_abs() > CLOCK_OFF_MS {
         tracing::warn!(
@@ -342,6 +350,7 @@ impl std::fmt::Debug for NodeBuilder {
     }
 }
 
+/// Converts an error from opening or copying a store. The kind `Timeout` tells the caller that a retry may succeed.
 fn refused(backend: &'static str, error: StoreError) -> EngineError {
     let kind = match &error {
         StoreError::Busy { .. } | StoreError::Unknown { .. } => BackendErrorKind::Timeout,
@@ -407,8 +416,8 @@ impl Node {
         leasehold_sdk::Actors::new(self.engine.clone())
     }
 
-    /// Says that a transactional create has been committed, so that it starts
-    /// at once. Without a word it is found within two seconds.
+    /// Tells the node that a transaction with a submit has committed, so that the task starts immediately. Without this
+    /// call, the node finds the task within two seconds.
     pub fn announce(&self) {
         self.engine.announce();
     }
@@ -426,6 +435,10 @@ impl Node {
     /// Writes a verified copy of the SQLite store to a new file, while work goes
     /// on. The copy holds everything acknowledged before the call, even if the
     /// store's file was deleted. To restore it, open a node on it.
+    ///
+    /// The copy includes your application's tables in the same file. It appears only once it is complete, and only its
+    /// owner can read it. An existing file is never overwritten. When a server first starts from the copy, it logs the
+    /// names of all valid API keys, because a restore brings back revoked ones.
     ///
     /// # Errors
     ///
@@ -490,7 +503,8 @@ impl Node {
     /// Drains all workers, as [`Worker::drain`](leasehold_sdk::Worker::drain) does, and waits for the messages of
     /// live actors. It then rejects new work and waits for calls in progress. Each of the two phases has `grace`.
     ///
-    /// It neither stops live actors nor leaves the cluster. Most programs want [`Self::shutdown_gracefully`].
+    /// It does not leave the cluster, run the stop hooks of live actors or close the store. Most programs want
+    /// [`Self::shutdown_gracefully`].
     ///
     /// # Errors
     ///

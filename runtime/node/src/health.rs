@@ -1,4 +1,8 @@
 //! Connects a node to the HTTP router: its health, its keys and its backups.
+//!
+//! After a problem with the store is fixed, `/healthz` returns 200 at the node's next successful write. That can take
+//! 20 s on an idle node, or 35 s if the store was full. On a standby, the cause is that 0 of its partitions are served.
+//! If Valkey or Redis has lost all its data, `/healthz` fails, but `/readyz` may not.
 
 use crate::Node;
 use leasehold_access::AccessOptions;
@@ -70,6 +74,7 @@ async fn check(engine: &EngineHandle) -> Result<(), String> {
     if !status.lease_holds {
         return Err("the node does not hold a valid lease".to_owned());
     }
+
     if let Some(report) = engine.cluster_report() {
         if report.free > 0 {
             return Err(format!("{} partitions have no live owner", report.free));
@@ -80,6 +85,7 @@ async fn check(engine: &EngineHandle) -> Result<(), String> {
     } else if status.served != status.partitions {
         return Err(format!("{} of {} partitions are served", status.served, status.partitions));
     }
+
     let unwell = |fleet: &leasehold_actors::fleet::FleetHandle| fleet.status().health == FleetHealth::Unhealthy;
     match engine.fleets().iter().find(|fleet| unwell(fleet)) {
         Some(fleet) => {

@@ -13,14 +13,15 @@ pub(crate) struct HeartbeatThread {
 
 impl HeartbeatThread {
     pub async fn start() -> io::Result<Self> {
-        let ((running, ended), (port, handle)) = (oneshot::channel(), oneshot::channel());
+        let (running, ended) = oneshot::channel();
+        let (reply, handle) = oneshot::channel();
         // The thread builds the runtime, because a runtime must not be dropped inside another.
         let run = move || match Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => runtime.block_on(async {
-                drop(port.send(Ok(Handle::current())));
+                drop(reply.send(Ok(Handle::current())));
                 let _ = ended.await;
             }),
-            Err(error) => drop(port.send(Err(error))),
+            Err(error) => drop(reply.send(Err(error))),
         };
         std::thread::Builder::new().name("heartbeat".to_owned()).spawn(run)?;
         Ok(Self { runtime: handle.await.map_err(io::Error::other)??, running })

@@ -46,6 +46,12 @@ use std::sync::Arc;
 /// | `/ui` | The dashboard, with the Cargo feature `dashboard` | A login with the token or an API key |
 /// | `/metrics` | Prometheus metrics | The token, or an API key that may read all namespaces |
 /// | `/healthz`, `/livez`, `/readyz` | Health checks | Nothing |
+///
+/// Your axum server is responsible for TLS, CORS, connection limits and socket timeouts. To record client addresses in
+/// the audit log, serve `app.into_make_service_with_connect_info::<SocketAddr>()`.
+///
+/// Timeout middleware can cut off workers' long polls. Add that middleware before you mount these routes, so that it
+/// covers only your own routes, or make the timeout longer than a poll.
 #[derive(Clone, Debug)]
 #[must_use = "call `router`, and mount the result in your application"]
 pub struct HttpApi {

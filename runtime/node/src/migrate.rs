@@ -1,7 +1,7 @@
 //! `leasehold migrate`: brings the configured store up to date, or prints the steps that it would take.
 //!
-//! It does what a node outside a cluster does before it takes a store, by the same calls. So it also switches the
-//! format of a store that a cluster serves. What it prints beforehand comes from a look that alters nothing.
+//! The command first inspects the store without changing it, which gives the plan that it prints. It then makes the
+//! same calls as a starting node outside a cluster. So it also upgrades the format of a store that a cluster serves.
 //!
 //! Until the store has format 7, a bulk replay of mailbox messages has these limitations:
 //!
@@ -10,6 +10,43 @@
 //!
 //! In the output of `--dry-run --json`, the field `upgrade` contains `to_format`, `partitions` and `waits_for`, or is
 //! `null` if there is nothing to do. On PostgreSQL, `triggers` lists the triggers that need restoring.
+//!
+//! # The format upgrade
+//!
+//! The upgrade, which the stores' API calls the *switch*, is atomic. So the command can be killed or run several times
+//! at once. On PostgreSQL it is one short transaction, and does not wait for `pg_dump`. On SQLite, stop the server
+//! before `--dry-run`.
+//!
+//! The upgrade waits indefinitely for a running older node, and until the lease of a killed one has expired. An older
+//! version that starts afterwards exits with both schema versions. One that resumes after a freeze logs
+//! `this_store_needs_a_newer_program` on PostgreSQL, or `WRONGTYPE` on Redis, and must be stopped. If a database
+//! failover loses the upgrade, a node that has seen the new format upgrades the store again before it serves.
+//!
+//! # Stores from before 0.1.0
+//!
+//! The records of formats 1 and 2 must be converted, which requires downtime. **Stop all older nodes first**, even in a
+//! cluster: the conversion waits for them, so a rolling upgrade would hang. `leasehold migrate` or any new node then
+//! upgrades the store to format 7. Events that were stored in these formats have no namespace, lane, kind or tags. The
+//! store keeps all finished executions and events until you set a retention rule.
+//!
+//! The log shows the progress, except while an index is being built. That can take up to six hours on PostgreSQL, and
+//! SQLite sorts the index in memory. After a restart the conversion resumes, but builds an unfinished index from
+//! scratch. So make sure that a health check does not restart the node.
+//!
+//! | Event | Result |
+//! |---|---|
+//! | `pg_dump` is running | The conversion waits for it |
+//! | A record cannot be read | It is logged and skipped, and is then reported as not found |
+//! | A Redis failover loses a partition's upgrade | Nodes take no partitions until `leasehold migrate` has run again |
+//! | A Redis partition is marked `broken` | It is skipped. Repair it, remove the mark and run `leasehold migrate` |
+//! | Redis reaches `maxmemory` | The conversion exceeds that limit, which matters only for loading the Lua library |
+//!
+//! On PostgreSQL the role must own the tables. On Redis the user needs `HSCAN`, and from format 3 on also `XTRIM`,
+//! `XREVRANGE`, `ZREVRANGEBYLEX` and `ZSCORE`. An erasure also needs `XDEL`.
+//!
+//! **Stop all nodes that use PostgreSQL schema 8 first**, because schema 9 moves the nodes' leases to a separate table.
+//! No records are converted. If your role does not own the schema, grant it privileges on the tables `leases` and
+//! `settings`.
 
 mod to;
 
@@ -45,7 +82,7 @@ enum MigrateError {
     Log(String),
 }
 
-/// The work that a look at the store has found.
+/// The result of inspecting a store: the changes that it needs, and anything that prevents them.
 #[derive(Default)]
 struct Plan {
     /// Describes the store, without a password.
@@ -64,7 +101,7 @@ struct Plan {
     mark: Option<Mark>,
 }
 
-/// One thing that has a version.
+/// The version change of one part of a store: its schema, its keys or a Redis function library.
 #[derive(Debug, PartialEq, Eq)]
 struct Step {
     what: String,
@@ -120,6 +157,7 @@ async fn dispatch(args: &MigrateArgs) -> Result<(), MigrateError> {
     Ok(())
 }
 
+/// Prints what was done, or with `--dry-run` what would be done.
 fn print_plan(args: &MigrateArgs, Plan { steps, triggers, upgrade, .. }: &Plan) {
     if args.json {
         let steps: Vec<Value> = steps.iter().map(Step::json).collect();
@@ -131,29 +169,31 @@ fn print_plan(args: &MigrateArgs, Plan { steps, triggers, upgrade, .. }: &Plan) 
         if !triggers.is_empty() {
             told["triggers"] = json!(triggers);
         }
-        output::json(&told);
-    } else if steps.is_empty() {
-        output::data("the store is in memory, so there is nothing to migrate");
-    } else {
-        for step in steps {
-            output::data(&step.told(args.dry_run));
+        return output::json(&told);
+    }
+    if steps.is_empty() {
+        return output::data("the store is in memory, so there is nothing to migrate");
+    }
+
+    for step in steps {
+        output::data(&step.describe(args.dry_run));
+    }
+    let (were, was) = if args.dry_run { ("would be", "would be") } else { ("were", "was") };
+    for trigger in triggers {
+        output::data(&format!("the trigger {trigger} {was} restored"));
+    }
+
+    if let Some(Remaining { partitions, nodes }) = upgrade {
+        if *partitions > 0 {
+            output::data(&format!("partitions whose records {were} converted: {partitions}"));
         }
-        let (were, was) = if args.dry_run { ("would be", "would be") } else { ("were", "was") };
-        for trigger in triggers {
-            output::data(&format!("the trigger {trigger} {was} restored"));
+        for row in nodes.iter().filter(|_| args.dry_run) {
+            output::data(&format!(
+                "the upgrade would wait until node {}, which runs an older version, stops",
+                row.node
+            ));
         }
-        if let Some(Remaining { partitions, nodes }) = upgrade {
-            if *partitions > 0 {
-                output::data(&format!("partitions whose records {were} converted: {partitions}"));
-            }
-            for row in nodes.iter().filter(|_| args.dry_run) {
-                output::data(&format!(
-                    "the upgrade would wait until node {}, which runs an older version, stops",
-                    row.node
-                ));
-            }
-            output::data(&format!("the store {was} upgraded to format {FORMAT}, which older versions cannot use"));
-        }
+        output::data(&format!("the store {was} upgraded to format {FORMAT}, which older versions cannot use"));
     }
 }
 
@@ -165,6 +205,7 @@ async fn migrate(args: &MigrateArgs, config: &Config) -> Result<Plan, MigrateErr
     if let Some(obstacle) = plan.obstacle.clone().or_else(|| plan.mark.as_ref().map(Mark::obstacle)) {
         return Err(StoreError::from(obstacle).into());
     }
+
     if !args.dry_run {
         if plan.upgrade.is_some() {
             // The upgrade reports its progress through the log.
@@ -175,6 +216,7 @@ async fn migrate(args: &MigrateArgs, config: &Config) -> Result<Plan, MigrateErr
         {
             leasehold_postgres::restore_triggers(options.clone(), &counts).await?;
         }
+
         let store = target.open().await?;
         let older = plan.upgrade.as_ref().map_or(&[][..], |upgrade| &upgrade.nodes);
         let updated = update(&*store, &counts, older).await;
@@ -203,7 +245,7 @@ async fn update(store: &dyn Backend, counts: &PartitionConfig, older: &[NodeRow]
     upgrade::switch(store, &SystemClock::default()).await
 }
 
-/// A store that keeps something.
+/// The settings of a persistent store.
 enum Target {
     Sqlite(SqliteOptions),
     Postgres(PostgresOptions),
@@ -239,6 +281,7 @@ impl Target {
                     upgrade: report.upgrade,
                 }
             }
+
             Self::Postgres(options) => {
                 let mut report = postgres::inspect(options.clone()).await?;
                 Plan {
@@ -252,6 +295,7 @@ impl Target {
                     upgrade: report.upgrade,
                 }
             }
+
             Self::Redis(options) => {
                 let mut report = redis::inspect(options.clone(), counts, false).await?;
                 let persistence = |server| doctor::redis::persistence(server, report.durability);
@@ -341,7 +385,7 @@ mod tests {
             (Some(2), false, "schema s: version 2, up to date"),
             (Some(2), true, "schema s: version 2, up to date"),
         ] {
-            assert_eq!(step(from).told(dry_run), told);
+            assert_eq!(step(from).describe(dry_run), told);
         }
     }
 }

@@ -127,14 +127,14 @@ pub fn redis_options(config: &Config) -> Result<RedisOptions, NoAddress> {
     Ok(options)
 }
 
-/// Pages of 4 KiB with their headers that fit into a MiB of the log, about.
+/// The approximate number of 4 KiB pages, with their headers, in one MiB of SQLite's write-ahead log.
 const PAGES_PER_MIB: u32 = 250;
 
 /// Settings of the SQLite store.
 pub fn sqlite_options(config: &Config) -> SqliteOptions {
     let store = &config.store;
     let defaults = SqliteOptions::new(&store.path);
-    // Beside the commits, long before one of them has to copy it.
+    // Start a background checkpoint at half of the log's limit, long before a commit would have to do that work.
     let half_the_limit = (store.wal_limit_mib.get() / 2).saturating_mul(PAGES_PER_MIB);
     SqliteOptions {
         checkpoint_pages: defaults.checkpoint_pages.min(half_the_limit),

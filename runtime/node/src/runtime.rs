@@ -4,10 +4,10 @@ use std::num::NonZero;
 use std::thread::available_parallelism;
 use tokio::runtime::{Builder, Runtime};
 
-/// A runtime as the binary has it: with a thread less than there are cores,
-/// and one at least. The store takes the other, be it SQLite's writer or a
-/// server on the same machine; and where two threads share the few messages of
-/// a quiet node they mostly wake each other.
+/// Builds the runtime that the binary uses. It has one thread fewer than there are cores, but at least one.
+///
+/// The remaining core is for the store, such as SQLite's writer or a server on the same machine. On a quiet node, an
+/// additional thread would mostly cause wake-ups.
 ///
 /// `TOKIO_WORKER_THREADS` in the environment asks for another number.
 ///

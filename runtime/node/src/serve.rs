@@ -1,5 +1,4 @@
-//! `leasehold serve`: configuration, store, engine, HTTP; then, when told to
-//! stop, the same in reverse order. Told a second time, it ends at once.
+//! `leasehold serve`: reads the configuration, opens the store, starts the engine and serves HTTP until a signal.
 //!
 //! At startup, the server retries opening the store for up to `store.wait_ms` in these cases:
 //!
@@ -14,6 +13,16 @@
 //! * The login or a certificate is rejected.
 //! * The database or the Sentinel name does not exist.
 //! * The database is too old, has unsuitable settings, or has someone else's data where Leasehold's should be.
+//!
+//! If the store has a newer format or different partition counts, it exits with code 1 and changes nothing.
+//!
+//! After a crash on PostgreSQL or Redis, a restarted server waits for the crashed process's node lease to expire. On
+//! SQLite it serves immediately, a leftover `.lock` file is harmless, and a second server on the same file refuses to
+//! start.
+//!
+//! `SIGTERM` and `SIGINT` start a graceful shutdown with exit code 0, in which polling workers get an empty response.
+//! So does `SIGHUP` on Linux, unless the server runs under `nohup`. It does not reload the settings. A second signal,
+//! more than a second after the first, exits immediately with code 1.
 
 mod cluster;
 mod keys;
@@ -71,8 +80,7 @@ enum ServeError {
     Impatient,
 }
 
-/// The words of a store stand for themselves; what kind of error they are is
-/// for programs.
+/// Returns the text of an error for an operator. A store's message is shown without the backend and the error kind.
 pub(crate) fn plain_message(error: &EngineError) -> String {
     match error {
         EngineError::Transport { message, .. } => message.clone(),
@@ -94,14 +102,16 @@ pub async fn run(args: ServeArgs) -> ExitCode {
 async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     let config = Config::load(args.config.as_deref(), std::env::vars_os())?;
     crate::log::init(&config.log).map_err(ServeError::Setting)?;
-    // Everything that can be refused is, before the store is touched.
+
+    // Check all settings before touching the store.
     let edge = options::edge(&config).map_err(ServeError::Setting)?;
     check_listener(config.http.listen, edge.token.as_ref(), config.http.allow_insecure)?;
     for unused in options::unused_store_urls(&config) {
         tracing::warn!("{unused}");
     }
+
     let file_handles = process::raise_handle_limit();
-    // A signal that comes while the store is opened is not lost.
+    // Install the handlers now, so that a signal during the opening of the store is not lost.
     let mut stop = Stop::new().map_err(ServeError::Signals)?;
     let is_restored = config.store.kind == StoreKind::Sqlite && leasehold_sqlite::is_backup(&config.store.path);
     let Some((listener, node)) = open(&config, &mut stop).await? else { return Ok(()) };
@@ -122,6 +132,8 @@ async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     log_start(&config, address, node.cluster_address(), file_handles);
     let url = config.http.url(address);
     print_addresses(args, &url, edge.dashboard(&url), node.cluster_address());
+
+    // The first signal drops `running`, which starts the graceful shutdown.
     let (running, stopped) = oneshot::channel::<()>();
     let signals = async {
         let signal = stop.next().await;
@@ -140,7 +152,7 @@ async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     };
     tokio::select! {
         served = work => served.map_err(ServeError::Http),
-        // A crash is what the store outlives anyway.
+        // Exiting now is no worse than a crash, which loses no acknowledged work.
         () = signals => Err(ServeError::Impatient),
     }
 }
@@ -148,13 +160,17 @@ async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
 /// Binds the port and opens the store, and waits for a store that may still
 /// come up. Returns none when a signal ends the wait.
 async fn open(config: &Config, stop: &mut Stop) -> Result<Option<(TcpListener, Node)>, ServeError> {
-    let (clock, listen, wait_ms) = (SystemClock::default(), config.http.listen, config.store.wait_ms);
+    let clock = SystemClock::default();
+    let listen = config.http.listen;
+    let wait_ms = config.store.wait_ms;
     let until = clock.monotonic() + Duration::from_millis(wait_ms.into());
     let mut logged = String::new();
+
     let cannot_listen = |error| ServeError::Listen(listen, error);
     let socket = reserve(listen).map_err(cannot_listen)?;
     let http = socket.local_addr().map_err(cannot_listen)?;
     let cluster = cluster::listen(&config.cluster, config.http.url(http)).await.map_err(ServeError::Setting)?;
+
     loop {
         let builder = cluster.clone().into_iter().fold(options::builder(config)?, NodeBuilder::cluster);
         let mut opening = Box::pin(builder.open());
@@ -162,13 +178,14 @@ async fn open(config: &Config, stop: &mut Stop) -> Result<Option<(TcpListener, N
             opened = &mut opening => opened,
             signal = stop.next() => {
                 tracing::info!(signal, "stopped before the store was ready");
-                // A node that is nearly up ends in order. An upgrade goes on at the next start.
+                // Shut a node down gracefully if it opens in time. An interrupted upgrade resumes at the next start.
                 if let Ok(Ok(node)) = tokio::time::timeout(OPENING_GRACE, opening).await {
                     end(&node, ms(config.node.shutdown_ms)).await;
                 }
                 return Ok(None);
             }
         };
+
         let cause = match opened {
             Ok(node) => {
                 let is_welcome = cluster::refuse_outsider(&node).await.map_err(ServeError::Setting);
@@ -257,7 +274,7 @@ fn print_addresses(args: &ServeArgs, url: &str, dashboard: Option<String>, clust
     }
 }
 
-/// Lets what is under way end, and ends the node.
+/// Gives the calls in progress `grace` to finish, and then stops the node.
 async fn end(node: &Node, grace: Duration) {
     if let Err(error) = node.engine().shutdown_prepare(grace).await {
         tracing::warn!(

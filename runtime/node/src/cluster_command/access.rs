@@ -18,12 +18,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Bounds a row of calls to a store on a server. Each has its own timeout, so only a far store needs this long.
+/// The time limit for a series of calls to a remote store. Each call also has its own timeout, so only a store with
+/// high latency takes this long.
 pub const FAR_STORE_MAX: Duration = Duration::from_mins(2);
 
 const CLOSE_PATIENCE: Duration = Duration::from_secs(8);
 
-/// Exceeds the time that a link has to connect, whose error names the cause.
+/// The time limit for a node's response. It exceeds a link's connect timeout, whose error names the cause.
 const NODE_PATIENCE: Duration = Duration::from_millis(2500);
 
 /// An open store, with all that a call to its nodes needs.
@@ -31,11 +32,11 @@ pub struct Access {
     backend: Box<dyn Backend>,
     /// The store's counts, whatever the configuration has.
     pub partitions: PartitionConfig,
-    /// Its secret is empty if the store's applies.
+    /// Its secret is empty if none is configured. [`Self::endpoint`] then reads the secret from the store.
     endpoint: Endpoint,
 }
 
-/// Bounds calls to the store.
+/// Fails if the calls take longer than [`FAR_STORE_MAX`].
 pub async fn in_time<T, E: Into<CommandError>>(calls: impl Future<Output = Result<T, E>>) -> Result<T, CommandError> {
     let late = |_| StoreError::busy(format!("the store did not respond within {} s", FAR_STORE_MAX.as_secs()));
     timeout(FAR_STORE_MAX, calls).await.map_err(late)?.map_err(Into::into)
@@ -62,6 +63,9 @@ impl Access {
     async fn connect(config: &Config) -> Result<Self, CommandError> {
         let tls = cluster_tls(&config.cluster).map_err(CommandError::Refused)?;
         let asked = partitions(config);
+
+        // Inspect the store before opening it, because this command must not create or upgrade it. A store that only
+        // awaits the format upgrade is usable as it is.
         let (backend, store, partitions): (Box<dyn Backend>, _, _) = match config.store.kind {
             StoreKind::Postgres => {
                 let options = postgres_options(config)?;
@@ -97,6 +101,7 @@ impl Access {
                 ));
             }
         };
+
         let entropy = Arc::new(SystemEntropy::default());
         let endpoint = Endpoint {
             network: Arc::new(Tcp::outbound(tls)),
@@ -117,7 +122,7 @@ impl Access {
         in_time(self.backend.format()).await
     }
 
-    /// Returns this command's end of links.
+    /// Returns the identity and the secret with which this command connects to nodes.
     pub async fn endpoint(&self) -> Result<Endpoint, CommandError> {
         let mut endpoint = self.endpoint.clone();
         if endpoint.secret.is_empty() {

@@ -2,6 +2,10 @@
 //!
 //! The store names the members, the owners and the placement overrides. Each node adds its own report over the link, if
 //! it answers. An override takes effect with the nodes' next heartbeat.
+//!
+//! The commands never create or upgrade the store. `drain --wait` exits with code 3 if no partition moves for 30 s.
+//! `why` also names the nodes that were lost in the last 10 minutes. A default store has 321 partitions: 256 for
+//! executions and flows, 32 for budgets, 32 for quotas and one for system data.
 
 pub(crate) mod access;
 mod overrides;
@@ -79,11 +83,12 @@ pub async fn run(args: ClusterArgs) -> ExitCode {
     }
 }
 
+/// Formats a view for one of the subcommands that only read.
 type Layout = fn(&View) -> Shown;
 
 async fn carry_out(args: &ClusterArgs) -> Result<(), CommandError> {
     let command = args.command.as_ref().unwrap_or(&ClusterCommand::Nodes);
-    let look: Option<(Asking, Layout)> = match command {
+    let reading: Option<(Asking, Layout)> = match command {
         ClusterCommand::Nodes => Some((Asking::Rates, show::nodes)),
         ClusterCommand::Partitions => Some((Asking::Nobody, show::partitions)),
         ClusterCommand::Why => Some((Asking::Reports, why::why)),
@@ -92,9 +97,10 @@ async fn carry_out(args: &ClusterArgs) -> Result<(), CommandError> {
         }
         _ => None,
     };
+
     let config = Config::load(args.config.as_deref(), std::env::vars_os())?;
     let access = Access::open(&config).await?;
-    let ended = match look {
+    let ended = match reading {
         Some((asking, layout)) if args.watch => {
             watch(&access, asking, layout, args.json).await;
             Ok(())

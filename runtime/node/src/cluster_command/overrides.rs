@@ -1,4 +1,7 @@
-//! Stores drains, holds and pins.
+//! Stores an operator's placement overrides.
+//!
+//! A *drain* moves all partitions off a node, a *hold* suspends rebalancing, and a *pin* assigns a partition to the
+//! node with a given label.
 
 use super::access::{Access, in_time};
 use super::view::{Asking, Member, View, spelled};
@@ -12,10 +15,10 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Every heartbeat carries the reason.
+/// The reason for a hold is limited, because every heartbeat reads it.
 const REASON_CHARS_MAX: usize = 200;
 
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_EVERY: Duration = Duration::from_millis(200);
 
 /// The wait for a drain ends after this time without a move.
 const DRAIN_PATIENCE: Duration = Duration::from_secs(30);
@@ -23,6 +26,7 @@ const DRAIN_PATIENCE: Duration = Duration::from_secs(30);
 /// Carries out a subcommand that changes the placement overrides.
 pub(super) async fn store(access: &Access, command: &ClusterCommand) -> Result<Shown, CommandError> {
     let view = View::read(access, Asking::Nobody).await?;
+
     let (overrides, text) = match command {
         ClusterCommand::Drain { node, undo: true, .. } => {
             let (member, _) = view.find(node)?;
@@ -55,6 +59,7 @@ pub(super) async fn store(access: &Access, command: &ClusterCommand) -> Result<S
         }
         _ => return Err(CommandError::Usage("this subcommand changes nothing")),
     };
+
     let pin = |(number, label): (&i32, _)| Some((spelled(Partition::from_number((*number).into())?), label));
     let pins: BTreeMap<_, _> = overrides.pins.iter().filter_map(pin).collect();
     Ok(Shown {
@@ -107,6 +112,7 @@ fn label_for_pin<'a>(view: &'a View, node: &str) -> Result<&'a str, CommandError
     Err(CommandError::Refused(format!("{} {cause}", member.name())))
 }
 
+/// Marks a node as drained. With `waits`, it then waits for as long as the node keeps losing partitions.
 async fn drain(
     access: &Access,
     view: &View,
@@ -117,27 +123,31 @@ async fn drain(
     if !view.members.iter().any(|other| other.node != node && view.is_sharing(other.node)) {
         return Err(CommandError::Refused(format!("no other node can take the partitions of {name}; start one first")));
     }
+
     let overrides = change(access, view, |overrides| overrides.drained.extend([node])).await?;
     if !waits {
         return Ok((overrides, format!("{name} is draining")));
     }
+
     let clock = SystemClock::default();
-    let (mut least, mut since) = (usize::MAX, clock.monotonic());
+    let mut fewest_owned = usize::MAX;
+    let mut last_move = clock.monotonic();
     loop {
         let view = View::read(access, Asking::Nobody).await?;
         let owned = view.owned(node);
         if owned == 0 {
             return Ok((overrides, format!("{name} is drained")));
         }
-        if owned < least {
-            (least, since) = (owned, clock.monotonic());
-        } else if clock.monotonic() >= since + DRAIN_PATIENCE {
+        if owned < fewest_owned {
+            fewest_owned = owned;
+            last_move = clock.monotonic();
+        } else if clock.monotonic() >= last_move + DRAIN_PATIENCE {
             return Err(CommandError::GivenUp(format!(
                 "{name} still has {owned} partitions, and none has moved for {} s; the drain stays in force, and \
                  `leasehold cluster why` names the cause",
                 DRAIN_PATIENCE.as_secs()
             )));
         }
-        clock.sleep(LOOK_EVERY).await;
+        clock.sleep(POLL_EVERY).await;
     }
 }

@@ -52,11 +52,13 @@ pub(super) fn nodes(view: &View) -> Shown {
     let (total, free) = (view.config.all().count(), view.table.free().count());
     let moving = view.reports().map(|report| report.moving_out).sum::<usize>().min(total - free);
     let served = total - free - moving;
+
     let infos = view.members.iter().filter_map(Member::live_info);
-    let (links, record) = (infos.clone().count() * infos.clone().count().saturating_sub(1), infos.map(|it| it.record));
+    let live_nodes = infos.clone().count();
+    let links = live_nodes * live_nodes.saturating_sub(1);
     let is_live = |node| view.member(node).is_some_and(|member| member.live_info().is_some());
     let up = view.reports().flat_map(|report| &report.links).filter(|link| link.is_up && is_live(link.node)).count();
-    let record = record.min();
+    let record = infos.map(|it| it.record).min();
 
     let mut summary = vec![format!("partitions  {total}: {served} served, {moving} moving, {free} free")];
     summary.push(format!("links  {up} of {links}"));
@@ -75,6 +77,7 @@ pub(super) fn nodes(view: &View) -> Shown {
     if !super::troubles(view).is_empty() {
         lines.push("the cluster has a problem; run `leasehold cluster why` for details".to_owned());
     }
+
     let json = json!({
         "nodes": view.members.iter().map(|member| fields(view, member)).collect::<Vec<_>>(),
         "partitions": { "total": total, "served": served, "moving": moving, "free": free },
@@ -106,9 +109,9 @@ fn cells(view: &View, member: &Member) -> [Option<String>; HEADINGS.len()] {
         Some(view.owned(member.node).to_string()),
         Some(view.table.share(member.node).to_string()),
         report.map(moving),
-        member.rates.map(|[rows, _]| rows.to_string()),
+        member.rates.map(|rates| rates.rows.to_string()),
         report.and_then(|report| report.commit_p99_us).map(|us| tenths(us, "ms")),
-        member.rates.map(|[_, forwarded]| forwarded.to_string()),
+        member.rates.map(|rates| rates.forwarded.to_string()),
         info.map(|info| info.version.clone()),
     ]
 }
@@ -130,8 +133,8 @@ fn fields(view: &View, member: &Member) -> Value {
         "share": view.table.share(member.node),
         "moving_in": report.map(|report| report.moving_in),
         "moving_out": report.map(|report| report.moving_out),
-        "rows_per_s": member.rates.map(|[rows, _]| rows),
-        "forwarded_per_s": member.rates.map(|[_, forwarded]| forwarded),
+        "rows_per_s": member.rates.map(|rates| rates.rows),
+        "forwarded_per_s": member.rates.map(|rates| rates.forwarded),
         "commit_p99_us": report.and_then(|report| report.commit_p99_us),
         "settles_in_ms": report.map(|report| report.settles_in_ms),
         "links": report.map(|report| &report.links),

@@ -19,17 +19,20 @@ const RATE_WINDOW: Duration = Duration::from_millis(500);
 /// The digits of a node's id that are shown.
 const SHORT_DIGITS: usize = 8;
 
-/// The part that the nodes add to a view.
+/// The data that a view requests from the nodes, in addition to reading the store.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Asking {
     Nobody,
+    /// One report from each node.
     Reports,
+    /// Two reports from each node, from which its throughput is computed.
     Rates,
 }
 
-/// A node that is not buried.
+/// A node that is registered in the store, and has not been marked as dead.
 pub struct Member {
     pub node: NodeId,
+    /// `None` if the node runs outside the cluster.
     pub info: Option<NodeInfo>,
     /// The rest of its lease; 0 once that has lapsed.
     pub lease_ms: u64,
@@ -37,7 +40,14 @@ pub struct Member {
     /// The cause if it was asked and has not answered.
     pub silence: Option<String>,
     /// Its committed rows and forwarded commands per second.
-    pub rates: Option<[u64; 2]>,
+    pub rates: Option<Rates>,
+}
+
+/// A node's throughput per second.
+#[derive(Clone, Copy)]
+pub struct Rates {
+    pub rows: u64,
+    pub forwarded: u64,
 }
 
 /// A cluster at one moment.
@@ -90,9 +100,13 @@ impl Member {
             answer = report(&link).await;
             let ms = (clock.monotonic().saturating_sub(began).as_millis() as u64).max(1);
             let rate = |from: u64, to: u64| to.saturating_sub(from) * 1000 / ms;
-            let rates = |last: &ClusterReport| [rate(first.rows, last.rows), rate(first.forwarded, last.forwarded)];
+            let rates = |last: &ClusterReport| Rates {
+                rows: rate(first.rows, last.rows),
+                forwarded: rate(first.forwarded, last.forwarded),
+            };
             self.rates = answer.as_ref().ok().map(rates);
         }
+
         self.silence = answer.as_ref().err().cloned();
         self.report = answer.ok();
     }
@@ -100,13 +114,14 @@ impl Member {
 
 impl View {
     pub async fn read(access: &Access, asking: Asking) -> Result<Self, CommandError> {
-        // In this order an owner is missing in the roster only if it is gone.
+        // Read the owners first. An owner that the roster lacks has then really gone, and has not just joined.
         let owners = in_time(access.store().owners()).await?;
         let roster = in_time(access.store().roster()).await?;
         let format = access.format().await?;
         let owners: BTreeMap<_, _> = owners.into_iter().map(|owner| (owner.partition, owner)).collect();
         // The nodes ignore unreadable placement overrides too, and the next change replaces them.
         let overrides = PlacementOverrides::decode(roster.wishes.as_deref()).unwrap_or_default();
+
         let member = |one: &leasehold_backend::Member| Member {
             node: one.row.node,
             info: one.card.as_deref().and_then(NodeInfo::decode),
@@ -116,10 +131,12 @@ impl View {
             rates: None,
         };
         let mut members: Vec<_> = roster.members.iter().map(member).collect();
+
         let live = members.iter().filter(|one| one.lease_ms > 0);
         let roles = live.map(|one| (one.node, NodeRole::of(one.node, one.info.as_ref(), &overrides))).collect();
         let pins = placement::pins(&overrides, members.iter().filter_map(|one| Some((one.node, one.live_info()?))));
         let table = PlacementTable::new(&access.partitions, roles, |at| owners.get(&at).map(|owner| owner.node), pins);
+
         members.sort_by_key(|one| one.info.as_ref().map(|info| info.started_at));
         if asking != Asking::Nobody {
             let endpoint = access.endpoint().await?;
@@ -137,11 +154,12 @@ impl View {
         self.owners.values().filter(|owner| owner.node == node).count()
     }
 
+    /// Returns true if the placement gives this node a share of the partitions.
     pub fn is_sharing(&self, node: NodeId) -> bool {
         matches!(self.table.role(node), Some(NodeRole::Sharing(_)))
     }
 
-    /// Returns true if a member with a weight has let its lease lapse, and none holds one.
+    /// Returns true if there are members with a weight above 0, and all their leases have expired.
     pub fn has_lapsed(&self) -> bool {
         let weighs = |one: &&Member| one.info.as_ref().is_some_and(|info| info.weight > 0.0);
         self.members.iter().filter(weighs).map(|one| one.lease_ms).max() == Some(0)

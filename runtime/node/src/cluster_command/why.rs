@@ -1,4 +1,4 @@
-//! Names all that keeps a cluster from being balanced and connected.
+//! `leasehold cluster why`: lists everything that keeps a cluster from being balanced and connected.
 
 use super::Shown;
 use super::view::{Member, View, short, spelled, tenths};
@@ -26,6 +26,7 @@ pub fn troubles(view: &View) -> Vec<Reason> {
         };
         reasons.push(("free", format!("{free} partitions have no live owner: {next}")));
     }
+
     for member in &view.members {
         let name = member.name();
         if member.lease_ms == 0 {
@@ -62,12 +63,14 @@ fn losses(view: &View) -> Vec<Reason> {
 fn waits(view: &View) -> Vec<Reason> {
     let hold = view.overrides.hold.iter();
     let mut reasons: Vec<_> = hold.map(|hold| ("held", format!("held by {}: \"{}\"", hold.by, hold.reason))).collect();
-    let has_heir = view.members.iter().any(|member| view.is_sharing(member.node));
+
+    let has_receiver = view.members.iter().any(|member| view.is_sharing(member.node));
     for member in view.members.iter().filter(|member| member.live_info().is_some() && !view.is_sharing(member.node)) {
         let (owned, state) = (view.owned(member.node), view.state(member));
-        let stuck = if has_heir || owned == 0 { "" } else { ", which no node can take" };
+        let stuck = if has_receiver || owned == 0 { "" } else { ", which no node can take" };
         reasons.push(("no_share", format!("{} is {state} and has {owned} partitions{stuck}", member.name())));
     }
+
     for (number, label) in &view.overrides.pins {
         let Some(partition) = Partition::from_number((*number).into()) else { continue };
         let has_label = |member: &&Member| member.live_info().is_some_and(|info| info.label == *label);
@@ -79,6 +82,7 @@ fn waits(view: &View) -> Vec<Reason> {
             ));
         }
     }
+
     let settles_in_ms = view.reports().map(|report| report.settles_in_ms).max().unwrap_or(0);
     if settles_in_ms > 0 && !view.table.is_balanced() {
         let time = tenths(settles_in_ms, "s");
@@ -87,6 +91,7 @@ fn waits(view: &View) -> Vec<Reason> {
             format!("rebalancing starts in {time}, because a node recently joined or left (cluster.settle_ms)"),
         ));
     }
+
     let moving: usize = view.reports().map(|report| report.moving_out).sum();
     if moving > 0 {
         reasons.push(("moving", format!("{moving} partitions are moving")));
@@ -101,6 +106,7 @@ pub(super) fn why(view: &View) -> Shown {
         reasons.push(("moving", "nothing blocks rebalancing; it starts with the next heartbeat".to_owned()));
     }
     reasons.extend(losses(view));
+
     let mut lines = vec![if is_balanced { "balanced" } else { "not balanced" }.to_owned()];
     lines.extend(reasons.iter().map(|(_, text)| format!("  {}", printable(text))));
     let reasons: Vec<_> = reasons.iter().map(|(kind, text)| json!({ "kind": kind, "text": text })).collect();

@@ -111,7 +111,7 @@ impl Story {
     }
 }
 
-/// The account.
+/// The result of the audit.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Audit {
     /// Per kind and lane.
@@ -138,6 +138,8 @@ pub(super) async fn audit(
     if expected.len() != acknowledged.len() {
         audit.problems.push("two submissions were given the same execution".to_owned());
     }
+
+    // These executions appear in the event log, but have no record.
     let mut strangers = BTreeSet::new();
     for partition in 0..engine.env().options.partitions.num_flow_partitions {
         for story in stories(engine, partition, &mut strangers).await? {
@@ -158,6 +160,7 @@ pub(super) async fn audit(
                 .add(&row);
         }
     }
+
     audit.problems.extend(strangers.iter().map(|id| format!("{id}: has events, but is not in the store")));
     audit.problems.extend(expected.keys().map(|id| format!("{id}: acknowledged, but not in the store")));
     if audit.lost_with_killed_worker == 0 {
@@ -187,6 +190,7 @@ async fn stories(
     strangers: &mut BTreeSet<ExecutionId>,
 ) -> EngineResult<Vec<Story>> {
     let mut stories: BTreeMap<ExecutionId, Story> = BTreeMap::new();
+
     let mut cursor = None;
     loop {
         let page = engine.list_executions(Partition::flow(partition), cursor, PAGE).await?;
@@ -207,6 +211,8 @@ async fn stories(
             break;
         }
     }
+
+    // Add what the event log says about each execution.
     let mut after = None;
     // The executions whose last claim was a reclaim.
     let mut reclaimed = BTreeSet::new();

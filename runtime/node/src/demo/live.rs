@@ -133,12 +133,12 @@ impl Progress {
         self.clock.monotonic().saturating_sub(self.began)
     }
 
-    /// So many more were submitted.
+    /// Counts further submissions.
     pub fn submitted(&self, more: u64) {
         self.live.send_modify(|live| live.submitted += more);
     }
 
-    /// Waits until what has been seen is so, at most `patience`. Whether it is.
+    /// Waits until the progress meets a condition. Returns false if that takes longer than `patience`.
     pub async fn until(&self, patience: Duration, mut is_so: impl FnMut(&Live) -> bool) -> bool {
         let mut seen = self.live.subscribe();
         tokio::select! {
@@ -148,7 +148,7 @@ impl Progress {
         }
     }
 
-    /// Looks at what has been seen.
+    /// Reads the current progress.
     pub fn now<T>(&self, look: impl FnOnce(&Live) -> T) -> T {
         look(&self.live.borrow())
     }
@@ -178,7 +178,7 @@ impl Progress {
         }
     }
 
-    /// Says something without spoiling the line.
+    /// Prints a message above the progress line.
     pub fn say(&self, text: &str) {
         self.wipe();
         output::note(&format!("{:5.1} s  {text}", self.elapsed().as_secs_f64()));
@@ -210,7 +210,7 @@ impl Progress {
     }
 }
 
-/// Progress is not worth failing for.
+/// Ignores errors, because the demo should not fail for its progress line.
 fn write_err(text: &str) {
     let mut err = std::io::stderr().lock();
     err.write_all(text.as_bytes()).and_then(|()| err.flush()).unwrap_or(());

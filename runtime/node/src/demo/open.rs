@@ -28,13 +28,18 @@ pub(super) async fn perform(args: &DemoArgs) -> Result<ExitCode, Box<dyn Error>>
         )
         .into());
     }
-    let (file, edge, mut stop) = (fresh_file(args)?, edge(&Config::default())?, Stop::new()?);
+
+    let file = fresh_file(args)?;
+    let edge = edge(&Config::default())?;
+    let mut stop = Stop::new()?;
     fleets::hush_expected_panics();
+
     let mut options = SqliteOptions::new(&file);
     options.synchronous = Synchronous::Normal;
     let start = SystemClock::default().now().minus(AGE_MS);
     let node = TestNode::open(Node::builder().sqlite_with(options), start, true).await?;
     output::note(&format!("The store is {}", file.display()));
+
     let prepared = tokio::select! {
         prepared = Box::pin(prepare(&node, args, &file)) => prepared.map(Some),
         _ = stop.next() => Ok(None),
@@ -43,6 +48,7 @@ pub(super) async fn perform(args: &DemoArgs) -> Result<ExitCode, Box<dyn Error>>
         node.shutdown().await;
         return prepared.map(|_| ExitCode::from(INTERRUPTED));
     };
+
     print_addresses(args, &format!("http://{}", listener.local_addr()?), shop.featured.clone());
     let work = async {
         tokio::select! {

@@ -59,6 +59,7 @@ fn write_table(text: &mut String, audit: &Audit, acknowledged: usize) -> std::fm
         }
         writeln!(text, "  {}", workload::find(&row.kind).map_or("", |kind| kind.about))?;
     }
+
     let Row { completed, failed, expired, cancelled, open, completions, replays, submitted, .. } = &audit.total;
     let sum = completed + failed + expired + cancelled + open;
     writeln!(text)?;
@@ -70,9 +71,10 @@ fn write_table(text: &mut String, audit: &Audit, acknowledged: usize) -> std::fm
     writeln!(text, "{completions} completion events: one for each, and one more for each of {replays} replayed")?;
     let lost = audit.lost_with_killed_worker;
     writeln!(text, "{lost} leases were lost when the worker was killed; each was reclaimed")?;
-    let (cents, sum) =
-        (audit.wallets.iter().map(u32::to_string).collect::<Vec<_>>(), audit.wallets.iter().sum::<u32>());
+    let cents: Vec<_> = audit.wallets.iter().map(u32::to_string).collect();
+    let sum: u32 = audit.wallets.iter().sum();
     writeln!(text, "the wallets hold {} = {sum} cents; they began with {}", cents.join(" + "), wallets::SUM)?;
+
     if audit.problems.is_empty() {
         return writeln!(text, "every execution is accounted for");
     }

@@ -43,7 +43,7 @@ pub(super) struct Played {
 /// Executions whose submission was acknowledged, with their kinds.
 type Acknowledged = Vec<(ExecutionId, &'static str)>;
 
-/// Plays everything.
+/// Serves the HTTP API, runs the workload while it kills and replaces the remote worker, and audits the store.
 pub(super) async fn play(node: &Node, args: &DemoArgs) -> Result<Played, Box<dyn Error>> {
     let client = node.client();
     let progress = Progress::new(node.engine().env().clock.clone());
@@ -64,6 +64,7 @@ pub(super) async fn play(node: &Node, args: &DemoArgs) -> Result<Played, Box<dyn
         let remote_fleets = RemoteFleets::start(node, &endpoint)?;
         let order = Order::submit(&endpoint, &client, &progress).await?;
         let transfers = Transfers::submit(&client, &progress).await?;
+
         let submissions = submit_all(node, &endpoint, &client, &progress, executions);
         let rendering = async {
             let remote = RemoteProcess::start(&endpoint, killed.as_str())?;
@@ -79,6 +80,7 @@ pub(super) async fn play(node: &Node, args: &DemoArgs) -> Result<Played, Box<dyn
         } else {
             tokio::try_join!(rendering, submissions)?
         };
+
         acknowledged.extend([(order.id, ORDER.name), (child, PACK.name)]);
         acknowledged.extend(transfers.messages().await?);
         wait_for_all(&client, &progress, &acknowledged).await;
@@ -86,6 +88,7 @@ pub(super) async fn play(node: &Node, args: &DemoArgs) -> Result<Played, Box<dyn
         remote_fleets.end().await?;
         Ok::<_, Box<dyn Error>>((acknowledged, order, transfers))
     };
+
     let (acknowledged, order, transfers) = tokio::select! {
         played = acts => played?,
         followed = progress.follow(&client) => {
@@ -93,12 +96,14 @@ pub(super) async fn play(node: &Node, args: &DemoArgs) -> Result<Played, Box<dyn
             return Err("the node stopped before the demo finished".into());
         }
     };
+
     progress.close();
     progress.say("the audit reads every execution from the store");
     let mut audit = audit::audit(client.engine(), &acknowledged, &killed).await?;
     audit.wallets = transfers.balances().await?;
     audit.problems.extend(order.problem().await?);
     let played = Played { audit, acknowledged: acknowledged.len(), elapsed: progress.elapsed(), order: order.id };
+
     // The server may have gone by itself.
     stop.send(()).unwrap_or(());
     server.await??;

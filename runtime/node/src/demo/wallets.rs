@@ -21,8 +21,10 @@ pub(super) const SUM: u32 = FIRST_BALANCE * OWNERS.len() as u32;
 /// The transfer that the kill interrupts. Each moves as many cents as its number, from 1.
 const INTERRUPTED: u32 = 5;
 
-/// The interval between two looks at the wallets, and the most looks of one wait.
-const LOOKS: (Duration, u32) = (Duration::from_millis(50), 1800);
+const POLL_EVERY: Duration = Duration::from_millis(50);
+
+/// A wait for the wallets gives up after this many polls, which take at least 90 s.
+const POLLS_MAX: u32 = 1800;
 
 #[derive(Serialize, Deserialize)]
 struct Wallet {
@@ -87,26 +89,26 @@ impl<'a> Transfers<'a> {
     /// Waits until the first worker is inside the transfer that it never ends.
     pub async fn under_way(&self) -> Result<(), Box<dyn Error>> {
         let id = self.ids[INTERRUPTED as usize - 1];
-        for _ in 0..LOOKS.1 {
+        for _ in 0..POLLS_MAX {
             if self.client.inspect(id).await?.is_some_and(|now| now.public_state == PublicState::Active) {
                 self.progress.say(&format!("the wallets began with {SUM} cents, and one is inside a transfer"));
                 return Ok(());
             }
-            self.progress.pause(LOOKS.0).await;
+            self.progress.pause(POLL_EVERY).await;
         }
         Err(format!("the transfer {id} has not begun").into())
     }
 
     /// Waits until each transfer has its credit, and returns all messages with their kinds.
     pub async fn messages(&self) -> Result<Vec<(ExecutionId, &'static str)>, Box<dyn Error>> {
-        for _ in 0..LOOKS.1 {
+        for _ in 0..POLLS_MAX {
             // A search reads every partition, so it comes last.
             if self.balances().await? == self.due {
                 let credits =
                     self.credits().await?.into_iter().take(self.ids.len()).map(|id| (id, workload::CREDIT.name));
                 return Ok(self.ids.iter().map(|id| (*id, workload::SEND.name)).chain(credits).collect());
             }
-            self.progress.pause(LOOKS.0).await;
+            self.progress.pause(POLL_EVERY).await;
         }
         Err(format!("the wallets hold {:?} cents, expected {:?}", self.balances().await?, self.due).into())
     }

@@ -149,8 +149,10 @@ pub(super) fn submission(client: &Client, kind: &Kind, number: u32, now: Timesta
     let mut job = Job { number, fails: 0, pause_ms: 20 + u64::from(number % 7) * 10 };
     let mut policy = ExecutionPolicy::default();
     let mut delay_ms = 0;
+
     match kind.name {
         "invoice" => policy.routing_requirements = requires("ledger")?,
+        // The prime scatters the delays between 0.2 s and 9 s.
         "email" => delay_ms = 200 + u64::from(number) * 7919 % 8_800,
         "sync" => {
             job.fails = 1 + number % 2;
@@ -174,6 +176,7 @@ pub(super) fn submission(client: &Client, kind: &Kind, number: u32, now: Timesta
         "recall" => delay_ms = 3_600_000,
         _ => {}
     }
+
     let mut submission = client
         .submit_json(kind.name, &job)
         .lane(kind.lane)

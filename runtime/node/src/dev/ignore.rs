@@ -68,6 +68,7 @@ impl Outputs {
         self.suspects = suspects.map(|path| (path.clone(), self.suspects.get(path).unwrap_or(&0) + 1)).collect();
         let found: Vec<_> = self.suspects.keys().filter(|path| self.suspects[*path] >= INTERRUPTIONS_MAX).collect();
         self.found.extend(found.iter().copied().cloned());
+
         let Some(first) = found.first() else {
             let suspect = self.suspects.keys().next()?.display();
             return Some(format!(

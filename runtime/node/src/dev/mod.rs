@@ -1,4 +1,7 @@
 //! `leasehold dev`: a server on loopback without configuration, and the command that is being developed.
+//!
+//! With `--watch`, the command is restarted whenever a source file changes. Before each start, all leases are revoked,
+//! so that interrupted tasks run again immediately.
 
 mod group;
 mod ignore;
@@ -40,8 +43,10 @@ const RESTART_GRACE: Duration = Duration::from_secs(2);
 /// The time that it has after a signal. A worker drains for 25 seconds.
 const STOP_GRACE: Duration = Duration::from_secs(30);
 
-/// The longest wait for a moment at which no partition is at work, and the pause between two looks.
-const IDLE_WAIT: (Duration, Duration) = (Duration::from_secs(2), Duration::from_millis(5));
+/// The longest wait for a moment at which no partition is busy, so that all leases can be listed.
+const IDLE_WAIT: Duration = Duration::from_secs(2);
+
+const POLL_EVERY: Duration = Duration::from_millis(5);
 
 /// The longest wait for the partitions to load, before that wait begins.
 const LOAD_WAIT: Duration = Duration::from_secs(30);
@@ -58,6 +63,7 @@ async fn start(args: &DevArgs) -> Result<ExitCode, String> {
     raise_handle_limit();
     let mut stop = Stop::new().map_err(|error| format!("cannot install signal handlers: {error}"))?;
     let watch = Watch::begin(args.watch.clone(), &args.ignore).await?;
+
     let config = config(args);
     let edge = edge(&config)?;
     let (listener, address) = listen(args.port.unwrap_or(if args.test { 0 } else { PORT })).await?;
@@ -66,6 +72,7 @@ async fn start(args: &DevArgs) -> Result<ExitCode, String> {
     if args.test {
         return Box::pin(test::serve(args, builder, (listener, edge), &url, stop)).await.map(|()| ExitCode::SUCCESS);
     }
+
     let node = builder.open().await.map_err(|error| plain_message(&error))?;
     output::note(&format!("leasehold: listening on {url}, with the store in {store}"));
     if let Some(dashboard) = edge.dashboard(&url) {
@@ -77,6 +84,7 @@ async fn start(args: &DevArgs) -> Result<ExitCode, String> {
     if let Some(warning) = crate::log::UNOPTIMISED {
         output::note(&format!("leasehold: {warning}"));
     }
+
     let work = async {
         if args.command.is_empty() {
             stop.next().await;
@@ -126,7 +134,7 @@ fn store(args: &DevArgs) -> Result<(NodeBuilder, String), String> {
     };
     let mut options = leasehold::SqliteOptions::new(&path);
     if args.test {
-        // A test outlives a killed process, and no loss of power.
+        // A test's store must survive a killed process, but not a loss of power.
         (options.synchronous, options.wal_reserve_bytes) = (leasehold::Synchronous::Normal, 0);
     }
     Ok((Node::builder().on_current_runtime().sqlite_with(options), path.display().to_string()))
@@ -180,6 +188,8 @@ async fn supervise(
             }
         };
         is_first = false;
+
+        // Wait for a change, a signal or the command's exit.
         let changed = loop {
             tokio::select! {
                 name = stop.next() => {
@@ -202,6 +212,7 @@ async fn supervise(
                 changed = watch.changed() => break changed?,
             }
         };
+
         output::note(&output::printable(&format!("leasehold: {} has changed; restarting", changed[0].display())));
         // A stopping worker gives its leases back, so look before. A server that is never idle has work too.
         let interrupts_work = leases(node).await.is_none_or(|leases| !leases.is_empty());
@@ -231,17 +242,17 @@ fn exit_code(status: ExitStatus) -> ExitCode {
 async fn leases(node: &Node) -> Option<Vec<Held>> {
     let loaded_by = Instant::now() + LOAD_WAIT;
     while node.engine().loading_partitions() > 0 && Instant::now() < loaded_by {
-        tokio::time::sleep_until(Instant::now() + IDLE_WAIT.1).await;
+        tokio::time::sleep_until(Instant::now() + POLL_EVERY).await;
     }
     let idle = async {
         loop {
             if let Some(leases) = held_leases(node.engine()).await {
                 return leases;
             }
-            tokio::time::sleep_until(Instant::now() + IDLE_WAIT.1).await;
+            tokio::time::sleep_until(Instant::now() + POLL_EVERY).await;
         }
     };
-    timeout(IDLE_WAIT.0, idle).await.ok()
+    timeout(IDLE_WAIT, idle).await.ok()
 }
 
 /// Revokes all leases, so that the next run need not wait for them. A lease does not name its process.
@@ -261,7 +272,7 @@ async fn revoke_leases(node: &Node) {
         })
     });
     for error in futures::future::join_all(revoked).await.into_iter().filter_map(Result::err) {
-        // The others have ended since the look.
+        // These two errors mean that the lease has ended since it was listed.
         if !matches!(error, EngineError::State { .. } | EngineError::Contention { .. }) {
             tracing::warn!(
                 %error,

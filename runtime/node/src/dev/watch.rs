@@ -54,7 +54,9 @@ impl Watch {
         Ok(watch)
     }
 
-    /// Returns the files that have changed, come or gone, once they rest. Dropping the call loses no change.
+    /// Waits until files were changed, added or removed, and two listings in a row agree. Returns those files.
+    ///
+    /// Cancelling the call loses no change.
     pub async fn changed(&mut self) -> Result<Vec<PathBuf>, String> {
         if self.roots.is_empty() {
             return std::future::pending().await;

@@ -16,7 +16,12 @@
 //! ```
 //!
 //! With a token, people log in with it or with an API key. **Without one, whoever reaches the pages may do everything.**
-//! An application with a login of its own puts a [`Caller`] into the extensions of each request instead.
+//! Without any login, add your host name to [`Options::hosts`].
+//!
+//! To use your own login, put [`Caller::person`] into the extensions of each authenticated request, and reject all
+//! other requests yourself.
+//!
+//! This module needs the Cargo feature `dashboard`, which is on by default.
 
 pub use leasehold_access::{AccessOptions, Caller, Grant, GrantTerms, Proxy};
 pub use leasehold_dashboard::Options;

@@ -1,4 +1,4 @@
-//! Reads the settings that decide who may call the server, and how.
+//! Reads the settings of the server's *edge*, its HTTP port: TLS, authentication, allowed origins and the dashboard.
 
 use crate::config::{Access, Config, Dashboard, Http};
 use leasehold_access::{AccessOptions, Grant, GrantTerms, Proxy};
@@ -80,6 +80,8 @@ fn access(Access { proxy, grant }: &Access, http: &Http) -> Result<AccessOptions
         let grant = grant.and_then(|grant| grant.with_terms(terms));
         options.grants.push(grant.map_err(|error| format!("access.grant, number {number}: {}", detail(&error)))?);
     }
+
+    // A login proxy needs its addresses, at least one grant and a token.
     let mistake = match (proxy.from.is_empty(), grant.is_empty()) {
         (true, true) => return Ok(options),
         (true, false) => "access.proxy.from: must be set to use access.grant; list the addresses of the proxy",

@@ -1,4 +1,4 @@
-//! Warns at the start of keys that a restore has brought back, and of grants that escape a tenant's limits.
+//! Warns at startup about API keys that a restore has brought back, and about grants that bypass a tenant's limits.
 
 use crate::config::Access;
 use leasehold_contract::{ApiKeyView, Engine, EngineResult, ListApiKeys, Role};
@@ -21,13 +21,14 @@ fn submits(role: &str) -> bool {
     Role::ALL.iter().any(|one| one.name().eq_ignore_ascii_case(role.trim()) && one.scopes().contains(Scope::Submit))
 }
 
-/// Reads the keys only if one of the two warnings is possible.
+/// Logs the warnings. It reads the keys only if the store was restored, or a grant has no limits.
 pub(super) async fn review(engine: &dyn Engine, access: &Access, is_restored: bool) {
     let confined = access.grant.iter().filter(|grant| grant.namespace.is_some() && submits(&grant.role));
-    let free: Vec<_> = confined.filter(|one| one.budget_ids.is_empty() && one.quota_policy_id.is_none()).collect();
-    if !is_restored && free.is_empty() {
+    let unlimited: Vec<_> = confined.filter(|one| one.budget_ids.is_empty() && one.quota_policy_id.is_none()).collect();
+    if !is_restored && unlimited.is_empty() {
         return;
     }
+
     let keys = match live_keys(engine).await {
         Ok(keys) => keys,
         Err(error) => {
@@ -39,6 +40,7 @@ pub(super) async fn review(engine: &dyn Engine, access: &Access, is_restored: bo
             );
         }
     };
+
     if is_restored && !keys.is_empty() {
         tracing::warn!(
             keys = keys.iter().map(|key| key.name.as_str()).collect::<Vec<_>>().join(", "),
@@ -46,7 +48,9 @@ pub(super) async fn review(engine: &dyn Engine, access: &Access, is_restored: bo
              after the backup, do so again"
         );
     }
-    for grant in free {
+
+    // A group without limits is suspicious only if an API key of the same namespace has some.
+    for grant in unlimited {
         let mut own = keys.iter().filter(|key| key.namespace.as_ref().map(ToString::to_string) == grant.namespace);
         if let Some(key) = own.find(|key| !key.budget_ids.is_empty() || key.quota_policy_id.is_some()) {
             tracing::warn!(

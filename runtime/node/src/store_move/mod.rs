@@ -1,5 +1,7 @@
 //! Moves a whole store into a new one, of the same or another kind. This is the machinery of `leasehold migrate --to`.
 //!
+//! A *mark* is a value in a store that keeps nodes from serving it. The marks record how far the move has come:
+//!
 //! | after | source's mark | target's mark | can be served |
 //! |---|---|---|---|
 //! | the checks | none | no store | the source |
@@ -19,6 +21,15 @@
 //! # Failovers
 //!
 //! The freeze, the copy and the retirement each reach the store's replicas before the next step begins.
+//!
+//! # For operators
+//!
+//! The target takes its other settings from the configuration: `store.wal_limit_mib`, `[store.postgres]` with its
+//! `schema`, or `[store.redis]` with its `prefix` and `durability`. On PostgreSQL, the source's role must own its
+//! schema. The move copies about 2 MiB at a time, so its memory does not grow with the store.
+//!
+//! Timers and deadlines are not extended by the downtime. An abandoned copy is never reused. To go back after the
+//! source is retired, move the new store into an empty one.
 
 mod checks;
 mod chunk;

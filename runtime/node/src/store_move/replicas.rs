@@ -9,6 +9,9 @@
 //! * On Valkey Cluster, every replica that is not marked as failed.
 //!
 //! The move fails if a replica makes no progress for 30 seconds, or is behind for 60 seconds in a Cluster.
+//!
+//! It cannot see backups, logical subscribers, replicas of replicas, or replicas that were already disconnected. Those
+//! copies are not marked as retired, so a server on one would run the work a second time.
 
 use super::{Progress, Report, overtaken};
 use leasehold_backend::transfer::{Mark, Transfer};

@@ -30,13 +30,15 @@ impl TestNode {
         Self { allows_poison: true, ..self }
     }
 
-    /// Nobody awaits a tell, so its failure would otherwise pass unseen.
+    /// Panics if a failed message has paused a mailbox. Nobody awaits a tell, so the test would otherwise miss that.
     pub(super) async fn panic_if_poisoned(&self) {
+        if self.allows_poison {
+            return;
+        }
+
         let mut args = ListActors::default();
         args.stuck = true;
-        let mut next = (!self.allows_poison).then_some(None);
-        while let Some(cursor) = next {
-            args.cursor = cursor;
+        loop {
             let page = self.engine().list_actors(args.clone()).await;
             let page = page.unwrap_or_else(|error| panic!("the mailboxes cannot be listed: {error}"));
             for mailbox in page.items {
@@ -48,7 +50,11 @@ impl TestNode {
                     );
                 }
             }
-            next = page.next.map(Some);
+
+            args.cursor = page.next;
+            if args.cursor.is_none() {
+                return;
+            }
         }
     }
 }

@@ -6,12 +6,12 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// Wall time and monotonic time jump together, so the engine sees time that has passed, and no step.
-/// See `docs/design/write-path.md#clocks`.
+/// Wall time and monotonic time jump together, so the engine sees elapsed time rather than a clock adjustment. See
+/// `docs/design/write-path.md#clocks`.
 #[derive(Debug)]
 pub(super) struct SkippingClock {
     start: TimestampMs,
-    /// `None` if the clock stands between its jumps.
+    /// `None` if the clock is frozen between its jumps.
     started: Option<Instant>,
     skipped: watch::Sender<Duration>,
 }
@@ -21,7 +21,7 @@ impl SkippingClock {
         Self { start, started: runs.then(Instant::now), skipped: watch::Sender::default() }
     }
 
-    /// Jumps ahead, and ends the waits that this passes.
+    /// Jumps ahead, and wakes the sleeps that have become due.
     pub fn skip(&self, time: Duration) {
         self.skipped.send_modify(|skipped| *skipped += time);
     }
@@ -50,7 +50,7 @@ impl Clock for SkippingClock {
                     None if real.is_zero() => real,
                     None => Duration::MAX,
                 };
-                // The clock's own end also ends the wait.
+                // Only a jump repeats the loop. The sleep ends when the real time is over or the clock is dropped.
                 if left.is_zero() || !matches!(tokio::time::timeout(left, skipped.changed()).await, Ok(Ok(()))) {
                     return;
                 }

@@ -12,10 +12,11 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-/// The real time in which a cancelled handler may store its last steps. Then skipped time lapses its lease.
+/// The real time that a cancelled handler gets to store its last steps. After that, skipped time expires its lease.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Workers may decline an undo this often in one skip. One decline proves little: another worker may have the handler.
+/// An undo that workers decline this often in one skip is assumed to have no handler. One decline is not enough,
+/// because another worker may have the handler.
 const DECLINES_MAX: u32 = 20;
 
 /// The state of an execution after its end.
@@ -24,6 +25,7 @@ pub(super) enum Ending {
     HandlerStops,
     /// It has children to cancel or undos to run.
     Unwinds,
+    /// Nothing is left to do.
     Over,
 }
 

@@ -70,6 +70,10 @@ pub async fn run<Marker>(handler: impl IntoHandler<Marker>, payload: &(impl Seri
 /// `patience(duration)`. A wait for an execution also panics after skipping 1,000 sleeps, backoffs or other timers. The
 /// extra runs that `rerun()` causes do not count as retries.
 ///
+/// The clock does not wait for bulk changes, or for lanes without a worker. `rerun()` also runs each `pure` actor
+/// method twice. This type needs the Cargo feature `memory`. If you have turned off the default features, add that
+/// feature in `[dev-dependencies]`.
+///
 /// ```
 /// use leasehold::{Steps, TaskDef, testing::TestNode};
 /// use std::time::Duration;
@@ -158,7 +162,7 @@ impl TestNode {
     }
 
     /// Opens a node on the builder's store, which no other node may use. Replaces the builder's options and clock.
-    /// Unless the clock `runs`, it stands between its jumps.
+    /// If `runs` is false, the clock is frozen between its jumps.
     ///
     /// # Errors
     ///
@@ -167,7 +171,7 @@ impl TestNode {
     pub async fn open(mut builder: NodeBuilder, time: TimestampMs, runs: bool) -> EngineResult<Self> {
         let options = EngineOptions {
             partitions: PartitionConfig { num_flow_partitions: 4, num_budget_partitions: 1, num_quota_partitions: 1 },
-            // A jump must end neither the node's life nor a command that is on its way.
+            // A jump of the clock must not expire the node's lease, or time out a command in progress.
             node_lease: ENDLESS,
             command_deadline: ENDLESS,
             ..EngineOptions::default()
@@ -198,7 +202,7 @@ impl TestNode {
         self.engine().env().clock.now()
     }
 
-    /// Waits until all has happened that needs no time: no handler or live actor runs, and no worker has work left.
+    /// Waits until no handler or live actor is running, and no worker has work left. It skips no time.
     pub async fn settle(&self) {
         self.advance(Duration::ZERO).await;
     }

@@ -1,8 +1,15 @@
-//! Skips the time in which nothing happens.
-//! See `docs/design/tooling.md#the-test-clock`.
+//! Moves a test node's clock past the periods in which nothing happens. One such call is a *skip*. See
+//! `docs/design/tooling.md#the-test-clock`.
 //!
-//! A node has *settled* when all has happened that needs no time. The clock then jumps to the next alarm of a
-//! partition, and the node settles again. No jump passes an alarm, so timers fire in order and none is late.
+//! The clock may jump only while the node is *quiescent*: no partition is busy, no timer is due, no handler is running,
+//! and no worker is about to claim a task. (`TestNode::settle` waits for this state. It is unrelated to settled
+//! executions.) A skip repeats these steps:
+//!
+//! * Take a snapshot of the node, and wait in real time unless it is quiescent.
+//! * Stop if the goal is reached or cannot be reached.
+//! * Renew a lease that must survive the jump, or else jump towards the goal.
+//!
+//! No jump passes an *alarm*, the time at which a partition actor next wakes up. So timers fire in order and on time.
 
 use super::clock::SkippingClock;
 use super::ending::{Declines, Ending, Endings, store_failed};
@@ -21,30 +28,31 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-/// The default bound of the timers that one call passes while it has no time as its goal.
+/// The default limit on the timers that a skip passes while it waits for an execution. A schedule would never end.
 const TIMERS_MAX: u32 = 1000;
 
-/// Ready work that open polls leave alone for so long is work that they cannot take.
+/// If workers with free slots leave ready work unclaimed for this long, they are assumed to be unable to claim it.
 const UNCLAIMABLE_AFTER: Duration = Duration::from_millis(200);
 
-/// The bounds of the pause between two looks. It grows with the wait.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(20));
+/// The pause between two snapshots is an eighth of the time since the last progress, within these bounds.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+const PAUSE_MAX: Duration = Duration::from_millis(20);
 
 /// The goal of a skip, and the work that it waits for.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Skip {
-    /// Skips so long, counted from the first settling.
+    /// Skips this duration, counted from the moment at which the node is first quiescent.
     pub by: Option<Duration>,
     /// Skips up to this time.
     pub to: Option<TimestampMs>,
-    /// Stops once this execution has ended, and its undos have run or no time lets them.
+    /// Stops once this execution has finished, and its undos have either run or cannot be made to run by skipping.
     pub until: Option<ExecutionId>,
-    /// Stops after so many timers.
+    /// Stops after this many timers.
     pub timers_max: Option<u32>,
     /// The lanes that have a worker. `None` stands for all.
     pub lanes: Option<Vec<LaneId>>,
-    /// The most real time that the call takes.
+    /// The limit on the real time that the call takes.
     pub wait: Duration,
     /// Leases that are not waited for, and are renewed as time passes.
     pub keep: Vec<LeaseId>,
@@ -56,15 +64,15 @@ pub struct Skip {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Stop {
-    /// The node has settled at the goal.
+    /// The clock has reached the goal, and the node is quiescent.
     Reached,
     /// The execution has ended.
     Ended,
     /// The execution has not ended, and no timer is left.
     Stuck,
-    /// The real time is over.
+    /// The limit on real time has passed.
     Busy,
-    /// The most timers have passed before the goal.
+    /// The limit on timers was reached before the goal.
     Limit,
 }
 
@@ -99,31 +107,40 @@ pub struct Skipped {
     pub message: String,
 }
 
-/// Ready work that has met open polls: the versions of the partitions, and the time since which they stand.
-type Unclaimed = Option<(Vec<(u64, u64)>, Instant)>;
+/// A period in which workers had free slots for all ready work, but claimed none of it.
+#[derive(Debug)]
+struct Unclaimed {
+    /// The versions of the partitions. Any change ends the period.
+    versions: Vec<(u64, u64)>,
+    since: Instant,
+}
 
 /// Moves the clock of one node.
 #[derive(Debug)]
 pub(super) struct Skipper {
     engine: EngineHandle,
     clock: Arc<SkippingClock>,
-    /// Is locked from a snapshot to its jump.
-    unclaimed: Mutex<Unclaimed>,
+    /// This stays locked from a snapshot to its jump, so that a concurrent skip cannot jump on an outdated snapshot.
+    unclaimed: Mutex<Option<Unclaimed>>,
     endings: Endings,
 }
 
 /// The progress of one skip.
 struct Progress<'a> {
     skip: &'a Skip,
+    /// The goal. For `Skip::by`, it is fixed when the node is first quiescent.
     to: Option<TimestampMs>,
     jumps: u32,
+    /// The number of jumps that have made a timer due.
     timers: u32,
     declines: Declines,
 }
 
-/// The result of one snapshot.
+/// The next move of a skip, after it has acted on a snapshot.
 enum Next {
+    /// Pause in real time, because the node is still working.
     Wait,
+    /// Take the next snapshot immediately, because the clock has jumped or a lease was renewed.
     Continue,
     Stop(Stop),
 }
@@ -141,17 +158,20 @@ impl Skipper {
             );
             return Err(EngineError::invalid_input(detail));
         }
+
         if let Some(id) = skip.until {
-            // This takes the execution in from the inbox, which must precede the first snapshot.
+            // If the execution is still in the inbox, this call creates it, so that the first snapshot includes it.
             self.engine.wait_terminal(id, Duration::ZERO).await?;
         }
+
         let mut progress = Progress { skip, to: skip.to, jumps: 0, timers: 0, declines: Declines::default() };
         let began = Instant::now();
-        let mut moved = began;
+        let mut last_progress = began;
         loop {
             let mut unclaimed = self.unclaimed.lock().await;
             let snapshot = self.snapshot(skip).await?;
             let is_quiescent = self.is_quiescent(skip, &snapshot, &mut unclaimed);
+
             match self.next_move(&mut progress, &snapshot, is_quiescent).await? {
                 Next::Stop(stop) => {
                     // A worker that starts before the next call may be able to take the work.
@@ -159,10 +179,13 @@ impl Skipper {
                     return Ok(progress.stopped(stop, snapshot));
                 }
                 _ if began.elapsed() >= skip.wait => return Ok(progress.stopped(Stop::Busy, snapshot)),
-                Next::Continue => moved = Instant::now(),
+                Next::Continue => last_progress = Instant::now(),
                 Next::Wait => {
                     drop(unclaimed);
-                    tokio::time::sleep_until(Instant::now() + (moved.elapsed() / 8).clamp(PAUSES.0, PAUSES.1)).await;
+                    tokio::time::sleep_until(
+                        Instant::now() + (last_progress.elapsed() / 8).clamp(PAUSE_MIN, PAUSE_MAX),
+                    )
+                    .await;
                 }
             }
         }
@@ -176,13 +199,16 @@ impl Skipper {
         snapshot.alarm.map_or(Duration::MAX, |at| at.saturating_sub(self.clock.monotonic()))
     }
 
-    /// Looks twice, because an effect may pass from a partition that is asked later to one that was asked earlier.
+    /// Takes a snapshot that is idle only if the inbox is empty and no partition has changed between two passes.
+    ///
+    /// A single pass could miss work that moves from a partition that is asked later to one that was asked earlier.
     async fn snapshot(&self, skip: &Skip) -> EngineResult<NodeSnapshot> {
         // The inbox comes first, because an entry leaves it in the commit that creates its execution.
         let is_inbox_empty = self.is_inbox_empty().await?;
         let first = NodeSnapshot::take(&self.engine).await;
         let mut snapshot = NodeSnapshot::take(&self.engine).await;
         snapshot.is_idle &= is_inbox_empty && first.is_idle && first.versions == snapshot.versions;
+
         // A wait for an execution passes over live actors, because one may itself be waiting for that execution.
         if skip.until.is_none() {
             let actors = leasehold_actors::live::outlook(&self.engine);
@@ -193,6 +219,7 @@ impl Skipper {
             snapshot.is_idle &=
                 actors.is_unused || NodeSnapshot::take(&self.engine).await.versions == snapshot.versions;
         }
+
         snapshot.ready.retain(|lane| skip.lanes.as_ref().is_none_or(|lanes| lanes.contains(lane)));
         Ok(snapshot)
     }
@@ -200,7 +227,7 @@ impl Skipper {
     /// Waits until every committed transactional submit has become an execution.
     pub async fn empty_inbox(&self) -> EngineResult<()> {
         while !self.is_inbox_empty().await? {
-            tokio::time::sleep_until(Instant::now() + PAUSES.0).await;
+            tokio::time::sleep_until(Instant::now() + PAUSE_MIN).await;
         }
         Ok(())
     }
@@ -218,24 +245,30 @@ impl Skipper {
         Ok(entries.is_empty())
     }
 
-    fn is_quiescent(&self, skip: &Skip, snapshot: &NodeSnapshot, unclaimed: &mut Unclaimed) -> bool {
+    fn is_quiescent(&self, skip: &Skip, snapshot: &NodeSnapshot, unclaimed: &mut Option<Unclaimed>) -> bool {
         let is_due = snapshot.timer.is_some_and(|at| at <= self.clock.now())
             || snapshot.alarm.is_some_and(|at| at <= self.clock.monotonic());
         if !snapshot.is_idle || is_due || snapshot.leases.iter().any(|held| skip.waits_for(held)) {
             return false;
         }
+
         if snapshot.ready.is_empty() {
             return true;
         }
+
+        // Ready work normally means that a handler is about to start. But workers may be unable to claim it, for
+        // example because they lack a capability. That shows only when nothing changes although they have free slots.
         let free = self.engine.dispatcher().get().free_slots();
         if !snapshot.ready.iter().all(|lane| free.get(lane).is_some_and(|slots| *slots > 0)) {
             return false;
         }
-        unclaimed.take_if(|(versions, _)| *versions != snapshot.versions);
-        unclaimed.get_or_insert_with(|| (snapshot.versions.clone(), Instant::now())).1.elapsed() >= UNCLAIMABLE_AFTER
+        unclaimed.take_if(|period| period.versions != snapshot.versions);
+        let period =
+            unclaimed.get_or_insert_with(|| Unclaimed { versions: snapshot.versions.clone(), since: Instant::now() });
+        period.since.elapsed() >= UNCLAIMABLE_AFTER
     }
 
-    /// Stops at the end of the awaited execution, once it has unwound or the skip can go no further.
+    /// Advances as usual, unless the skip waits for an execution that has finished. Only its undos remain then.
     async fn next_move(
         &self,
         progress: &mut Progress<'_>,
@@ -246,12 +279,14 @@ impl Skipper {
         if self.engine.wait_terminal(id, Duration::ZERO).await?.is_none() {
             return self.advance(progress, snapshot, is_quiescent).await;
         }
+
         match self.endings.of(&self.engine, id).await? {
             Ending::Over => Ok(Next::Stop(Stop::Ended)),
             Ending::HandlerStops => Ok(Next::Wait),
             Ending::Unwinds if is_quiescent && progress.declines.undo_has_no_handler(&self.engine, id).await? => {
                 Ok(Next::Stop(Stop::Ended))
             }
+            // The execution has its outcome, so undos that cannot finish do not make the skip fail.
             Ending::Unwinds => Ok(match self.advance(progress, snapshot, is_quiescent).await? {
                 Next::Stop(_) => Next::Stop(Stop::Ended),
                 further => further,
@@ -259,7 +294,7 @@ impl Skipper {
         }
     }
 
-    /// Stops, renews or jumps.
+    /// Waits if the node is not quiescent. Otherwise it stops the skip, renews one lease or moves the clock.
     async fn advance(
         &self,
         progress: &mut Progress<'_>,
@@ -269,11 +304,13 @@ impl Skipper {
         let skip = progress.skip;
         if !is_quiescent {
             if snapshot.is_idle && snapshot.timer.is_some_and(|at| at <= self.clock.now()) {
-                // An alarm rings in the next millisecond at the earliest, which a standing clock never reaches.
+                // A due timer's alarm is at least a millisecond away, which a frozen clock would never reach.
                 self.clock.skip(self.time_to_alarm(snapshot).min(Duration::from_millis(1)));
             }
             return Ok(Next::Wait);
         }
+
+        // Choose the target: the goal if it is a time, and otherwise the next timer or lease expiry.
         progress.to = progress.to.or_else(|| Some(self.after(skip.by?)));
         let (kept, lapsing): (Vec<_>, Vec<_>) =
             snapshot.leases.iter().partition(|held| skip.keep.contains(&held.lease.lease_id));
@@ -289,13 +326,16 @@ impl Skipper {
         if skip.timers_max.or(progress.to.is_none().then_some(TIMERS_MAX)).is_some_and(|most| progress.timers >= most) {
             return Ok(Next::Stop(Stop::Limit));
         }
+
+        // Stop each jump while a kept lease still has half of its TTL, so that its worker's own renewals succeed. Renew
+        // it first if less than three quarters are left, so that each jump covers at least a quarter.
         for held in kept {
-            // A kept lease always has half of its length left, so its worker's own renewals do no harm.
             next = next.min(held.promised_until.minus(held.lease.ttl_ms / 2));
             if held.promised_until.since(now) < held.lease.ttl_ms - held.lease.ttl_ms / 4 {
                 return self.renew(held).await;
             }
         }
+
         self.clock.skip(Duration::from_millis(next.since(now)).min(self.time_to_alarm(snapshot)));
         progress.jumps += 1;
         progress.timers += u32::from(timer.is_some_and(|at| at <= self.clock.now()));
@@ -315,12 +355,14 @@ impl Skipper {
 }
 
 impl Skip {
+    /// Returns true if the clock must not jump while this lease is held.
     fn waits_for(&self, held: &Held) -> bool {
         !self.keep.contains(&held.lease.lease_id) && !self.lapse.contains(&held.lease.lease_id)
     }
 }
 
 impl Progress<'_> {
+    /// Builds the outcome, with a message that names what the skip was waiting for.
     fn stopped(self, stop: Stop, snapshot: NodeSnapshot) -> Skipped {
         let ready = if stop == Stop::Busy { snapshot.ready } else { BTreeSet::new() };
         let running = snapshot.leases.iter().find(|held| self.skip.waits_for(held));

@@ -1,4 +1,5 @@
-//! Asks all partitions of a node what they do and wait for.
+//! Takes a snapshot of all partitions of a node: whether they are busy, and which timers, leases and ready work they
+//! have.
 
 use crate::EngineHandle;
 use leasehold_actors::partition::{PartitionMsg, PartitionSnapshot};
@@ -23,7 +24,7 @@ pub struct Held {
     pub(super) promised_until: TimestampMs,
 }
 
-/// Returns the outlook of each partition, or `None` while one is not served.
+/// Returns a snapshot of each partition, or `None` if the node does not serve one of them.
 async fn partition_snapshots(engine: &EngineHandle) -> Option<Vec<PartitionSnapshot>> {
     let routes = engine.router().routes();
     let mut answers = Vec::new();
@@ -32,6 +33,7 @@ async fn partition_snapshots(engine: &EngineHandle) -> Option<Vec<PartitionSnaps
         routes.get(*partition)?.send(PartitionMsg::Snapshot(reply)).ok()?;
         answers.push(answer);
     }
+
     let mut snapshots = Vec::new();
     for answer in answers {
         snapshots.push(answer.await.ok()?);
@@ -39,22 +41,28 @@ async fn partition_snapshots(engine: &EngineHandle) -> Option<Vec<PartitionSnaps
     Some(snapshots)
 }
 
-/// The snapshots of all partitions together.
+/// The snapshots of all partitions, combined. The partitions respond one by one, so this is not atomic.
 #[derive(Default)]
 pub(super) struct NodeSnapshot {
+    /// True if every partition is served, and has no load, commit or delivery in progress.
     pub is_idle: bool,
+    /// The version of each partition. Two snapshots have equal versions if nothing was staged or reloaded between them.
     pub versions: Vec<(u64, u64)>,
+    /// The earliest timer of any partition, apart from lease expiries.
     pub timer: Option<TimestampMs>,
-    /// The next timer that may move an execution. Those of the system partition, as of a declared task, do not.
+    /// The earliest timer that can affect an execution. That excludes the timers of the system partition.
     pub timer_of_work: Option<TimestampMs>,
+    /// The monotonic time at which the first partition actor wakes up next.
     pub alarm: Option<Duration>,
     pub leases: Vec<Held>,
+    /// The lanes that have claimable work.
     pub ready: BTreeSet<LaneId>,
     /// The name of a live actor that has work.
     pub busy_actor: Option<String>,
 }
 
 impl NodeSnapshot {
+    /// Returns a snapshot that is empty and not idle if a partition is not served.
     pub async fn take(engine: &EngineHandle) -> Self {
         let Some(snapshots) = partition_snapshots(engine).await else { return Self::default() };
         let leased = snapshots.iter().flat_map(|one| &one.leased);
@@ -68,7 +76,7 @@ impl NodeSnapshot {
             is_idle: snapshots.iter().all(|one| !one.is_busy),
             versions: snapshots.iter().map(|one| one.version).collect(),
             timer: snapshots.iter().filter_map(|one| one.timer).min(),
-            // A park without a time has a timer that never comes.
+            // A workflow that waits without a timeout has a timer at `NEVER`.
             timer_of_work: of_work.filter_map(|(_, one)| one.timer).min().filter(|at| *at < NEVER),
             alarm: snapshots.iter().filter_map(|one| one.alarm).min(),
             leases: leases.collect(),
@@ -78,7 +86,7 @@ impl NodeSnapshot {
     }
 }
 
-/// Returns the leases that a node's partitions hold, or `None` while one is at work and may know of more.
+/// Returns all leases of a node, or `None` while a partition is busy, because the list could then be incomplete.
 pub async fn held_leases(engine: &EngineHandle) -> Option<Vec<Held>> {
     let snapshot = NodeSnapshot::take(engine).await;
     snapshot.is_idle.then_some(snapshot.leases)

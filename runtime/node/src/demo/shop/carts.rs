@@ -53,7 +53,7 @@ fn add(me: &mut Me<Cart>, good: String) -> u32 {
     me.cents
 }
 
-/// A replay finds the cause mended.
+/// Fails on its first attempt, and succeeds when an operator replays it.
 fn redeem(me: &mut Me<Cart>, code: String) -> Result<(), HandlerError> {
     if me.ctx::<TaskInfo>()?.claimed.attempt_type == AttemptType::Initial {
         return Err(HandlerError::transient(format!("KeyError: the coupon {code:?} has no rate")));
@@ -94,6 +94,7 @@ pub(super) async fn start(node: &Node) -> EngineResult<()> {
 
 /// Plays one customer's click.
 pub(super) async fn click(client: &Client, number: u64) -> EngineResult<()> {
+    // A multiplicative hash gives numbers that look random, but are the same in every run.
     let dice = (number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as usize;
     let customer = CUSTOMERS[(dice % CUSTOMERS.len()).min(dice / 16 % CUSTOMERS.len())];
     let cart = client.durable(Cart::at(customer)).namespace(Namespace::new("shop"));

@@ -20,7 +20,7 @@ use std::convert::Infallible;
 use std::error::Error;
 use std::time::Duration;
 use uuid::uuid;
-use work::job;
+use work::{Period, job};
 
 const REFUNDS: BudgetId = BudgetId::from_uuid(uuid!("5f2c91d4-7b0e-4a63-9c18-3e6d2a84b7f0"));
 const TOKENS: BudgetId = BudgetId::from_uuid(uuid!("a41e7c09-2d5b-4f87-8a36-91c0e5d3f624"));
@@ -54,9 +54,9 @@ impl<'a> Shop<'a> {
         for minute in 0..=PAST {
             let (begin, ago) = (first.plus(minute * MINUTE_MS), PAST - minute);
             shop.skip_to(begin).await?;
+            let period = Period { is_live: false, is_mail_down: ago < 8 };
             let seconds = (0..60.min(present().since(begin) / 1000)).map(|second| minute * 60 + second);
-            shop.submit(seconds.flat_map(|second| work::routine(&shop.client, second, false, ago < 8)).collect())
-                .await?;
+            shop.submit(seconds.flat_map(|second| work::routine(&shop.client, second, period)).collect()).await?;
             // The last minutes are busier, so that each cart's page has recent messages.
             for click in 0..if ago < 5 { 15 } else { 2 } {
                 carts::click(&shop.client, minute * 60 + click).await?;
@@ -64,7 +64,7 @@ impl<'a> Shop<'a> {
             shop.happen(ago).await?;
         }
         shop.skip_to(present()).await?;
-        shop.submit(work::routine(&shop.client, PAST * 60, true, true)).await?;
+        shop.submit(work::routine(&shop.client, PAST * 60, Period { is_live: true, is_mail_down: true })).await?;
         Ok(shop)
     }
 
@@ -74,7 +74,8 @@ impl<'a> Shop<'a> {
         loop {
             self.node.engine().env().clock.sleep(Duration::from_secs(1)).await;
             second += 1;
-            let mut all = work::routine(&self.client, second, true, second % 3600 < 1800);
+            let mut all =
+                work::routine(&self.client, second, Period { is_live: true, is_mail_down: second % 3600 < 1800 });
             if second.is_multiple_of(600) {
                 all.push(work::refund(&self.client, &format!("B-{second}"), 20_000, None));
             }
@@ -103,19 +104,23 @@ impl<'a> Shop<'a> {
             engine.create_budget(budget).await?;
         }
         engine.report_usage_admin(ReportUsageAdmin::new(REFUNDS, [("cents".to_owned(), 3_100_000)].into())).await?;
+
         let rate = CreateQuotaPolicy {
             window_seconds: Some(60),
             max_requests_per_window: 20,
             ..CreateQuotaPolicy::new(AGENTS)
         };
         engine.create_quota_policy(CreateQuotaPolicy { max_concurrent: 2, ..rate }).await?;
+
         handlers::start(self.node).await?;
         carts::start(self.node).await?;
+
         let sync = Schedule::cron("stock-sync", "*/5 * * * *").submit("stock.sync", &json!({"warehouse": "north"}));
         let report = Schedule::cron("nightly-report", "30 2 * * *").time_zone("Europe/Berlin");
         for schedule in [sync, report.submit("report.build", &json!({})).lane("reports")] {
             client.put_schedule(schedule.namespace("shop")).await?;
         }
+
         let letter = |number: u32| {
             let issue = if number < 40 { "draft" } else { "winter" };
             let letter = job(client, "newsletter.send", "mail", &json!({"issue": issue, "list": number}));
@@ -124,7 +129,7 @@ impl<'a> Shop<'a> {
         Ok(self.submit((0..100).map(letter).collect()).await?)
     }
 
-    /// Plays what is special about a minute of the past.
+    /// Plays the one-off events of the minute that lies `ago` minutes in the past.
     async fn happen(&mut self, ago: u64) -> Played {
         let client = self.client.clone();
         let ask = |kind, approver: &str, minutes: u64, subject: &str| {
@@ -135,6 +140,7 @@ impl<'a> Shop<'a> {
                 &json!({"subject": subject, "approver": approver, "within_ms": minutes * MINUTE_MS}),
             )
         };
+
         match ago {
             51 => self.feature("refund", work::refund(&client, "A-20417", 30 * MINUTE_MS, None)).await?,
             44 => drop(ask("account.erase", "legal", 6 * 24 * 60 + 100, "customer 8812").await?),
@@ -156,6 +162,8 @@ impl<'a> Shop<'a> {
             2 => drop(ask("release.deploy", "on-call", 30, "shop 2.15.0").await?),
             _ => {}
         }
+
+        // No worker serves the lane `media`, so these videos build up a backlog.
         if (1..=14).contains(&ago) {
             let video = |number| job(&client, "video.encode", "media", &json!({"clip": (14 - ago) * 75 + number}));
             let mut videos: Vec<_> = (0..75).map(video).collect();
@@ -167,6 +175,7 @@ impl<'a> Shop<'a> {
         Ok(())
     }
 
+    /// Submits an execution, and lists its id in `featured`.
     async fn feature(&mut self, name: &str, submission: Submission) -> Played {
         self.featured[name] = submission.await?.execution_id.plain().into();
         Ok(())

@@ -12,18 +12,30 @@ pub(super) fn job(client: &Client, kind: &str, lane: &str, payload: &Value) -> S
     client.submit_json(kind, payload).lane(lane).namespace("shop").creator("checkout")
 }
 
-/// Returns the work of one second. In the past it takes no time. During the `outage` some mail fails.
-pub(super) fn routine(client: &Client, second: u64, is_live: bool, outage: bool) -> Vec<Submission> {
+/// The conditions under which routine work runs.
+#[derive(Clone, Copy)]
+pub(super) struct Period {
+    /// False while the shop's past is simulated. Work then takes no real time.
+    pub is_live: bool,
+    /// True if sending mail fails.
+    pub is_mail_down: bool,
+}
+
+/// Returns the work of one second.
+pub(super) fn routine(client: &Client, second: u64, period: Period) -> Vec<Submission> {
+    let Period { is_live, is_mail_down } = period;
+    // A multiplicative hash gives numbers that look random, but are the same in every run.
     let dice = second.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40;
     let order = format!("A-{}", 20_500 + second);
     let mut payload = json!({"order": order, "takes_ms": if is_live { 1500 + dice % 6000 } else { 0 }});
+
     let (kind, lane) = match dice % 20 {
         // The load rises and falls over twenty minutes.
         0..6 if dice % 20 >= (second / 100 % 12).abs_diff(6) => return Vec::new(),
         0..9 => ("order.confirm", "default"),
         9..17 => {
             payload["to"] = format!("customer{}@example.com", dice % 9000).into();
-            if outage {
+            if is_mail_down {
                 payload["fails"] = format!("SmtpError: connection refused by 10.0.4.{}:587", 10 + dice % 3).into();
             }
             ("mail.send", "mail")
@@ -35,6 +47,7 @@ pub(super) fn routine(client: &Client, second: u64, is_live: bool, outage: bool)
             ("payment.capture", "payments")
         }
     };
+
     let region = if dice.is_multiple_of(3) { "us" } else { "eu" };
     let mut all = vec![job(client, kind, lane, &payload).tag("shop.order", order).tag("shop.region", region)];
     if second.is_multiple_of(if is_live { 15 } else { 60 }) {
@@ -43,7 +56,7 @@ pub(super) fn routine(client: &Client, second: u64, is_live: bool, outage: bool)
     all
 }
 
-/// A live one writes for longer than it takes the next to arrive.
+/// Returns a ticket for the agent. A live one streams until after the next has arrived, so one is always streaming.
 fn ticket(client: &Client, second: u64, is_live: bool) -> Submission {
     let mut payload = json!({"ticket": 7000 + second / 15, "word_ms": if is_live { 600 } else { 0 }});
     if second % 660 == 300 && second < 2700 {
