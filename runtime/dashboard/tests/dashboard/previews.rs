@@ -39,14 +39,31 @@ async fn a_payload_that_people_cannot_read_gets_a_label() {
     let root = site.root().await;
 
     for (payload, label) in [
-        (br#"{"$leasehold":{"codec":"aes-256-gcm","key":"k1","data":"AAAA"}}"#.to_vec(), "Encrypted"),
-        (br#"{"$leasehold":{"codec":"stored","name":"0a1b"}}"#.to_vec(), "In object storage"),
         (vec![0xff; 300], "Binary · 300 bytes"),
         (b"\x08\x01\x12\x03ann".to_vec(), "Binary · 7 bytes"),
         (vec![b'x'; 200 * 1024], "Large payload · 200.0 KiB"),
     ] {
         site.advance(Duration::from_secs(1));
         site.submit(site.client.submit("job", payload)).await;
+
+        assert_eq!(root.get("/executions").await.all("td .preview.label")[0], label);
+    }
+}
+
+#[tokio::test]
+async fn the_envelope_of_a_codec_gets_a_label() {
+    let site = Site::new().await;
+    let root = site.root().await;
+
+    for (envelope, label) in [
+        (r#"{"$leasehold":{"codec":"aes-256-gcm","data":"AAAA","key":"k1"}}"#, "Encrypted"),
+        (r#"{"$leasehold":{"codec":"stored","name":"0a1b"}}"#, "In object storage"),
+    ] {
+        site.advance(Duration::from_secs(1));
+        // The SDK's client would escape the envelope, but the form stores it as it is.
+        let form = root.get("/submit").await;
+        let id = &form.attrs("input[name=id]", "value")[0];
+        root.post("/submit", &[("id", id), ("kind", "job"), ("payload", envelope)]).await;
 
         assert_eq!(root.get("/executions").await.all("td .preview.label")[0], label);
     }

@@ -65,7 +65,7 @@ async fn a_quota_and_its_keys_get_other_limits() {
     };
     let of_key = async || site.engine.read_quota_key(ReadQuotaKey::new(quota_policy_id, MARKUP)).await.unwrap();
     let root = site.root().await;
-    let page = click(&root, &root.get("/limits").await, "000000ab").await;
+    let page = click(&root, &root.get("/limits").await, ID).await;
     let question = click(&root, page.says("No quota keys are in use."), "Change limits").await;
     let page = root.confirm(&question, &[("max_concurrent", "20"), ("max_requests_per_window", "600")]).await;
     page.says("of at most 20").says("of at most 600 in 1 min");
@@ -113,10 +113,10 @@ async fn a_quota_sums_its_keys_and_has_one_name_on_all_pages() {
         eventually("all but one wait", all_wait).await;
         let root = Site::over(site.engine.clone(), site.clock.clone(), |_| {}).root().await;
         let list = root.get("/limits").await;
-        list.says(&format!("000000ab {running} · each key up to 1 no limit {waiting}"));
-        click(&root, &list, "000000ab").await.says(&format!("Running {running} ")).says(&format!("Waiting {waiting} "));
+        list.says(&format!("{ID} {running} · each key up to 1 no limit {waiting}"));
+        click(&root, &list, ID).await.says(&format!("Running {running} ")).says(&format!("Waiting {waiting} "));
     }
-    click(&root, &root.get("/executions").await, "sync").await.says("Quota 000000ab key");
+    click(&root, &root.get("/executions").await, "sync").await.says(&format!("Quota {ID} key"));
 }
 
 #[tokio::test]
