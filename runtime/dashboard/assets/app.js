@@ -1,4 +1,4 @@
-// Improves the pages, which also work without it: live updates, dialogs, suggestions, keys and copying.
+// Adds live updates, dialogs, suggestions, keyboard shortcuts and copy buttons. The pages also work without it.
 (() => {
   "use strict";
   const one = (selector, within = document) => within.querySelector(selector);
@@ -14,7 +14,7 @@
   remember("leasehold_zone", Intl.DateTimeFormat().resolvedOptions().timeZone ?? "");
   if (!one("#dialog")) return;
 
-  /** Fetches a page. The header tells the server that no person reads this answer as a new page. */
+  /** Fetches a page. For a poll, the server may answer from its cache, and does not consume the flash message. */
   async function load(address, options = {}, isPoll = true) {
     const headers = isPoll ? { "Leasehold-Poll": "1" } : {};
     const response = await fetch(address, { headers, signal: AbortSignal.timeout(options.body ? 60000 : 15000), ...options });
@@ -36,7 +36,7 @@
     },
   });
 
-  /** Keeps the order of a list that somebody points at, by changing the new page. Its rows still change in place. */
+  /** Reorders the new page so that a list that is in use keeps its rows. A button then offers the new ones. */
   function hold(list, page) {
     const next = all("[data-rows]", page).find((other) => other.dataset.rows === list.dataset.rows);
     const isUsed = (list.closest(".card") ?? list).matches(":hover, :has(:focus-visible, .choice:checked)") || isTouch();
@@ -61,7 +61,7 @@
   }
 
   let timer;
-  /** Counts the requests for the page. Only the answer to the last one is shown. */
+  /** Counts the requests for the page, so that a late response to an earlier request is ignored. */
   let turn = 0;
 
   function plan() {
@@ -180,11 +180,11 @@
 
   // Clicks
 
-  /** The last press of a button. Whatever has come under the pointer since, its second click must not reach that. */
+  /** The last click on a button. The second half of a double click must not hit whatever has replaced that button. */
   let press;
   for (const type of ["mousedown", "click"]) {
     addEventListener(type, (event) => {
-      // A key also sends a click, whose count is 0.
+      // A click that comes from the keyboard has `detail` 0.
       if (!event.detail) return;
       if (press && event.timeStamp - press.timeStamp < 1000 && Math.hypot(event.x - press.x, event.y - press.y) < 12) {
         event.preventDefault();
@@ -200,7 +200,7 @@
     try {
       await navigator.clipboard.writeText(text);
     } catch {
-      // A page without TLS has no clipboard of that kind.
+      // `navigator.clipboard` is not available on pages without TLS.
       const area = make("textarea", { className: "unseen", value: text });
       button.after(area);
       area.select();
@@ -285,7 +285,7 @@
     if (Object.hasOwn(KEYS, event.key)) event.preventDefault(), KEYS[event.key]();
   });
 
-  // The filter suggests an ending for its last word. A browser's own list would only match the whole field.
+  // The filter completes its last word. A native `datalist` can only match the whole field.
 
   const filter = one("#filter");
   const choices = one("#choices");

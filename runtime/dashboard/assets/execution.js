@@ -1,8 +1,8 @@
 
-// Follows the output of an execution, and scrolls to what somebody has chosen.
+// Streams an execution's output, and scrolls to the selected row or flow member.
 (() => {
   "use strict";
-  /** The most letters of output that the page holds. Older ones go. */
+  /** The maximum number of characters of output on the page. Older output is removed. */
   const KEPT = 262144;
   let following;
 
@@ -38,7 +38,7 @@
     if (isAtEnd) block.scrollTop = block.scrollHeight;
   }
 
-  /** Holds a connection only while the output is visible, because a browser has six to a host. */
+  /** Connects only while the output is visible, because browsers allow only six connections to a host. */
   function follow() {
     const block = document.querySelector("[data-follow]");
     const isSame = following?.block === block && following?.id === block?.id;
@@ -51,7 +51,7 @@
     mine.source = new EventSource(address);
     for (const name of ["text", "remark", "end"]) {
       mine.source.addEventListener(name, ({ data, lastEventId }) => {
-        // The feed begins at the first attempt, and replaces what the page brought.
+        // The stream starts at the first attempt, so it replaces the output that came with the HTML.
         if (!mine.cursor && name !== "end") block.replaceChildren();
         mine.cursor = lastEventId;
         apply(name, JSON.parse(data));

@@ -28,7 +28,7 @@ static FILES: [(&str, &str, &[u8]); 6] = [
     ("htmx.LICENSE", "text/plain; charset=utf-8", include_bytes!("../assets/vendor/htmx.LICENSE")),
 ];
 
-/// One hash covers all files, so the style sheet names the font without knowing it.
+/// The folder's name is one hash of all files, so the style sheet can refer to the font by a relative URL.
 static FOLDER: LazyLock<String> = LazyLock::new(|| {
     let hash = FILES.iter().fold(Sha256::new(), |hash, (_, _, content)| hash.chain_update(content)).finalize();
     format!("/assets/{:016x}/", hash.iter().take(8).fold(0, |all, byte| (all << 8) | u64::from(*byte)))
@@ -39,7 +39,8 @@ pub(crate) fn path(name: &str) -> String {
     format!("{}{name}", *FOLDER)
 }
 
-/// Serves a file. During an upgrade another node's page may ask under another hash: that answer must not be kept.
+/// Serves a file. During an upgrade, a page from another node may use another hash. The browser must not cache that
+/// response, because it has the wrong content for that URL.
 pub(crate) fn serve(path: &str) -> Option<Response> {
     let (_, wanted) = path.strip_prefix("/assets/")?.split_once('/')?;
     let (_, kind, content) = FILES.iter().find(|(name, ..)| *name == wanted)?;

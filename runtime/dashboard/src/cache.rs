@@ -1,6 +1,6 @@
-//! Shares costly reads between viewers for some seconds.
+//! Caches the results of expensive reads, so that additional viewers add little load.
 //!
-//! Expensive queries are cached for ten seconds, so additional viewers add little load.
+//! Each caller chooses how long its entry lasts. Most use ten seconds.
 
 use futures::future::BoxFuture;
 use leasehold_access::Rights;
@@ -12,12 +12,13 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::OnceCell;
 
-/// The most entries. One more displaces the oldest.
+/// The maximum number of entries. When the cache is full, a new entry replaces the oldest.
 const ENTRIES_MAX: usize = 256;
 
 pub(crate) type Kept = Arc<dyn Any + Send + Sync>;
 
-/// The viewer's rights and chosen namespace, the value's type and its name.
+/// The viewer's permissions and selected namespace, and the value's type and name. Viewers with different permissions
+/// never share an entry.
 pub(crate) type Key = (Rights, Option<Namespace>, TypeId, String);
 
 struct Entry {
@@ -26,7 +27,7 @@ struct Entry {
     value: Arc<OnceCell<Kept>>,
 }
 
-/// Values by key. Viewers who ask at once wait for one read. A failed read is not kept.
+/// Concurrent requests for the same key wait for a single read. A failed read is not cached.
 #[derive(Default)]
 pub(crate) struct Cache(Mutex<HashMap<Key, Entry>>);
 
@@ -41,14 +42,15 @@ impl Cache {
         self.cell(key, now, for_ms).get_or_try_init(|| read).await.cloned()
     }
 
-    /// Forgets all, so that the page after a change shows that change.
+    /// Removes all entries, so that the page after a change shows that change.
     pub fn clear(&self) {
         self.entries().clear();
     }
 
     fn cell(&self, key: Key, now: TimestampMs, for_ms: u64) -> Arc<OnceCell<Kept>> {
         let mut entries = self.entries();
-        // A clock that steps back must not keep an entry. Requests overtake each other by less than a second.
+        // Also drop entries from the future, which would last too long after the clock was set back. One second is
+        // tolerated, because concurrent requests read the clock at slightly different times.
         entries.retain(|_, entry| now < entry.ends && entry.made.since(now) < 1000);
         if entries.len() >= ENTRIES_MAX && !entries.contains_key(&key) {
             let oldest = entries.iter().min_by_key(|(_, entry)| entry.made).map(|(key, _)| key.clone());

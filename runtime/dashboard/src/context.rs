@@ -1,4 +1,4 @@
-//! Holds what a handler knows of its request.
+//! The request context that every page handler receives.
 
 use crate::cache::{Cache, Kept};
 use crate::fields::Fields;
@@ -14,13 +14,13 @@ use leasehold_core::time::TimestampMs;
 use std::any::{Any, TypeId};
 use std::sync::Arc;
 
-/// The time for which viewers share a read that walks the partitions.
+/// How long the result of a read that scans all partitions is cached.
 pub(crate) const SHARED_MS: u64 = 10_000;
 
 /// Slightly less than the two seconds between polls, so that a single viewer gets new data from each poll.
 const POLL_SHARED_MS: u64 = 1900;
 
-/// The zone in which a page shows times, and the other one, which stands in tooltips.
+/// The time zone in which a page shows times, and the other zone, which is shown in tooltips.
 #[derive(Clone, Debug)]
 pub(crate) struct Zones {
     pub shown: TimeZone,
@@ -28,19 +28,20 @@ pub(crate) struct Zones {
     pub is_local: bool,
 }
 
+/// The context of one request: the caller, the engine, the parameters and the caches.
 pub(crate) struct Cx {
-    /// The engine as this caller may use it.
+    /// The engine, restricted to the caller's permissions.
     pub engine: Arc<dyn Engine>,
-    /// The same engine, for the reads that only its guard offers.
+    /// The same engine as its concrete type, for the reads that only `Guarded` has.
     pub guard: Arc<Guarded>,
     pub caller: Caller,
     /// The engine's time at the start of the request.
     pub now: TimestampMs,
     pub links: Links,
-    /// The namespace of the switch, or that of a confined caller. Lists filter by it.
+    /// The namespace selected in the side bar, or the only namespace of a confined caller. Lists filter by it.
     pub namespace: Option<Namespace>,
     pub choices: Choices,
-    /// The segments that the route names.
+    /// The values of the `{name}` segments in the route's path.
     pub path: Fields,
     pub query: Fields,
     /// The body of a `POST`.
@@ -49,7 +50,7 @@ pub(crate) struct Cx {
     pub here: Link,
     pub headers: axum::http::HeaderMap,
     pub zones: Zones,
-    /// The address of the API, for snippets.
+    /// The URL of the API, for code snippets.
     pub server: String,
     /// Every `POST` clears this cache.
     pub cache: Arc<Cache>,
@@ -79,7 +80,7 @@ impl Cx {
         named.and_then(|address| self.links.read(address)).unwrap_or(default)
     }
 
-    /// Shares a value between viewers with equal access and namespace. Any `POST` ends that early.
+    /// Caches a value for viewers with the same permissions and namespace. Any `POST` clears it.
     pub async fn cached<T: Any + Send + Sync>(
         &self,
         key: &str,
@@ -129,7 +130,7 @@ impl Cx {
         self.workers_of(self.namespace.as_ref()).await
     }
 
-    /// Acts as [`Self::workers`] for any namespace, or all. A lane's workers may be listed in any.
+    /// Like [`Self::workers`], but for the given namespace, or for all. The workers of a lane can be in any namespace.
     pub async fn workers_of(&self, namespace: Option<&Namespace>) -> EngineResult<Arc<WorkerPage>> {
         let args = ListWorkers { namespace: namespace.cloned(), ..ListWorkers::default() };
         let key = namespace.map_or("", Namespace::as_str);
@@ -141,7 +142,7 @@ impl Cx {
         self.cached("", 2000, async { self.engine.describe_cluster(DescribeCluster::default()).await }).await
     }
 
-    /// Returns true if script fetches the page to update it, and no person has asked for it.
+    /// Returns true if the request is a background refresh by the page's JavaScript.
     pub fn is_poll(&self) -> bool {
         self.headers.contains_key("leasehold-poll")
     }

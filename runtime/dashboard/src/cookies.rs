@@ -1,4 +1,4 @@
-//! Reads and sets the cookies of the pages. They travel only to addresses below the prefix.
+//! Reads and sets the dashboard's cookies. Browsers send them only to URLs under the dashboard's prefix.
 
 use crate::links::{Links, encoded};
 use axum::http::header::{COOKIE, SET_COOKIE};
@@ -9,16 +9,16 @@ use leasehold_contract::EngineResult;
 
 /// The signed name of the key with which a browser has logged in.
 const SESSION: &str = "leasehold_session";
-/// The message of a `POST` for the next page.
+/// The flash message that a `POST` leaves for the next page.
 pub(crate) const SAID: &str = "leasehold_said";
-/// `light` or `dark`. Script also sets it.
+/// `light` or `dark`. The page's JavaScript also sets it.
 pub(crate) const THEME: &str = "leasehold_theme";
 /// `local` or `utc`.
 pub(crate) const CLOCK: &str = "leasehold_clock";
-/// The browser's time zone. Only script sets it.
+/// The browser's time zone. Only the page's JavaScript sets it.
 pub(crate) const ZONE: &str = "leasehold_zone";
 
-/// Returns the name of the login's cookie. All ports of a host share its cookies, so each store has its own name.
+/// Returns the name of the session cookie. All ports of a host share cookies, so each store uses its own name.
 pub(crate) async fn session_name(access: &Access) -> EngineResult<String> {
     Ok(format!("{SESSION}_{}", access.store_label().await?))
 }
@@ -43,7 +43,8 @@ impl Jar {
     pub fn set(&self, response: &mut Response, name: &str, value: &str, seconds: u64) {
         let hidden = if name.starts_with(SESSION) || name == SAID { "; HttpOnly" } else { "" };
         let secure = if self.is_secure { "; Secure" } else { "" };
-        let (value, path) = (encoded(value), &self.path);
+        let value = encoded(value);
+        let path = &self.path;
         let line = format!("{name}={value}; Path={path}; Max-Age={seconds}; SameSite=Lax{hidden}{secure}");
         response.headers_mut().extend(HeaderValue::try_from(line).map(|line| (SET_COOKIE, line)));
     }

@@ -4,7 +4,7 @@ use leasehold_contract::{EngineError, EngineResult};
 use std::fmt::Display;
 use std::str::FromStr;
 
-/// Names and values, in their order.
+/// The name and value pairs, in the order in which they were sent.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Fields(Vec<(String, String)>);
 
@@ -32,17 +32,17 @@ impl Fields {
         self.raw(name).map(str::trim).filter(|value| !value.is_empty())
     }
 
-    /// Reads a value if it is there, or refuses it with the field's name.
+    /// Parses an optional value. The error includes the field's name.
     pub fn parse<T: FromStr<Err: Display>>(&self, name: &str) -> EngineResult<Option<T>> {
         self.read(name, str::parse)
     }
 
-    /// [`Self::parse`], with another reader.
+    /// Like [`Self::parse`], but with a custom parser.
     pub fn read<T, E: Display>(&self, name: &str, read: fn(&str) -> Result<T, E>) -> EngineResult<Option<T>> {
         self.get(name).map(|value| read(value).map_err(|error| refused(name, &error))).transpose()
     }
 
-    /// Reads a value that must be there.
+    /// Parses a required value.
     pub fn need<T: FromStr<Err: Display>>(&self, name: &str) -> EngineResult<T> {
         self.parse(name)?.ok_or_else(|| refused(name, &"a value is required"))
     }
@@ -54,6 +54,7 @@ impl From<Vec<(String, String)>> for Fields {
     }
 }
 
+/// Returns the error for an invalid field.
 pub(crate) fn refused(name: &str, cause: &dyn Display) -> EngineError {
     let cause = cause.to_string();
     EngineError::invalid_input(format!("{name}: {}", cause.trim_start_matches("invalid_input: ")))

@@ -1,8 +1,8 @@
-//! Keeps other sites away from the pages, and finds the caller of a request.
+//! Protects against cross-site requests and DNS rebinding, and identifies the caller of a request.
 //!
-//! Any site can make a browser post a form here; the browser then names that site in `Origin`.
-//! A site can also point its own name at this server and read the answers; that name then stands in `Host`.
-//! Such a request carries no cookie of ours, so only a dashboard without a login checks the host.
+//! Any site can make a browser post a form here, but the browser then puts that site in the `Origin` header.
+//! A site can also point its own DNS name at this server and read the responses. That name is then in the `Host`
+//! header. Such a request has none of our cookies, so only a dashboard without a login checks the host.
 
 use crate::{Options, cookies};
 use axum::extract::ConnectInfo;
@@ -19,7 +19,7 @@ fn header<'a>(request: &'a Parts, name: &str) -> Option<&'a str> {
     request.headers.get(name).and_then(|value| value.to_str().ok())
 }
 
-/// Returns the name and the port under which the browser has asked.
+/// Returns the host and port that the browser used.
 pub(crate) fn host(request: &Parts) -> &str {
     header(request, HOST.as_str()).or(request.uri.authority().map(Authority::as_str)).unwrap_or("localhost")
 }
@@ -35,7 +35,7 @@ pub(crate) fn peer(request: &Parts) -> Option<IpAddr> {
     request.extensions.get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0.ip())
 }
 
-/// Returns the cause and the remedy if another site may be behind the request.
+/// Returns an error message if the request may come from another site.
 pub(crate) fn foreign(request: &Parts, access: &Access, options: &Options) -> Option<String> {
     let has_login = access.has_token() || request.extensions.get::<Caller>().is_some();
     if !has_login && !is_own_host(host(request), &options.hosts) {
@@ -60,13 +60,13 @@ fn name_of(host: &str) -> &str {
 
 fn is_own_host(host: &str, hosts: &[String]) -> bool {
     let name = name_of(host);
-    // No site can point an address elsewhere.
+    // DNS rebinding needs a name, so an IP address is always safe.
     name.parse::<IpAddr>().is_ok()
         || name.rsplit('.').next().is_some_and(|last| last.eq_ignore_ascii_case("localhost"))
         || hosts.iter().any(|entry| entry == "*" || name_of(entry.trim()).eq_ignore_ascii_case(name))
 }
 
-/// A browser's own verdict comes first, because a proxy may have rewritten `Host`. No page can set either header.
+/// Prefers `Sec-Fetch-Site`, because a proxy may have rewritten `Host`. A page cannot forge that header or `Origin`.
 fn is_own_form(request: &Parts) -> bool {
     let Some(origin) = header(request, ORIGIN.as_str()) else { return false };
     match header(request, "sec-fetch-site") {
@@ -75,7 +75,7 @@ fn is_own_form(request: &Parts) -> bool {
     }
 }
 
-/// Asks the application, the proxy and the cookie in turn.
+/// Identifies the caller from the application's request extension, the proxy's headers or the cookie, in that order.
 pub(crate) async fn caller(request: &Parts, access: &Access) -> EngineResult<Caller> {
     let peer = peer(request);
     if let Some(caller) = request.extensions.get::<Caller>() {
@@ -92,7 +92,7 @@ pub(crate) async fn caller(request: &Parts, access: &Access) -> EngineResult<Cal
     }
     match cookies::get(&request.headers, &cookies::session_name(access).await?) {
         Some(cookie) => access.resolve_cookie(&cookie, peer).await,
-        // A first visit is no denial, and must not be counted as one.
+        // Bypass `Access`, so that a first visit is not counted as a denied request.
         None => Err(Denial::Unauthorized.error("log in with an API key")),
     }
 }

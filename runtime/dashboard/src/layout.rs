@@ -14,7 +14,7 @@ use leasehold_access::{CallerKind, Scope};
 use leasehold_contract::{ClusterDescription, EngineResult, ListErrors, NodeState};
 use maud::{DOCTYPE, Markup, Render, html};
 
-/// The facts of a request that need no caller.
+/// The parts of a request that are known before the caller is identified.
 pub(crate) struct Visit {
     pub links: Links,
     pub jar: Jar,
@@ -90,17 +90,17 @@ fn brand(to: &Link) -> Markup {
     }
 }
 
-/// Draws a page for a visitor without a caller.
+/// Renders a page without the frame, for a visitor who is not logged in.
 pub(crate) fn alone(visit: &Visit, status: StatusCode, title: &str, body: Markup) -> Response {
     document(visit, status, title, html! { main #page .alone { (brand(&visit.links.overview())) (body) } })
 }
 
-/// Draws an error for a visitor without a caller.
+/// Renders an error for a visitor who is not logged in.
 pub(crate) fn refusal(visit: &Visit, status: StatusCode, text: &str) -> Response {
     alone(visit, status, heading(status), explained(status, text, &visit.links.overview()))
 }
 
-/// Returns the page of an error.
+/// Returns an error page for a known caller.
 pub(crate) fn trouble(cx: &Cx, status: StatusCode, text: &str) -> Page {
     Page::new(None, heading(status), explained(status, text, &cx.back(cx.links.overview()))).status(status)
 }
@@ -126,7 +126,7 @@ fn explained(status: StatusCode, text: &str, back: &Link) -> Markup {
     }
 }
 
-/// Draws a page in its frame, with the message of the `POST` before it.
+/// Renders a page in its frame. `said` is the flash message from the previous `POST`.
 pub(crate) async fn framed(visit: &Visit, cx: &Cx, page: Page, said: Option<&str>) -> Response {
     let path = SECTIONS.iter().find(|entry| Some(entry.section) == page.section).map_or("", |entry| entry.path);
     let (switch, side) = futures::join!(Box::pin(switch::show(cx, path)), Box::pin(side(cx, page.section)));
@@ -157,13 +157,14 @@ pub(crate) async fn framed(visit: &Visit, cx: &Cx, page: Page, said: Option<&str
 async fn failing(cx: &Cx) -> EngineResult<u64> {
     let read = async {
         let mut args = ListErrors::default();
-        (args.namespace, args.limit) = (cx.namespace.clone(), Some(1000));
+        args.namespace = cx.namespace.clone();
+        args.limit = Some(1000);
         Ok(cx.engine.list_errors(args).await?.items.iter().filter(|group| group.failed > 0).count() as u64)
     };
     cx.cached("failing", SHARED_MS, read).await.map(|count| *count)
 }
 
-/// Draws a count beside its section. One that could not be read is a dash, because no badge means none.
+/// Renders a count beside its section. A count that could not be read is a dash, because no badge means zero.
 fn badge(tone: Tone, count: &EngineResult<u64>) -> Markup {
     html! {
         @match count {
@@ -174,7 +175,7 @@ fn badge(tone: Tone, count: &EngineResult<u64>) -> Markup {
     }
 }
 
-/// Draws the sections and the state of the nodes.
+/// Renders the sections and the state of the nodes.
 async fn side(cx: &Cx, current: Option<Section>) -> Markup {
     let mut approvals = Ok(0);
     let mut errors = Ok(0);
@@ -227,8 +228,8 @@ async fn side(cx: &Cx, current: Option<Section>) -> Markup {
 
 fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
     let count = |states: &[NodeState]| cluster.items.iter().filter(|node| states.contains(&node.state)).count() as u64;
-    let (serving, missing) =
-        (count(&[NodeState::Serving, NodeState::Forwarding]), count(&[NodeState::Silent, NodeState::Lost]));
+    let serving = count(&[NodeState::Serving, NodeState::Forwarding]);
+    let missing = count(&[NodeState::Silent, NodeState::Lost]);
     let store = match cluster.store.as_str() {
         "sqlite" => "SQLite",
         "postgres" => "PostgreSQL",
@@ -250,6 +251,7 @@ fn top(visit: &Visit, cx: &Cx, page: &Page) -> Markup {
     let prefer = |name, value| visit.links.bare("/prefer").with(name, value).back_to(&cx.here);
     let (clock, other) = if cx.zones.is_local { ("utc", "Show times in UTC") } else { ("local", "Show local times") };
     let theme = if visit.theme.as_deref() == Some("dark") { "light" } else { "dark" };
+
     html! {
         div.top {
             nav #crumbs aria-label="Breadcrumb" {

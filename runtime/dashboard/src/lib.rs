@@ -7,8 +7,12 @@
 //!                                               Guarded ─▶ Engine
 //! ```
 //!
-//! Every view is a link, and every change a `POST`. Script only improves that.
+//! Every view has its own URL, and every change is a `POST`, so the pages work without JavaScript. JavaScript adds live
+//! updates, dialogs and keyboard shortcuts.
 //! A page reaches the engine only through the guard of its caller, so it cannot show or change more than the API would.
+//!
+//! Two words recur in this crate. A *confined* caller is restricted to one namespace. A *question* is the page or
+//! dialog that asks for confirmation before a change.
 
 mod assets;
 mod cache;
@@ -44,7 +48,7 @@ pub fn router(access: Access) -> Router {
 /// Returns the dashboard with options.
 ///
 /// A [`leasehold_access::Caller`] among the extensions of a request takes the place of the login.
-/// A proxy is known by the extension `ConnectInfo<SocketAddr>`.
+/// To recognise a trusted proxy, the router needs the extension `ConnectInfo<SocketAddr>`.
 ///
 /// # Panics
 ///
@@ -59,7 +63,7 @@ pub fn router_with(access: Access, options: Options) -> Router {
     if prefix.is_empty() { router } else { router.route(&prefix, all) }
 }
 
-/// Returns the path of each route, and true with it if it takes a `POST`. Tests prove with it that they miss none.
+/// Returns the path of each route, and whether it accepts a `POST`. Tests use it to check that they cover all routes.
 #[doc(hidden)]
 pub fn paths() -> Vec<(&'static str, bool)> {
     pages::routes().map(|route| (route.path, route.post.is_some())).collect()

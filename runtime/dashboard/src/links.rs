@@ -16,7 +16,7 @@ pub(crate) struct Link {
 impl Link {
     /// Adds a segment to the path.
     ///
-    /// A user's name belongs into the query, because a browser drops the segments `.` and `..`.
+    /// Put names that users choose in the query instead, because a browser removes the segments `.` and `..`.
     pub fn at(mut self, segment: impl Display) -> Self {
         self.path.push('/');
         self.path.push_str(&encoded(&segment.to_string()).replace('+', "%20"));
@@ -36,7 +36,7 @@ impl Link {
         }
     }
 
-    /// Sets several parameters. Of two with one name the last counts.
+    /// Sets several parameters. If a name occurs twice, the last value wins.
     pub fn with_all(mut self, pairs: &[(String, String)]) -> Self {
         let mut names = BTreeSet::new();
         self.query.extend_from_slice(pairs);
@@ -56,7 +56,7 @@ impl Link {
         self.with("back", page.clone().without("back"))
     }
 
-    /// Returns the path alone. A form with the method `GET` takes it, and [`Self::query`] as hidden fields.
+    /// Returns the path without the query. A `GET` form uses it as its action, with [`Self::query`] as hidden fields.
     pub fn path(&self) -> &str {
         if self.path.is_empty() { "/" } else { &self.path }
     }
@@ -121,7 +121,8 @@ impl Links {
         self.bare(path).maybe("namespace", self.namespace.as_ref())
     }
 
-    /// Reads an address that came back from a browser. Returns `None` unless it lies within the dashboard.
+    /// Parses a URL that a browser sent. Returns `None` unless it is within the dashboard, which prevents open
+    /// redirects.
     pub fn read(&self, address: &str) -> Option<Link> {
         let (path, query) = address.split_once('?').unwrap_or((address, ""));
         let rest = path.strip_prefix(&self.prefix).filter(|rest| rest.is_empty() || rest.starts_with('/'))?;
@@ -135,7 +136,7 @@ impl Links {
         self.to("")
     }
 
-    /// Returns the list of executions. Its query has the words of `/v1/search`.
+    /// Returns the list of executions. It takes the same query parameters as `/v1/search`.
     pub fn executions(&self) -> Link {
         self.to("/executions")
     }
@@ -155,7 +156,8 @@ impl Links {
             .maybe("slot_of", filter.slot_of.as_ref())
             .maybe("waits_for", filter.waits_for.as_ref())
             .maybe("held", filter.held.then_some(true));
-        // The parameter `namespace` is the viewer's switch, which a filter must not move.
+        // The parameter `namespace` holds the side bar's selection, so a filter uses `in` and leaves that selection
+        // alone.
         link.maybe("in", filter.namespace.as_ref().filter(|name| Some(*name) != self.namespace.as_ref()))
     }
 
@@ -217,7 +219,7 @@ impl Links {
         self.to("/lane").with("name", name)
     }
 
-    /// Returns the question before a lane gets a state such as `paused`.
+    /// Returns the confirmation page for setting a lane to a state such as `paused`.
     pub fn lane_state(&self, name: &str, state: &str) -> Link {
         self.lane(name).at("state").with("to", state)
     }

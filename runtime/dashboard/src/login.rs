@@ -15,7 +15,7 @@ use leasehold_access::{Access, LOGIN_TTL};
 use maud::html;
 use std::net::IpAddr;
 
-/// Draws the form. After the login the browser goes to `back`.
+/// Renders the form. After the login the browser goes to `back`.
 pub(crate) fn form(visit: &Visit, back: &Link, refusal: Option<(StatusCode, &str)>) -> Response {
     let body = html! {
         form.card.question method="post" action=(visit.links.bare("/login").back_to(back)) {

@@ -11,9 +11,10 @@ pub struct Options {
     pub prefix: String,
     /// The origins that may show the pages in a frame, such as `https://portal.example` or `'self'`.
     pub frame_ancestors: Vec<String>,
-    /// The address of the API, which the first steps of a new store show. By default it is that of the pages.
+    /// The URL of the API, which the getting-started page of an empty store shows. The default is the dashboard's own
+    /// origin.
     pub server: Option<String>,
-    /// The names besides `localhost` under which a dashboard without a login answers. `*` stands for all.
+    /// The host names besides `localhost` that a dashboard without a login accepts. `*` accepts all.
     pub hosts: Vec<String>,
     /// True if an application has mounted the pages together with the API, under the same prefix.
     #[doc(hidden)]
@@ -21,7 +22,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// Refuses a prefix that is no plain path, and a frame ancestor that is no origin.
+    /// Returns an error if the prefix is not a plain path, or a frame ancestor is not an origin.
     pub fn check(&self) -> EngineResult<()> {
         let is_made_of = |text: &str, signs: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || signs.contains(c));
         if !is_made_of(&self.prefix, "/-_.~") || self.prefix.split('/').any(|segment| [".", ".."].contains(&segment)) {

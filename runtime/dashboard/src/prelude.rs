@@ -1,4 +1,4 @@
-//! Names all that a page uses.
+//! The imports that most pages need.
 
 pub(crate) use crate::context::{Cx, SHARED_MS};
 pub(crate) use crate::links::Link;

@@ -1,4 +1,4 @@
-//! Defines what a handler answers.
+//! The responses that a page handler can return.
 
 use crate::links::Link;
 use axum::http::StatusCode;
@@ -13,14 +13,14 @@ pub(crate) type Answer = EngineResult<Reply>;
 
 pub(crate) enum Reply {
     Page(Page),
-    /// Sends the browser on, maybe with a message for the next page.
+    /// A redirect, with an optional flash message for the next page.
     Go(Link, Option<String>),
-    /// A response of the handler's own, such as a stream. It still gets the headers of all pages.
+    /// A response that the handler built itself, such as a stream. It still gets the security headers.
     Raw(Response),
 }
 
 impl Reply {
-    /// Ends a `POST`: the page `to` then shows what has happened.
+    /// Redirects after a `POST`. The page `to` shows the message.
     pub fn done(to: Link, message: impl Into<String>) -> Answer {
         Ok(Self::Go(to, Some(message.into())))
     }
@@ -29,7 +29,7 @@ impl Reply {
         Ok(Self::Go(to, None))
     }
 
-    /// Offers bytes as a file, which no browser shows as a page.
+    /// Returns bytes as a file download, so that a browser never renders them as a page.
     pub fn download(name: &str, bytes: Bytes) -> Answer {
         let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c), "_");
         let kind = (CONTENT_TYPE, "application/octet-stream".to_owned());
@@ -69,13 +69,14 @@ pub(crate) struct Page {
 }
 
 impl Page {
-    /// Takes the title for the tab and the breadcrumb. The body brings its own `h1`.
+    /// `title` is used for the browser tab and the breadcrumb. The body must contain its own `h1`.
     pub fn new(section: impl Into<Option<Section>>, title: impl Into<String>, body: Markup) -> Self {
-        let (section, title) = (section.into(), title.into());
+        let section = section.into();
+        let title = title.into();
         Self { section, title, crumbs: Vec::new(), body, poll_ms: None, status: StatusCode::OK }
     }
 
-    /// Adds a step between the section and the title.
+    /// Adds a breadcrumb between the section and the title.
     pub fn crumb(mut self, text: impl Into<String>, to: Link) -> Self {
         self.crumbs.push((text.into(), to));
         self
@@ -86,7 +87,7 @@ impl Page {
         self.every(2000)
     }
 
-    /// Acts as [`Self::live`] at another pace.
+    /// Like [`Self::live`], but with another interval.
     pub fn every(self, ms: u32) -> Self {
         Self { poll_ms: Some(ms), ..self }
     }

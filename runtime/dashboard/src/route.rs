@@ -14,7 +14,7 @@ pub(crate) struct Route {
     pub path: &'static str,
     pub get: Option<Handler>,
     pub post: Option<Handler>,
-    /// The scope without which neither handler runs. The engine checks each call again.
+    /// The scope that both handlers require. The engine checks each call again.
     pub changes: Option<Scope>,
 }
 
@@ -24,12 +24,12 @@ impl Route {
         Self { path, get: Some(show), post: None, changes: None }
     }
 
-    /// A change without a question.
+    /// A change that needs no confirmation.
     pub const fn post(path: &'static str, scope: Scope, act: Handler) -> Self {
         Self { path, get: None, post: Some(act), changes: Some(scope) }
     }
 
-    /// A change with its question: `GET` asks, and `POST` acts.
+    /// A change that needs confirmation: `GET` shows the question, and `POST` makes the change.
     pub const fn action(path: &'static str, scope: Scope, ask: Handler, act: Handler) -> Self {
         Self { path, get: Some(ask), post: Some(act), changes: Some(scope) }
     }

@@ -1,4 +1,4 @@
-//! Takes a request from the gate to its handler, and turns the reply into a response.
+//! Authenticates a request, runs its handler, and turns the reply into a response.
 
 use crate::cache::Cache;
 use crate::context::{Cx, Zones};
@@ -23,12 +23,12 @@ use leasehold_core::ids::Namespace;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Holds a payload of 1 MiB of which every byte is escaped.
+/// Enough for a payload of 1 MiB in which every byte is percent-encoded.
 const FORM_BYTES_MAX: usize = 4 << 20;
 const LOGIN_BYTES_MAX: usize = 8 << 10;
 const FORM_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// Keeps a cookie with a message below the 4 KiB that browsers take.
+/// Keeps the percent-encoded flash message below the 4 KiB that browsers allow for a cookie.
 const SAID_BYTES_MAX: usize = 1000;
 
 /// Returns the path under which the application has nested the router.
@@ -70,7 +70,8 @@ impl Dashboard {
         response
     }
 
-    /// Answers all that needs no caller, and finds the caller for the rest.
+    /// Serves assets, the login and preferences directly. For any other path, identifies the caller and runs the
+    /// handler.
     async fn admit(&self, request: &Parts, body: Body) -> Response {
         let path = request.uri.path().strip_prefix(&self.prefix).unwrap_or_default().trim_end_matches('/');
         let nested = nested_prefix(request);
@@ -78,14 +79,18 @@ impl Dashboard {
         let links = Links::new(format!("{nested}{}", self.prefix), None);
         let theme = cookies::get(&request.headers, cookies::THEME).filter(|theme| theme == "light" || theme == "dark");
         let visit = Visit { jar: Jar::new(&links, gate::is_secure(request)), links, theme };
+
         if let Some(cause) = gate::foreign(request, &self.access, &self.options) {
             return layout::refusal(&visit, StatusCode::FORBIDDEN, &cause);
         }
+
         let back = query.get("back").and_then(|back| visit.links.read(back)).unwrap_or_else(|| visit.links.overview());
         let is_post = request.method == Method::POST;
         if !is_post && request.method != Method::GET && request.method != Method::HEAD {
             return (StatusCode::METHOD_NOT_ALLOWED, [("allow", "GET, HEAD, POST")]).into_response();
         }
+
+        // These paths need no caller.
         if let Some(file) = assets::serve(path) {
             return file;
         }
@@ -102,6 +107,7 @@ impl Dashboard {
             ("/prefer", false) => return prefer(&visit.jar, &query, &back),
             _ => {}
         }
+
         let here = visit.links.bare(path).with_all(query.pairs());
         let caller = gate::caller(request, &self.access).await;
         let context = match caller {
@@ -113,6 +119,7 @@ impl Dashboard {
             }
             Err(_) => return go(&visit.links.bare("/login").back_to(&here)),
         };
+
         match context {
             Ok(mut cx) => {
                 let answer = self.handle(&mut cx, path, is_post.then_some(body)).await;
@@ -143,9 +150,11 @@ impl Dashboard {
             Some(name) => caller.within(name).ok_or_else(|| choices.refusal())?,
             None => caller,
         };
+
         let engine = Arc::new(self.access.guard(caller).for_pages());
-        // The guard has added the server's read-only.
+        // Take the caller from the guard, which has applied the server's read-only setting.
         let caller = engine.caller().clone();
+
         Ok(Cx {
             now: engine.server_time_ms().await?,
             engine: engine.clone(),
@@ -166,7 +175,7 @@ impl Dashboard {
         })
     }
 
-    /// Runs the handler of a path. A `POST` has a body.
+    /// Runs the handler for a path. `body` is `Some` for a `POST`.
     async fn handle(&self, cx: &mut Cx, path: &str, body: Option<Body>) -> Answer {
         let is_post = body.is_some();
         let path = if path.is_empty() { "/" } else { path };
@@ -177,6 +186,7 @@ impl Dashboard {
             return layout::trouble(cx, StatusCode::NOT_FOUND, "The dashboard has no page at this address.").reply();
         };
         cx.path = named;
+
         match scope {
             Some(_) if cx.caller.is_read_only() => return Err(Denial::ReadOnly.error("this server is read-only")),
             Some(scope) if scope != Scope::Any && !cx.has(scope) => {
@@ -184,6 +194,7 @@ impl Dashboard {
             }
             _ => {}
         }
+
         if let Some(body) = body {
             cx.form = form(body, FORM_BYTES_MAX).await?;
         }
@@ -248,6 +259,8 @@ async fn respond(visit: &Visit, cx: &Cx, answer: Answer) -> Response {
             layout::trouble(cx, status(&error), &sentence(&error))
         }
     };
+
+    // A background refresh must not consume the flash message, because it does not show it.
     let said = cookies::get(&cx.headers, cookies::SAID).filter(|_| !cx.is_poll());
     let mut response = layout::framed(visit, cx, page, said.as_deref()).await;
     if said.is_some() {

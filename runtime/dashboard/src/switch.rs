@@ -1,4 +1,4 @@
-//! Draws the choice of a namespace.
+//! Renders the namespace switch in the side bar.
 
 use crate::parts::figures::listed;
 use crate::prelude::*;
@@ -8,14 +8,14 @@ use leasehold_core::ids::Namespace;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The most namespaces that are offered beside the field.
+/// The maximum number of namespaces in the menu. Others can be typed into its field.
 const OFFERED_MAX: usize = 50;
 
-/// The choices that a caller has before making one. Its rights may differ in each.
+/// The namespaces that a caller can select. The caller's permissions may differ in each.
 pub(crate) struct Choices {
-    /// The namespaces that its key or its grants name.
+    /// The namespaces in the caller's API key or grants.
     pub granted: Vec<Namespace>,
-    /// True if it may also choose any other, or all at once.
+    /// True if the caller may also select any other namespace, or all of them.
     pub has_all: bool,
 }
 
@@ -35,16 +35,19 @@ async fn known(cx: &Cx) -> EngineResult<BTreeSet<String>> {
     Ok(owners.chain(kinds.items.iter().map(|kind| kind.namespace.as_str())).map(str::to_owned).collect())
 }
 
-/// Draws the switch, whose links lead to the list at `path`.
+/// Renders the switch, whose links lead to the list at `path`.
 pub(crate) async fn show(cx: &Cx, path: &str) -> Markup {
     let chosen = cx.namespace.as_ref().map(ToString::to_string);
     let Choices { granted, has_all } = &cx.choices;
     let known = if *has_all { cx.cached("namespaces", SHARED_MS, known(cx)).await } else { Ok(Arc::default()) };
     let mut names: BTreeSet<_> = granted.iter().map(ToString::to_string).collect();
     names.extend(known.iter().flat_map(|all| all.iter().take(OFFERED_MAX).cloned()));
+
     let offer = |name: Option<&String>| {
-        let (to, is_chosen) = (cx.links.bare(path).maybe("namespace", name), name == chosen.as_ref());
+        let to = cx.links.bare(path).maybe("namespace", name);
+        let is_chosen = name == chosen.as_ref();
         let text = name.map_or("All namespaces", String::as_str);
+
         html! { li { a.button href=(to) aria-current=[is_chosen.then_some("true")] { (text) } } }
     };
     let present = chosen.as_deref().unwrap_or("All namespaces");

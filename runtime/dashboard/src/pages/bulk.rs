@@ -18,7 +18,7 @@ pub(super) const ROUTES: &[Route] = &[
 const ROWS: usize = 25;
 const HEADINGS: [&str; 7] = ["Job", "~Filter", "Progress", "~>Changed", "~>Rejected", "~>Started", "~_Actions"];
 
-/// Returns the name of a job's change, and the word for an execution that it has changed.
+/// Returns the verb for a job's action, and its past tense.
 pub(super) const fn words(action: BulkAction) -> (&'static str, &'static str) {
     match action {
         BulkAction::Cancel => ("Cancel", "Cancelled"),
@@ -38,7 +38,7 @@ const fn job_look(job: &BulkReport) -> (&'static str, Tone, &'static str) {
     }
 }
 
-/// Shows how far a job is. Only one that was started with a limit knows its end in advance.
+/// Renders a job's progress. The total is known in advance only if the job was started with a limit.
 fn progress(job: &BulkReport) -> Markup {
     let done = job.changed + job.skipped + job.refused;
     let whole = if job.state == BulkState::Completed { Some(done) } else { job.filter.limit.map(u64::from) };
@@ -66,7 +66,7 @@ fn terms(cx: &Cx, job: &BulkReport) -> Vec<String> {
     shown.collect()
 }
 
-fn stopper(cx: &Cx, job: &BulkReport) -> Markup {
+fn stop_button(cx: &Cx, job: &BulkReport) -> Markup {
     html! {
         @if job.state == BulkState::Running && cx.may(Scope::Operate) {
             (ask("Stop", &cx.links.bulk(job.bulk_id).at("stop").back_to(&cx.here)))
@@ -76,12 +76,13 @@ fn stopper(cx: &Cx, job: &BulkReport) -> Markup {
 
 async fn list(cx: &Cx) -> Answer {
     let all = cx.cached("", 2000, async { cx.engine.list_bulks(ListBulks::default()).await }).await?;
-    // A job without a namespace reaches the chosen one too.
+    // A job without a namespace also affects the selected namespace.
     let reaches = |job: &&BulkReport| {
         cx.namespace.is_none() || job.filter.namespace.is_none() || job.filter.namespace == cx.namespace
     };
     let jobs: Vec<_> = all.items.iter().filter(reaches).collect();
     let (shown, foot) = by_number(cx, jobs.len(), ROWS)?;
+
     let rows = html! {
         @for job in &jobs[shown] {
             @let (name, tone, word) = job_look(job);
@@ -98,10 +99,11 @@ async fn list(cx: &Cx) -> Answer {
                 td.num.extra { (count(job.changed)) }
                 td.num.extra { span.late.toned[job.refused > 0] { (count(job.refused)) } }
                 td.num.extra { (cx.ago(job.created_at.0)) }
-                td.num.extra { (stopper(cx, job)) }
+                td.num.extra { (stop_button(cx, job)) }
             }
         }
     };
+
     let body = html! {
         (title("Bulk jobs", html! {}, html! {
             "A bulk job cancels, replays or reprioritises all executions that match a filter. The last 100 jobs are \
@@ -120,23 +122,26 @@ async fn list(cx: &Cx) -> Answer {
             }))
         }
     };
+
     Page::new(Section::Bulk, "Bulk jobs", body).live().reply()
 }
 
 async fn read(cx: &Cx) -> EngineResult<BulkReport> {
-    // The engine refuses nothing else of these arguments.
+    // With these arguments, `invalid_input` can only mean that the job does not exist.
     let job = cx.engine.describe_bulk(DescribeBulk::new(cx.path.need("id")?)).await;
     job.map_err(|error| if error.root().code() == "invalid_input" { absent("job") } else { error })
 }
 
 async fn one(cx: &Cx) -> Answer {
     let job = read(cx).await?;
-    let ((verb, past), (name, tone, word)) = (words(job.action), job_look(&job));
+    let (verb, past) = words(job.action);
+    let (name, tone, word) = job_look(&job);
     let heading = match job.filter.limit.filter(|_| job.state != BulkState::Completed) {
         Some(most) => format!("{verb} {}", plural(most.into(), "execution")),
         None if job.state == BulkState::Completed => format!("{verb} {}", plural(job.matched, "execution")),
         None => format!("{verb} all matches"),
     };
+
     let cells = [
         ("Matched", count(job.matched), html! { @if job.state.is_open() { "so far" } @else { "by the filter" } }),
         (past, count(job.changed), html! { (percent(job.changed, job.matched)) " of the matches" }),
@@ -147,22 +152,29 @@ async fn one(cx: &Cx) -> Answer {
             html! { "could not be changed" },
         ),
     ];
-    // No search finds the executions of one job, and a change takes them out of its states and times.
+
+    // There is no filter for the executions that one job changed. Link to the job's own filter instead, without the
+    // conditions that the change itself affects.
     let mut alike = job.filter.clone();
-    (alike.state, alike.error, alike.since, alike.until) = (None, None, None, None);
+    alike.state = None;
+    alike.error = None;
+    alike.since = None;
+    alike.until = None;
     let all = match (&alike.kind, &alike.lane) {
         (Some(kind), _) if kind.len() <= 24 => format!("Show all {kind}"),
         (None, Some(_)) => "Show all in this lane".to_owned(),
         _ => "Show similar executions".to_owned(),
     };
+
     let body = html! {
         div.title {
             h1 { (heading) } span.pill.(tone) { (mark(name, tone, "")) (word) }
-            div.row.end { (button(&all, &cx.links.search(&alike.into()))) (stopper(cx, &job)) }
+            div.row.end { (button(&all, &cx.links.search(&alike.into()))) (stop_button(cx, &job)) }
             p.progress { (progress(&job)) }
         }
         @if let Some(error) = &job.error { (notice(Tone::Bad, html! { (error) })) }
         (figures(&cells))
+
         div.split {
             div.stack {
                 (card("Rejected changes", html! {
@@ -186,6 +198,7 @@ async fn one(cx: &Cx) -> Answer {
             }
         }
     };
+
     let page = Page::new(Section::Bulk, heading, body);
     if job.state.is_open() { page.every(1000) } else { page }.reply()
 }
@@ -200,6 +213,7 @@ fn refusals(cx: &Cx, job: &BulkReport) -> Markup {
     if job.refused == 0 {
         return empty(if job.state.is_open() { "None so far." } else { "No changes were rejected." }, html! {});
     }
+
     let rows = html! {
         @for refusal in &job.examples {
             tr {
@@ -217,6 +231,7 @@ fn refusals(cx: &Cx, job: &BulkReport) -> Markup {
             }
         }
     };
+
     html! {
         @if job.examples.iter().any(|refusal| parent(refusal).is_some()) {
             (notice(Tone::Late, html! {

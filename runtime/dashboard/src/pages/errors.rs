@@ -1,4 +1,4 @@
-//! Shows equal failures as one row, with the way to replay them all.
+//! Groups similar failures into one row, with a button to replay them all.
 
 use crate::parts::paging::by_number;
 use crate::prelude::*;
@@ -10,7 +10,7 @@ const HOUR_MS: u64 = 3_600_000;
 const GROUPS_READ: u32 = 1000;
 const ROWS: usize = 25;
 
-/// A time to look back.
+/// A time range that the viewer can select.
 pub(super) struct Window {
     word: &'static str,
     tab: &'static str,
@@ -28,8 +28,10 @@ pub(super) const WINDOWS: [Window; 3] = [
 
 async fn read(cx: &Cx, hours: u64, limit: u32) -> EngineResult<ErrorPage> {
     let mut args = ListErrors::default();
-    (args.namespace, args.lane_id) = (cx.namespace.clone(), cx.query.parse("lane")?);
-    (args.window_ms, args.limit) = (Some(hours * HOUR_MS), Some(limit));
+    args.namespace = cx.namespace.clone();
+    args.lane_id = cx.query.parse("lane")?;
+    args.window_ms = Some(hours * HOUR_MS);
+    args.limit = Some(limit);
     cx.engine.list_errors(args).await
 }
 
@@ -37,8 +39,10 @@ async fn show(cx: &Cx) -> Answer {
     let word = cx.query.get("window").unwrap_or("1h");
     let window = WINDOWS.iter().find(|window| window.word.eq_ignore_ascii_case(word));
     let window = window.ok_or_else(|| leasehold_input::unknown("window", word, &["1h", "6h", "24h"]))?;
+
     let page = read(cx, window.hours, GROUPS_READ).await?;
     let of_day = if window.hours < 24 { read(cx, 24, 1).await?.total } else { page.total };
+
     let to = |word| cx.here.clone().without("page").with("window", word);
     let choices = WINDOWS.each_ref().map(|it| (it.tab, to(it.word), it.word == window.word));
     let earlier = html! {
@@ -46,6 +50,7 @@ async fn show(cx: &Cx) -> Answer {
             a.link href=(to("24h")) { "Show " (plural(more.into(), "earlier group")) " from the last 24 hours" }
         }
     };
+
     let (lost, retried) = page.items.iter().fold((0, 0), |sum, group| (sum.0 + group.failed, sum.1 + group.retried));
     let lead = html! {
         @if page.items.is_empty() {
@@ -59,6 +64,7 @@ async fn show(cx: &Cx) -> Answer {
             " is included. " a.link href=(cx.here.clone().without("lane")) { "Show all lanes" }
         }
     };
+
     let wanted = cx.query.get("group");
     let named = page.items.iter().find(|group| Some(group.id.as_str()) == wanted);
     let (shown, foot) = by_number(cx, page.items.len(), ROWS)?;
@@ -89,10 +95,11 @@ async fn show(cx: &Cx) -> Answer {
             section.card { (empty(&none(cx, &page, window), earlier)) }
         }
     };
+
     Page::new(Section::Errors, "Errors", body).live().reply()
 }
 
-/// Says that nothing has failed, and claims no more time than was counted.
+/// Says that nothing has failed. After a restart, it names only the period that the nodes have counted.
 pub(super) fn none(cx: &Cx, page: &ErrorPage, window: &Window) -> String {
     if page.known_since_at.0 > cx.now.minus(window.hours * HOUR_MS) {
         cx.format(page.known_since_at.0, "No failures since %H:%M.")
@@ -101,7 +108,7 @@ pub(super) fn none(cx: &Cx, page: &ErrorPage, window: &Window) -> String {
     }
 }
 
-/// Says what the counts lack.
+/// Renders a notice for each reason why the counts may be incomplete.
 fn gaps(cx: &Cx, page: &ErrorPage) -> Markup {
     html! {
         @if !page.missing_nodes.is_empty() {
@@ -142,7 +149,7 @@ fn sign(group: &ErrorGroup) -> Markup {
     mark(name, tone(group), label)
 }
 
-/// Sums neighbours, so that a trend has fewer bars.
+/// Adds up each run of `steps` values, so that a trend has fewer bars.
 fn summed(trend: &[u64], steps: usize) -> Vec<u64> {
     trend.chunks(steps.max(1)).map(|part| part.iter().sum()).collect()
 }
@@ -202,6 +209,7 @@ fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
                 dt { "Last" } dd { (cx.exact(group.last_at.0)) span.faint { " · " (cx.ago(group.last_at.0)) } }
                 dt { "Namespace" } dd { (group.namespace) }
                 @if let Some(category) = &group.category { dt { "Category" } dd { (category) } }
+
                 dt { "Lanes" }
                 dd {
                     @for part in group.lanes.iter().take(10) {
@@ -224,6 +232,7 @@ fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
                     }
                 }
             }
+
             @if !group.sample.is_empty() { pre.sample.(tone(group)) tabindex="0" { (group.sample) } }
             @if group.is_misuse() {
                 (notice(Tone::Late, html! {
@@ -246,7 +255,7 @@ fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
     }
 }
 
-/// Draws all failures over time, with the share of the chosen group.
+/// Renders all failures over time, with the share of the chosen group.
 fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup {
     const HEIGHT: u64 = 96;
     let step_ms = ERROR_STEP_MS * steps as u64;
@@ -255,16 +264,22 @@ fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup
     let start = page.start_at.0.minus(early_ms);
     let columns =
         |group: &ErrorGroup| summed(&[&vec![0; (early_ms / ERROR_STEP_MS) as usize][..], &group.trend].concat(), steps);
+
     let own = columns(chosen);
     let mut all = vec![0; own.len()];
     for group in &page.items {
         all.iter_mut().zip(columns(group)).for_each(|(sum, part)| *sum += part);
     }
+
     let top = all.iter().copied().max().unwrap_or(0).max(1);
+    // Round up to an even multiple of a power of ten, so that the middle grid line also has a round label.
     let top = top.next_multiple_of(2 * 10_u64.pow((top / 4).max(1).ilog10()));
+
     let time = |index: usize| cx.format(start.plus(index as u64 * step_ms), "%H:%M");
     let share = |index: f64| format!("{:.2}%", index * 100.0 / all.len().max(1) as f64);
+    // The number of bars before the nodes began to count. They are hatched.
     let unknown = page.known_since_at.0.since(start) / step_ms;
+    // A bar's share of its slot. A few wide slots need narrower bars.
     let width = if all.len() < 20 { 0.44 } else { 0.72 };
     let bar = |index: usize, number: u64, class: &str| {
         let height = (number * HEIGHT / top).max(2);
@@ -276,12 +291,16 @@ fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup
             }
         }
     };
+
+    // Label about six bars, at times that stay the same as the chart scrolls.
     let every = (all.len() / 6).max(1);
     let phase = (start.0.unsigned_abs() / step_ms) as usize;
+
     let beside = html! {
         small { "per " (rough(step_ms)) }
         small.end { span.key.(tone(chosen)) { "Selected group" } " " span.key.others { "Others" } }
     };
+
     let picture = html! {
         div.plot {
             svg.minutes.low.(tone(chosen)) role="img"
@@ -294,12 +313,14 @@ fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup
                         @if top < 20_000 { (grouped(half * top / 2)) } @else { (half * top / 2000) "k" }
                     }
                 }
+
                 @if unknown > 0 {
                     pattern #hatch width="7" height="7" patternUnits="userSpaceOnUse" patternTransform="rotate(45)" {
                         line.rule y2="7" stroke-width="2" {}
                     }
                     rect width=(share(unknown as f64)) height=(HEIGHT) fill="url(#hatch)" {}
                 }
+
                 @for (index, number) in all.iter().enumerate() {
                     @if *number > 0 {
                         g {
@@ -318,5 +339,6 @@ fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup
             }
         }
     };
+
     card("Failures", beside, picture)
 }

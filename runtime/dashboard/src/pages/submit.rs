@@ -33,7 +33,7 @@ struct Original {
     encoding: Option<String>,
 }
 
-/// Returns a payload as a text area can hold it.
+/// Returns the payload as text, if a text area can hold it.
 fn editable(payload: &[u8]) -> Option<&str> {
     str::from_utf8(payload).ok().filter(|text| text.len() <= EDITED_MAX && !text.contains('\0'))
 }
@@ -60,12 +60,14 @@ fn copied_policy(stored: &Value) -> EngineResult<String> {
 async fn original(cx: &Cx) -> EngineResult<Option<Original>> {
     let Some(id) = cx.query.parse::<ExecutionId>("copy")? else { return Ok(None) };
     let terms = cx.engine.read_execution_policy(ReadExecutionPolicy::new(id)).await?;
-    let (info, snapshot) = (cx.engine.read_execution_info(id).await?, cx.engine.describe_execution(id).await?);
+    let info = cx.engine.read_execution_info(id).await?;
+    let snapshot = cx.engine.describe_execution(id).await?;
     let (info, snapshot) = info.zip(snapshot).ok_or_else(EngineError::execution_not_found)?;
     let payload =
         if cx.has(Scope::Payloads) { Some(cx.engine.read_execution_context(id).await?.input_payload) } else { None };
+
     let policy = copied_policy(&terms.policy)?;
-    // A copy is no run of a schedule, and the engine tags a message itself.
+    // A copy does not belong to the original's schedule, and the engine adds the mailbox's tag itself.
     let tags = snapshot.tags.iter().filter(|(key, _)| !key.starts_with("schedule.") && *key != ADDRESS_TAG);
     let is_json = payload.as_ref().is_none_or(|bytes| bytes.is_empty() || json::describe(bytes).starts_with("JSON"));
     let fields = [
@@ -83,11 +85,12 @@ async fn original(cx: &Cx) -> EngineResult<Option<Original>> {
 }
 
 async fn form(cx: &Cx) -> Answer {
-    let (original, task) = (original(cx).await?, tasks::declared(cx).await?);
+    let original = original(cx).await?;
+    let task = tasks::declared(cx).await?;
     let draft = task.as_ref().map(|task| tasks::draft(cx, task));
     let fields = original.as_ref().map(|original| &original.fields).or(draft.as_ref()).unwrap_or(&cx.query);
     let warning = if let Some(task) = &task {
-        tasks::rivals(cx, task).await
+        tasks::other_declarations(cx, task).await
     } else {
         html! {}
     };
@@ -99,10 +102,11 @@ fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&Tas
     let namespace = fields.get("in").or(cx.namespace.as_ref().map(Namespace::as_str)).unwrap_or("default");
     let own_lane = cx.caller.namespace().map_or_else(|| "default".to_owned(), |own| format!("{own}:default"));
     let lane = fields.get("lane").unwrap_or(&own_lane);
-    // The form names the id, so that sending it twice creates one execution. Every store has the partition 0.
+    // The form includes the id, so posting it twice creates one execution. Partition 0 exists in every store.
     let id = ExecutionId::from_parts(original.map_or(0, |it| it.id.partition()), FlowId::new().as_uuid());
     let id = cx.form.get("id").map_or_else(|| id.plain(), str::to_owned);
-    // A parser drops the first line end of a text area.
+
+    // HTML parsers drop the first newline in a text area, so one is added to protect the value's own.
     let area = |label: &str, name, rows: usize, hint: &str| {
         html! {
             label.field {
@@ -114,6 +118,7 @@ fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&Tas
             }
         }
     };
+
     let fixed = original.and_then(|it| it.payload.as_ref()).filter(|payload| editable(payload).is_none());
     let mut words = vec!["submit", fields.get("kind").unwrap_or("KIND"), "--lane", lane, "--namespace", namespace];
     words.extend(match value("payload") {
@@ -124,6 +129,7 @@ fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&Tas
     let policy =
         fields.get("policy").and_then(|text| serde_json::from_str::<Value>(text).ok()).map(|it| it.to_string());
     words.extend(policy.iter().flat_map(|policy| ["--policy", policy]));
+
     let what = if original.is_some() { "a copy" } else { task.map_or("an execution", |task| &task.execution_kind) };
     let heading = format!("Submit {what}");
     let sentence_below = html! {
@@ -137,6 +143,7 @@ fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&Tas
             "To try a handler, enter its kind, its lane and a payload."
         }
     };
+
     let body = html! {
         (title(&heading, html! {}, sentence_below))
         form.card.submit method="post" action=(cx.here) {
@@ -172,10 +179,11 @@ fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&Tas
         }
         @if let Some(task) = task { (tasks::about(task)) }
     };
+
     Page::new(if task.is_some() { Section::Tasks } else { Section::Executions }, heading, body)
 }
 
-/// Returns the payload and its encoding. One that was not edited keeps its bytes.
+/// Returns the payload and its encoding. A copied payload that was not edited keeps its exact bytes.
 fn payload(cx: &Cx, original: Option<&Original>) -> EngineResult<(Bytes, Option<String>)> {
     let text = lines(cx.form.raw("payload").unwrap_or_default());
     if let Some(Original { payload: Some(bytes), encoding, .. }) = original
@@ -205,7 +213,8 @@ fn tags(text: &str) -> EngineResult<BTreeMap<String, String>> {
 }
 
 fn request(cx: &Cx, original: Option<&Original>) -> EngineResult<CreateExecution> {
-    let (form, (input_payload, encoding)) = (&cx.form, payload(cx, original)?);
+    let form = &cx.form;
+    let (input_payload, encoding) = payload(cx, original)?;
     let priority = leasehold_input::priority(form.parse("priority")?.unwrap_or(0));
     let policy = form.get("policy").map(|policy| leasehold_input::policy(policy.as_bytes())).transpose()?;
     Ok(CreateExecution {
@@ -225,7 +234,7 @@ fn request(cx: &Cx, original: Option<&Original>) -> EngineResult<CreateExecution
     })
 }
 
-/// Creates the execution. A message must lie in the partition of its mailbox.
+/// Creates the execution. If it is a message to a mailbox, its id must be in that mailbox's partition.
 async fn create(cx: &Cx, original: Option<&Original>) -> EngineResult<CreateOutcome> {
     let mut create = request(cx, original)?;
     if let Some(mailbox) = create.mailbox()? {
@@ -238,7 +247,8 @@ async fn create(cx: &Cx, original: Option<&Original>) -> EngineResult<CreateOutc
 }
 
 async fn submit(cx: &Cx) -> Answer {
-    let (original, task) = (original(cx).await?, tasks::declared(cx).await?);
+    let original = original(cx).await?;
+    let task = tasks::declared(cx).await?;
     match create(cx, original.as_ref()).await {
         Ok(CreateOutcome::Created { execution_id, .. }) => {
             Reply::done(cx.links.execution(execution_id), "Submitted the execution.")

@@ -22,6 +22,7 @@ async fn show(cx: &Cx) -> Answer {
         cx.engine.describe_supervision(DescribeSupervision::default()),
     );
     let stats = stats?;
+
     let body = html! {
         (title("System", html! {}, html! { "The nodes and the store behind all namespaces." }))
         @if !stats.missing_nodes.is_empty() {
@@ -43,6 +44,7 @@ async fn show(cx: &Cx) -> Answer {
             Err(error) => failed(error),
         }))
     };
+
     Page::new(Section::System, "System", body).live().reply()
 }
 
@@ -56,6 +58,7 @@ fn summary(cluster: &ClusterDescription, stats: &EngineStats) -> Markup {
         "memory" => "Memory",
         other => other,
     };
+
     let answering = html! {
         @if away > 0 {
             span.toned.bad { (grouped(away)) " missing" }
@@ -71,6 +74,7 @@ fn summary(cluster: &ClusterDescription, stats: &EngineStats) -> Markup {
         @else if cluster.is_balanced || !cluster.is_cluster { "all are served" }
         @else { "some are moving" }
     };
+
     figures(&[
         ("Nodes", count(cluster.items.len() as u64 - away), answering),
         ("Partitions", count(cluster.partitions.into()), owned),
@@ -95,6 +99,7 @@ const fn node_look(state: NodeState) -> (&'static str, Tone, &'static str) {
 
 fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
     let text = |text: &Option<String>| html! { @match text { Some(text) => (text), None => (dash()), } };
+
     let rows = html! {
         @for node in &cluster.items {
             @let (name, tone, word) = node_look(node.state);
@@ -122,6 +127,7 @@ fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
             }
         }
     };
+
     let headings: &[&str] = if cluster.is_cluster {
         &["Node", "Partitions", "~Address", "~Zone", "~Version", "~>Started"]
     } else {
@@ -181,6 +187,7 @@ fn stuck(stats: &EngineStats) -> Markup {
         "partition_unavailable" => "The execution's partition is reloading or not responding.",
         _ => "Reported by the watchdog.",
     };
+
     let body = html! {
         @if !stats.stuck.is_empty() {
             (table("Stuck work", &["Reason", ">Executions"], html! {
@@ -220,6 +227,7 @@ fn kept(rules: &RetentionSettings) -> Markup {
             }
         }
     };
+
     html! {
         @if let Some(trouble) = &rules.trouble { (notice(Tone::Bad, html! { "Cleanup has stopped: " (trouble) })) }
         (table("Retention", &["What", "Kept"], html! {

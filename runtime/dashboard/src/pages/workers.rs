@@ -17,7 +17,7 @@ pub(super) const ROUTES: &[Route] =
 
 const ROWS: usize = 50;
 
-/// The most executions of one worker that are read.
+/// The maximum number of executions of one worker that are read.
 const WORK_MAX: usize = 20;
 
 async fn list(cx: &Cx) -> Answer {
@@ -26,11 +26,13 @@ async fn list(cx: &Cx) -> Answer {
     let serves = |worker: &&WorkerEntry| lane.as_ref().is_none_or(|lane| worker.lanes.contains(lane));
     let all: Vec<_> = page.items.iter().filter(serves).collect();
     let (shown, foot) = by_number(cx, all.len(), ROWS)?;
+
     let busy: u64 = all.iter().map(|worker| u64::from(worker.busy)).sum();
     let slots: Option<u64> = all.iter().map(|worker| worker.slots.map(u64::from)).sum();
     let resting = all.iter().filter(|worker| worker.resting).count() as u64;
     let lanes: BTreeSet<_> = all.iter().flat_map(|worker| &worker.lanes).collect();
     let versions: BTreeSet<_> = all.iter().filter_map(|worker| worker.version.as_deref()).collect();
+
     let facts = Box::pin(Facts::read(cx)).await?;
     let unserved = facts.lanes.iter().filter(|lane| lane.trouble == Some(Trouble::NoWorker));
     let served = html! {
@@ -39,6 +41,7 @@ async fn list(cx: &Cx) -> Answer {
             names => a.toned.late href=(cx.links.lanes()) { "no worker for " (names) },
         }
     };
+
     let cells = [
         (
             "Workers",
@@ -57,6 +60,7 @@ async fn list(cx: &Cx) -> Answer {
             html! { @if versions.is_empty() { "none reported" } @else { (some(versions.iter().copied())) } },
         ),
     ];
+
     let lead = html! {
         "The processes that run your handlers. The data can be up to ten seconds old. "
         @if let Some(lane) = &lane {
@@ -85,10 +89,11 @@ async fn list(cx: &Cx) -> Answer {
             }, html! { (rows(cx, &all[shown])) (foot) }))
         }
     };
+
     Page::new(Section::Workers, "Workers", body).every(5000).reply()
 }
 
-/// Names the first two, and counts the others.
+/// Lists the first two names, and counts the others.
 fn some<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
     let first = names.by_ref().take(2).collect::<Vec<_>>().join(", ");
     match names.count() {
@@ -105,17 +110,18 @@ fn load(worker: &WorkerEntry) -> Markup {
     }
 }
 
-fn heard(cx: &Cx, worker: &WorkerEntry) -> Markup {
+fn last_heartbeat(cx: &Cx, worker: &WorkerEntry) -> Markup {
     html! { @match worker.last_heartbeat_at { Some(at) => (cx.ago(at.0)), None => span.faint { "runs in a node" }, } }
 }
 
-/// Draws a table of workers.
+/// Renders a table of workers.
 pub(super) fn rows(cx: &Cx, workers: &[&WorkerEntry]) -> Markup {
     // Replicas share a name, and only their instances tell them apart.
     let mut names = BTreeMap::<&str, usize>::new();
     for worker in workers {
         *names.entry(worker.worker_id.as_str()).or_default() += 1;
     }
+
     let body = html! {
         @for worker in workers {
             @let to = cx.links.to("/worker").with("instance", &worker.worker_instance_id).with("in", &worker.namespace);
@@ -138,10 +144,11 @@ pub(super) fn rows(cx: &Cx, workers: &[&WorkerEntry]) -> Markup {
                         (worker.kinds[..worker.kinds.len().min(20)].join(", "))
                     }
                 }
-                td.extra.num { (heard(cx, worker)) }
+                td.extra.num { (last_heartbeat(cx, worker)) }
             }
         }
     };
+
     table("Workers", &["Worker", "Busy slots", "~Lanes", "~Kinds", "~>Last heartbeat"], body)
 }
 
@@ -159,13 +166,15 @@ async fn one(cx: &Cx) -> Answer {
         };
         return Page::new(Section::Workers, "Worker", body).status(StatusCode::NOT_FOUND).reply();
     };
+
     let ids = &worker.running[..worker.running.len().min(WORK_MAX)];
     let read = async {
         let all = try_join_all(ids.iter().map(|id| cx.engine.read_execution_status(*id))).await?;
         Ok(ids.iter().copied().zip(all).filter_map(|(id, status)| Some((id, status?))).collect())
     };
     let work = cx.cached::<Vec<(ExecutionId, ExecutionStatus)>>(instance, SHARED_MS, read).await;
-    let in_hand = match &work {
+
+    let running = match &work {
         Err(error) => failed(error),
         Ok(work) if work.is_empty() => empty("This worker is idle.", html! {}),
         Ok(work) => table(
@@ -194,6 +203,7 @@ async fn one(cx: &Cx) -> Answer {
             },
         ),
     };
+
     let beside = html! {
         @if worker.busy as usize > ids.len() {
             small { "the oldest " (ids.len()) " of " (grouped(worker.busy.into())) }
@@ -203,10 +213,11 @@ async fn one(cx: &Cx) -> Answer {
         @if worker.resting { "This worker is finishing its current work and not accepting more. " } code { (instance) }
         " " (copy("Copy the instance id", instance))
     };
+
     let body = html! {
         (title(worker.worker_id.as_str(), html! {}, lead))
         div.split {
-            (card("Running executions", beside, in_hand))
+            (card("Running executions", beside, running))
             section.card.panel {
                 header { h2 { "Details" } }
                 dl.facts {
@@ -214,7 +225,7 @@ async fn one(cx: &Cx) -> Answer {
                     dt { "Namespace" } dd { (worker.namespace) }
                     dt { "Version" } dd { @match &worker.version { Some(version) => (version), None => (dash()), } }
                     dt { "Started" } dd { (cx.exact(worker.registered_at.0)) }
-                    dt { "Heartbeat" } dd { (heard(cx, worker)) }
+                    dt { "Heartbeat" } dd { (last_heartbeat(cx, worker)) }
                     dt { "Lanes" }
                     dd.row { @for lane in &worker.lanes {
                         @if cx.caller.owns_lane(lane) {
@@ -231,5 +242,6 @@ async fn one(cx: &Cx) -> Answer {
             }
         }
     };
+
     Page::new(Section::Workers, worker.worker_id.as_str(), body).every(5000).reply()
 }

@@ -1,9 +1,9 @@
-//! Draws titles, cards, tables and empty states.
+//! Renders titles, cards, tables and empty states.
 
 use crate::links::Link;
 use maud::{Markup, html};
 
-/// Draws the title of a page, with its buttons and the sentence below it. Either may be empty.
+/// Renders the title of a page, with its buttons and the sentence below it. Either may be empty.
 pub(crate) fn title(heading: &str, buttons: Markup, sentence: Markup) -> Markup {
     html! {
         div.title {
@@ -14,21 +14,21 @@ pub(crate) fn title(heading: &str, buttons: Markup, sentence: Markup) -> Markup 
     }
 }
 
-/// Draws a card. `beside` follows the heading: a `small` note, a [`more`] link, tabs, or nothing.
+/// Renders a card. `beside` follows the heading: a `small` note, a [`more`] link, tabs, or nothing.
 pub(crate) fn card(heading: &str, beside: Markup, body: Markup) -> Markup {
     html! { section.card { header { h2 { (heading) } (beside) } (body) } }
 }
 
-/// Draws the link at the right end of a card's header.
+/// Renders the link at the right end of a card's header.
 pub(crate) fn more(text: &str, to: &Link) -> Markup {
     html! { a.more href=(to) { (text) } }
 }
 
-/// Draws a table that scrolls sideways within its card.
+/// Renders a table that scrolls sideways within its card.
 ///
-/// A heading that starts with `>` stands over numbers. One that starts with `_` is only for screen readers.
-/// One that starts with `~`, before those, marks a column that a phone leaves out; its cells need the class `extra`.
-/// Rows that have an `id` keep their places while the pointer is on them.
+/// A heading that starts with `>` is right-aligned, for numbers. One that starts with `_` is only for screen readers.
+/// A leading `~` hides the column on phones, and its cells then need the class `extra`.
+/// If the rows have an `id`, live updates do not reorder them while the pointer is over the table.
 pub(crate) fn table(label: &str, headings: &[&str], rows: Markup) -> Markup {
     html! {
         div.wide role="group" aria-label=(label) tabindex="0" {
@@ -46,7 +46,7 @@ pub(crate) fn table(label: &str, headings: &[&str], rows: Markup) -> Markup {
     }
 }
 
-/// Draws an empty state inside a card: one sentence, and one next step.
+/// Renders an empty state inside a card: one sentence, and one next step.
 pub(crate) fn empty(sentence: &str, step: Markup) -> Markup {
     html! { div.empty { p { b { (sentence) } } @if !step.0.is_empty() { div { (step) } } } }
 }

@@ -1,4 +1,4 @@
-//! Words the causes for which an execution waits.
+//! Headings for the reasons why an execution is waiting.
 
 use super::mark::Tone;
 use leasehold_core::explain::Cause;
@@ -12,6 +12,7 @@ pub(crate) const fn heading(cause: Cause) -> Option<(&'static str, Tone)> {
         Cause::WaitsForMessage => ("Waiting for a message", Tone::Ask),
         Cause::Paused => ("Paused", Tone::Ask),
         Cause::Held => ("Held by an operator", Tone::Late),
+
         Cause::Sleeping => ("Sleeping", Tone::Idle),
         Cause::Delayed => ("Waiting for its start time", Tone::Idle),
         Cause::WaitsForChildren => ("Waiting for children", Tone::Idle),
@@ -19,25 +20,30 @@ pub(crate) const fn heading(cause: Cause) -> Option<(&'static str, Tone)> {
         Cause::DependencyOpen => ("Waiting for members of its flow", Tone::Idle),
         Cause::FlowIncomplete => ("Its flow is incomplete", Tone::Late),
         Cause::Queued | Cause::Granted => ("Waiting for its turn", Tone::Idle),
+
         Cause::RetryBackoff => ("Waiting for a retry", Tone::Late),
         Cause::StepBackoff => ("Waiting to retry a step", Tone::Late),
         Cause::LeaseExpired | Cause::LeaseRevoked => ("Its worker lost the lease", Tone::Late),
+
         Cause::NoWorker
         | Cause::NoWorkerForKind
         | Cause::HandlerMissing
         | Cause::CapabilityMissing
         | Cause::WorkersDraining => ("No worker can run it", Tone::Late),
         Cause::WorkersBusy => ("All its workers are busy", Tone::Late),
+
         Cause::BudgetSpent | Cause::BudgetReserved | Cause::StoppedByBudget => ("Waiting for a budget", Tone::Late),
         Cause::ConcurrencyLimit | Cause::RateLimit | Cause::LimitQueue => ("Waiting for a limit", Tone::Late),
         Cause::LimitStopped => ("One of its limits is stopped", Tone::Late),
         Cause::LanePaused => ("Its lane is paused", Tone::Late),
         Cause::LaneDisabled => ("Its lane is disabled", Tone::Late),
+
         Cause::DependencyFailed => ("Skipped, because a dependency did not succeed", Tone::Idle),
         Cause::StepMisused => ("Waiting for a code fix", Tone::Late),
         Cause::CodecFailing => ("Waiting for its worker's codec", Tone::Late),
         Cause::BehindInMailbox => ("Waiting in its mailbox", Tone::Idle),
         Cause::MailboxPaused => ("Its mailbox is paused", Tone::Late),
+
         Cause::Blocked
         | Cause::ChildInTransit
         | Cause::FlowCancelled

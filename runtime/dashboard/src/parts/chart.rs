@@ -1,15 +1,15 @@
-//! Draws small charts. Sizes are attributes, because the content security policy allows no inline style.
+//! Renders small charts. Sizes are attributes, because the content security policy allows no inline style.
 
 use super::mark::Tone;
 use maud::{Markup, html};
 
-/// Draws the share that a part has of a whole.
+/// Renders the share that a part has of a whole.
 pub(crate) fn gauge(part: u64, whole: u64, tone: Tone) -> Markup {
     let share = (part as f64 * 100.0 / whole.max(1) as f64).min(100.0);
     html! { svg.gauge.(tone) aria-hidden="true" { rect.fill width=(format!("{share:.0}%")) height="6" rx="3" {} } }
 }
 
-/// Draws values as a line with its area, 88 by 20 pixels, oldest first.
+/// Renders values as a line with its area, 88 by 20 pixels, oldest first.
 pub(crate) fn spark(values: &[u64], tone: Tone) -> Markup {
     let top = values.iter().copied().max().unwrap_or(0).max(1) as f64;
     let step = 88.0 / (values.len().max(2) - 1) as f64;
@@ -26,7 +26,7 @@ pub(crate) fn spark(values: &[u64], tone: Tone) -> Markup {
     }
 }
 
-/// Draws values as bars, five pixels for each, oldest first.
+/// Renders values as bars, five pixels for each, oldest first.
 pub(crate) fn bars(values: &[u64], tone: Tone) -> Markup {
     let top = values.iter().copied().max().unwrap_or(0).max(1);
     html! {

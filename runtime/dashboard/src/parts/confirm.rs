@@ -1,4 +1,4 @@
-//! Asks before a change. The question is a page of its own, which script shows as a dialog.
+//! Asks for confirmation before a change. The question is a page of its own, which JavaScript shows as a dialog.
 
 use super::controls::shell;
 use crate::context::Cx;
@@ -6,9 +6,9 @@ use crate::links::Link;
 use crate::reply::{Answer, Page, Section};
 use maud::{Markup, html};
 
-/// A question. Its form posts to the address at which it was asked.
+/// A confirmation question. Its form posts to the URL of the question itself.
 pub(crate) struct Confirm {
-    /// Names what and how many: `Replay 480 executions?`
+    /// The heading, such as `Replay 480 executions?`
     pub question: String,
     /// The consequences, and any fields.
     pub body: Markup,

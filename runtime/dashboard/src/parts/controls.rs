@@ -1,31 +1,31 @@
-//! Draws buttons, tabs, fields and command lines.
+//! Renders buttons, tabs, fields and command lines.
 
 use super::mark::icon;
 use crate::links::Link;
 use leasehold_core::explain::quoted;
 use maud::{Markup, html};
 
-/// Draws a link that looks like a button.
+/// Renders a link that looks like a button.
 pub(crate) fn button(text: &str, to: &Link) -> Markup {
     html! { a.button href=(to) { (text) } }
 }
 
-/// Draws a button that asks first, and adds `…` to its text. The question is a dialog, or a page without script.
+/// Renders a button that asks for confirmation, and adds `…` to its text. Without JavaScript the dialog is a page.
 pub(crate) fn ask(text: &str, to: &Link) -> Markup {
     html! { a.button href=(to) data-dialog { (text) "…" } }
 }
 
-/// Draws a button that acts at once.
+/// Renders a button that acts at once.
 pub(crate) fn act(text: &str, to: &Link, is_main: bool) -> Markup {
     html! { form.act method="post" action=(to) { button.button.main[is_main] { (text) } } }
 }
 
-/// Draws a button that opens a list of further buttons.
+/// Renders a button that opens a list of further buttons.
 pub(crate) fn menu(text: &str, items: Markup) -> Markup {
     html! { details.menu { summary.button { (text) (icon("down")) } div { (items) } } }
 }
 
-/// Draws tabs from their text, their address and whether each is the present one.
+/// Renders tabs. Each has a text, a URL, and whether it is selected.
 pub(crate) fn tabs(label: &str, tabs: &[(&str, Link, bool)]) -> Markup {
     html! {
         nav.tabs aria-label=(label) {
@@ -36,7 +36,7 @@ pub(crate) fn tabs(label: &str, tabs: &[(&str, Link, bool)]) -> Markup {
     }
 }
 
-/// Draws a labelled field of one line. The hint may be empty.
+/// Renders a labelled field of one line. The hint may be empty.
 pub(crate) fn field(label: &str, name: &str, value: &str, hint: &str) -> Markup {
     html! {
         label.field {
@@ -47,22 +47,23 @@ pub(crate) fn field(label: &str, name: &str, value: &str, hint: &str) -> Markup 
     }
 }
 
-/// Carries the query of an address through a form with the method `GET`.
+/// Renders a URL's query as hidden fields, so that a `GET` form keeps it.
 pub(crate) fn hidden(of: &Link) -> Markup {
     html! { @for (name, value) in of.query() { input type="hidden" name=(name) value=(value); } }
 }
 
-/// Draws an icon that copies a text, or without one the block beside it. It needs script, and is hidden without.
+/// Renders a button that copies `text`, or the `pre` block beside it if `text` is empty. It is hidden without
+/// JavaScript.
 pub(crate) fn copy(label: &str, text: &str) -> Markup {
     html! { button.plain.scripted type="button" data-copy=(text) aria-label=(label) title=(label) { (icon("copy")) } }
 }
 
-/// Writes a command line from the words after `leasehold`, each quoted for a shell.
+/// Formats a command line from the words after `leasehold`, each quoted for a shell.
 pub(crate) fn command(words: &[&str]) -> String {
     words.iter().fold("leasehold".to_owned(), |line, word| line + " " + &quoted(word))
 }
 
-/// Draws a [`command`] at the foot of a card.
+/// Renders a [`command`] at the foot of a card.
 pub(crate) fn shell(line: &str) -> Markup {
     html! { p.shell { (icon("prompt")) code title=(line) { (line) } (copy("Copy the command", line)) } }
 }

@@ -1,9 +1,9 @@
-//! Draws the row of large numbers at the top of a page, and short lists of names.
+//! Renders the row of large numbers at the top of a page, and short lists of names.
 
 use super::number::{dash, grouped};
 use maud::{Markup, html};
 
-/// Draws each figure from its label, its value and the note below it.
+/// Renders each figure from its label, its value and the note below it.
 pub(crate) fn figures(cells: &[(&str, Markup, Markup)]) -> Markup {
     html! {
         dl.card.figures {
@@ -12,7 +12,7 @@ pub(crate) fn figures(cells: &[(&str, Markup, Markup)]) -> Markup {
     }
 }
 
-/// Draws the first names as tags, and counts the others.
+/// Renders the first names as tags, and counts the others.
 pub(crate) fn tags(names: &[String], most: usize) -> Markup {
     html! {
         span.names {

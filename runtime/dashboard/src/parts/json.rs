@@ -1,4 +1,5 @@
-//! Shows a user's bytes. JSON is indented as text, so no number loses a digit and no key moves.
+//! Renders payloads and other values. JSON is indented without parsing it into a `Value`, which would round large
+//! numbers and reorder keys.
 
 use super::controls::copy;
 use super::mark::Tone;
@@ -9,13 +10,13 @@ use maud::{Markup, Render, html};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-/// The most text that a block shows.
+/// The maximum number of bytes that a block shows.
 const SHOWN_MAX: usize = 64 * 1024;
 
 /// Deeper values are indented no further.
 const DEPTH_MAX: usize = 24;
 
-/// Objects and arrays fold down to this depth.
+/// Objects and arrays can be collapsed down to this depth.
 const FOLDS_MAX: usize = 3;
 
 pub(crate) fn as_json(bytes: &[u8]) -> Option<&str> {
@@ -34,7 +35,7 @@ pub(crate) fn describe(bytes: &[u8]) -> String {
     format!("{kind} · {}", size(bytes.len()))
 }
 
-/// Draws JSON, text or binary bytes. Cuts them at 64 KiB, and then offers the download.
+/// Renders JSON, text or binary bytes. Cuts them at 64 KiB, and then offers the download.
 pub(crate) fn value(bytes: &[u8], download: Option<&Link>) -> Markup {
     let (shown, is_cut) = match (as_json(bytes), str::from_utf8(bytes)) {
         (Some(json), _) => indented(json),
@@ -55,7 +56,7 @@ pub(crate) fn value(bytes: &[u8], download: Option<&Link>) -> Markup {
     }
 }
 
-/// Returns JSON as people edit it. A text that is too long to show stays as it is.
+/// Indents JSON for a text area. Text that is too long or not JSON is returned unchanged.
 pub(crate) fn editable(bytes: &[u8]) -> String {
     match as_json(bytes).filter(|json| json.len() <= SHOWN_MAX) {
         Some(json) => tokens(json).map(|token| [&*token.space, token.text].concat()).collect(),
@@ -63,7 +64,7 @@ pub(crate) fn editable(bytes: &[u8]) -> String {
     }
 }
 
-/// Returns typed JSON without the space between its tokens.
+/// Removes the white space between the tokens of JSON.
 pub(crate) fn compact(text: &str) -> serde_json::Result<String> {
     let json = text.trim_start_matches('\u{feff}');
     serde_json::from_str::<IgnoredAny>(json).map(|_| tokens(json).map(|token| token.text).collect())
@@ -72,7 +73,7 @@ pub(crate) fn compact(text: &str) -> serde_json::Result<String> {
 struct Token<'a> {
     /// The line end and the indentation before it.
     space: String,
-    /// A sign, a plain value, or an empty object or array.
+    /// A punctuation mark, a scalar value, or an empty object or array.
     text: &'a str,
     /// The number of brackets around it.
     depth: usize,
@@ -81,7 +82,9 @@ struct Token<'a> {
 
 /// Splits valid JSON.
 fn tokens(json: &str) -> impl Iterator<Item = Token<'_>> {
-    let (mut rest, mut depth, mut last) = (json.trim(), 0_usize, "");
+    let mut rest = json.trim();
+    let mut depth = 0_usize;
+    let mut last = "";
     std::iter::from_fn(move || {
         let length = match rest.bytes().next()? {
             b'"' => string_length(rest),
@@ -90,9 +93,13 @@ fn tokens(json: &str) -> impl Iterator<Item = Token<'_>> {
         };
         let mut text = &rest[..length];
         rest = rest[length..].trim_start();
+
+        // An empty object or array is one token, so that it stays on one line.
         if matches!(text, "{" | "[") && rest.starts_with(['}', ']']) {
-            (text, rest) = (if text == "{" { "{}" } else { "[]" }, rest[1..].trim_start());
+            text = if text == "{" { "{}" } else { "[]" };
+            rest = rest[1..].trim_start();
         }
+
         depth = depth + usize::from(matches!(last, "{" | "[")) - usize::from(matches!(text, "}" | "]"));
         let space = match (std::mem::replace(&mut last, text), text) {
             ("{" | "[" | ",", _) | (_, "}" | "]") => format!("\n{}", "  ".repeat(depth.min(DEPTH_MAX))),
@@ -103,13 +110,16 @@ fn tokens(json: &str) -> impl Iterator<Item = Token<'_>> {
     })
 }
 
-/// Indents valid JSON. Returns true with it if it was cut.
+/// Indents valid JSON. The flag is true if the output was truncated.
 fn indented(json: &str) -> (Markup, bool) {
     // `outer` holds the markup before each open bracket that folds.
-    let (mut out, mut outer, mut room) = (html! {}, Vec::new(), SHOWN_MAX);
+    let mut out = html! {};
+    let mut outer = Vec::new();
+    let mut room = SHOWN_MAX;
     for Token { space, text, depth, is_key } in tokens(json) {
         let shown = &text[..text.floor_char_boundary(room.saturating_sub(space.len()))];
         space[..space.len().min(room)].render_to(&mut out.0);
+
         match shown {
             "{" | "[" if depth < FOLDS_MAX => {
                 html! { button.hinge type="button" aria-label="Collapse" aria-expanded="true" { (shown) } }
@@ -126,6 +136,7 @@ fn indented(json: &str) -> (Markup, bool) {
             }
             .render_to(&mut out.0),
         }
+
         let Some(left) = room.checked_sub(space.len() + text.len()) else {
             return (outer.into_iter().rfold(out, enclosed), true);
         };
@@ -142,6 +153,7 @@ fn enclosed(content: Markup, mut before: Markup) -> Markup {
 
 /// Returns the length of the string that opens a text, with both quotes.
 fn string_length(text: &str) -> usize {
+    // Starting with `true` skips the opening quote.
     let mut is_escaped = true;
     let end = text.bytes().position(|byte| {
         let ends = !is_escaped && byte == b'"';

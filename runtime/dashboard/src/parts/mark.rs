@@ -1,4 +1,4 @@
-//! Draws icons, and the marks of states. A state has a shape, a colour and a word.
+//! Renders icons, and the marks of states. A state has a shape, a colour and a word.
 
 use leasehold_core::state::PublicState;
 use maud::{Markup, Render, html};
@@ -56,12 +56,12 @@ pub(crate) fn symbol(name: &str) -> String {
     format!("#i-{name}")
 }
 
-/// Draws an icon in the colour of its text.
+/// Renders an icon in the colour of its text.
 pub(crate) fn icon(name: &str) -> Markup {
     html! { svg.icon aria-hidden="true" { use href=(symbol(name)) {} } }
 }
 
-/// Draws a symbol in a tone. The label is empty if a word stands beside it.
+/// Renders a coloured icon. Pass an empty label if visible text already says the same.
 pub(crate) fn mark(name: &str, tone: Tone, label: &str) -> Markup {
     let label = Some(label).filter(|label| !label.is_empty());
     html! {
@@ -71,7 +71,7 @@ pub(crate) fn mark(name: &str, tone: Tone, label: &str) -> Markup {
     }
 }
 
-/// Draws the mark of a state, with its word for a screen reader.
+/// Renders the mark of a state, with its word for a screen reader.
 pub(crate) fn state_mark(state: PublicState) -> Markup {
     let (name, tone, word) = look(state);
     mark(name, tone, word)

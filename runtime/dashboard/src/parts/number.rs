@@ -1,4 +1,4 @@
-//! Writes numbers, durations and sizes for people.
+//! Formats numbers, durations and sizes for people.
 
 use maud::{Markup, html};
 
@@ -26,7 +26,7 @@ pub(crate) fn plural(number: u64, thing: &str) -> String {
     format!("{} {thing}{}", grouped(number), if number == 1 { "" } else { "s" })
 }
 
-/// Writes a share: `1.0 %`, `62 %`. A share above nothing is never written as nothing.
+/// Formats a percentage: `1.0 %`, `62 %`. A non-zero share is never rounded to zero.
 pub(crate) fn percent(part: u64, whole: u64) -> String {
     match part as f64 * 100.0 / whole.max(1) as f64 {
         _ if part == 0 => "0 %".to_owned(),
@@ -38,7 +38,7 @@ pub(crate) fn percent(part: u64, whole: u64) -> String {
 
 const UNITS: [(u64, &str); 4] = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s")];
 
-/// Writes a duration in at most two units: `84 ms`, `1.9 s`, `3 h 39 min`.
+/// Formats a duration in at most two units: `84 ms`, `1.9 s`, `3 h 39 min`.
 pub(crate) fn duration(ms: u64) -> String {
     match ms {
         0..1000 => format!("{ms} ms"),
@@ -52,13 +52,13 @@ pub(crate) fn duration(ms: u64) -> String {
     }
 }
 
-/// Writes a duration in one unit, of at least seconds: `14 min`.
+/// Formats a duration in one unit, seconds or larger: `14 min`.
 pub(crate) fn rough(ms: u64) -> String {
     let (size, unit) = UNITS.into_iter().find(|(size, _)| ms >= *size).unwrap_or(UNITS[3]);
     format!("{} {unit}", grouped(ms / size))
 }
 
-/// Writes a size: `70 bytes`, `1.5 KiB`.
+/// Formats a size: `70 bytes`, `1.5 KiB`.
 pub(crate) fn size(bytes: usize) -> String {
     match bytes {
         0..1024 => plural(bytes as u64, "byte"),

@@ -1,4 +1,4 @@
-//! Cuts lists into pages, and draws the way between them.
+//! Splits lists into pages, and renders the links between the pages.
 
 use super::number::grouped;
 use crate::context::Cx;
@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use std::fmt::Display;
 use std::ops::Range;
 
-/// Draws the foot of a card whose list the engine pages. `name` is the cursor's word in the query.
+/// Renders the page links for a list that the engine paginates. `name` is the cursor's query parameter.
 pub(crate) fn by_cursor(cx: &Cx, name: &str, next: Option<&dyn Display>) -> Markup {
     let is_later = cx.query.get(name).is_some();
     let first = cx.here.clone().without("page").without(name);
@@ -21,7 +21,7 @@ pub(crate) fn by_cursor(cx: &Cx, name: &str, next: Option<&dyn Display>) -> Mark
     }
 }
 
-/// Returns the part of a list in memory that `page` in the query names, and the foot of its card.
+/// Returns the range of an in-memory list that the `page` parameter selects, and the page links.
 ///
 /// A page beyond the end gives the last one, because a live list may have shrunk.
 pub(crate) fn by_number(cx: &Cx, length: usize, size: usize) -> EngineResult<(Range<usize>, Markup)> {

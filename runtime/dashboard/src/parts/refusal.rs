@@ -18,7 +18,7 @@ pub(crate) fn sentence(error: &EngineError) -> String {
     as_sentence(text.strip_prefix(root.code()).and_then(|rest| rest.strip_prefix(": ")).unwrap_or(&text))
 }
 
-/// Draws a line inside a card: a warning, or a fact about what is shown.
+/// Renders a line inside a card: a warning, or a fact about what is shown.
 pub(crate) fn notice(tone: Tone, text: Markup) -> Markup {
     let name = match tone {
         Tone::Bad => "failed",
@@ -29,13 +29,13 @@ pub(crate) fn notice(tone: Tone, text: Markup) -> Markup {
     html! { div.notice.(tone) { (mark(name, tone, "")) p { (text) } } }
 }
 
-/// Stands in a card in place of data that could not be read.
+/// Renders an error in place of data that could not be read.
 pub(crate) fn failed(error: &EngineError) -> Markup {
     let is_denied = Denial::of(error).is_some();
     notice(if is_denied { Tone::Idle } else { Tone::Late }, html! { (sentence(error)) })
 }
 
-/// Stands in a card in place of data for which a scope is missing: `To see payloads, you need the scope payloads.`
+/// Renders a notice in place of data that needs another scope: `To see payloads, you need the scope payloads.`
 pub(crate) fn needs(things: &str, scope: Scope) -> Markup {
     notice(Tone::Idle, html! { "To see " (things) ", you need the scope " code { (scope.name()) } "." })
 }
@@ -43,7 +43,7 @@ pub(crate) fn needs(things: &str, scope: Scope) -> Markup {
 /// The context that marks the error of [`absent`].
 const ABSENT: &str = "absent";
 
-/// Returns the error for an unknown thing that the engine's `not_found` cannot name. Its page has the status 404.
+/// Returns a 404 error for a kind of thing that `EngineError::NotFound` has no variant for.
 pub(crate) fn absent(thing: &str) -> EngineError {
     let source = Box::new(EngineError::invalid_input(format!("there is no such {thing}; it may have been deleted")));
     EngineError::Contextual { source, context: ABSENT.to_owned() }
@@ -70,7 +70,7 @@ pub(crate) fn status(error: &EngineError) -> StatusCode {
     }
 }
 
-/// Gives the engine's clause a capital and a full stop.
+/// Capitalises a message from the engine, and ends it with a full stop.
 pub(crate) fn as_sentence(clause: &str) -> String {
     let mut letters = clause.chars();
     let first = letters.next().into_iter().flat_map(char::to_uppercase);

@@ -7,14 +7,14 @@ use crate::context::Cx;
 use crate::links::Link;
 use maud::{Markup, html};
 
-/// The most entries that a page reads to filter them.
-pub(crate) const SIFTED_MAX: u32 = 1000;
+/// The maximum number of entries that a page reads in order to filter them.
+pub(crate) const FILTERED_MAX: u32 = 1000;
 
 /// The words of `q` in the query, in lower case.
 #[derive(Debug)]
-pub(crate) struct Sieve(Vec<String>);
+pub(crate) struct WordFilter(Vec<String>);
 
-impl Sieve {
+impl WordFilter {
     pub fn read(cx: &Cx) -> Self {
         Self(cx.query.get("q").into_iter().flat_map(str::split_whitespace).map(str::to_lowercase).collect())
     }
@@ -30,7 +30,7 @@ impl Sieve {
     }
 }
 
-/// Draws the field above a list. `by` names the texts that it searches.
+/// Renders the field above a list. `by` names the texts that it searches.
 pub(crate) fn field(cx: &Cx, list: &Link, by: &str) -> Markup {
     html! {
         form.terms role="search" aria-label="This list" action=(list.path()) {
@@ -41,7 +41,7 @@ pub(crate) fn field(cx: &Cx, list: &Link, by: &str) -> Markup {
     }
 }
 
-/// Says that the filter has kept no row.
+/// Renders the empty state for a filter that matches no row.
 pub(crate) fn nothing(list: &Link, has_pages: bool) -> Markup {
     let text = if has_pages { "Nothing matches in the range searched." } else { "Nothing matches." };
     empty(text, html! { a.link href=(list) { "Clear the filter" } })

@@ -1,4 +1,4 @@
-//! Shows instants in the viewer's zone. The tooltip has the whole time, and that of the other zone.
+//! Renders times in the viewer's time zone. The tooltip has the full time, in both that zone and the other one.
 
 use super::number::rough;
 use crate::context::Cx;
@@ -16,7 +16,7 @@ fn written(at: TimestampMs, zone: &TimeZone, format: &str) -> String {
 }
 
 impl Cx {
-    /// Writes an instant by a format of `strftime`.
+    /// Formats a time in the viewer's zone, with a `strftime` pattern.
     pub fn format(&self, at: TimestampMs, format: &str) -> String {
         written(at, &self.zones.shown, format)
     }
@@ -50,7 +50,7 @@ impl Cx {
         self.time(at, &self.dated_text(at, time))
     }
 
-    /// Writes the time of day by a format, after the date unless that is today.
+    /// Formats the time of day with a `strftime` pattern, and puts the date before it unless it is today.
     pub fn dated_text(&self, at: TimestampMs, time: &str) -> String {
         let shares = |format| self.format(at, format) == self.format(self.now, format);
         let date = if shares("%F") {

@@ -1,6 +1,6 @@
 //! Creates, changes, rotates and revokes API keys.
 //!
-//! A new secret stands only in the answer to its `POST`. It enters no address, cookie or cache.
+//! A new secret appears only in the response to its `POST`, never in a URL, a cookie or the cache.
 
 use super::{SOON_MS, last_use, reach, role};
 use crate::fields::refused;
@@ -38,7 +38,7 @@ fn joined(values: impl IntoIterator<Item: Display>) -> String {
     values.into_iter().map(|value| value.to_string()).collect::<Vec<_>>().join(", ")
 }
 
-/// Writes a time so that it is read back exactly.
+/// Formats a duration without rounding, so that saving the form does not change it.
 pub(super) fn exact(ms: u64) -> String {
     let unit =
         [(86_400_000, "d"), (3_600_000, "h"), (1000, "s")].into_iter().find(|(size, _)| ms.is_multiple_of(*size));
@@ -106,11 +106,15 @@ pub(super) async fn create(cx: &Cx) -> Answer {
         .find(|role| role.name() == word)
         .ok_or_else(|| leasehold_input::unknown("role", word, &names))?;
     let mut args = CreateApiKey::new(cx.form.need::<String>("name")?, *role);
-    (args.namespace, args.expires_in_ms) = (cx.form.parse("confined")?, time(cx, "expires")?);
-    (args.lanes, args.budget_ids, args.groups) = (several(cx, "lanes")?, budgets(cx)?, several(cx, "groups")?);
-    (args.quota_policy_id, args.personal) =
-        (cx.form.read("quota", QuotaPolicyId::resolve)?, cx.form.get("holder") == Some("person"));
-    (args.max_priority, args.max_retention_ms) = (cx.form.parse("priority")?, time(cx, "retention")?);
+    args.namespace = cx.form.parse("confined")?;
+    args.expires_in_ms = time(cx, "expires")?;
+    args.lanes = several(cx, "lanes")?;
+    args.budget_ids = budgets(cx)?;
+    args.groups = several(cx, "groups")?;
+    args.quota_policy_id = cx.form.read("quota", QuotaPolicyId::resolve)?;
+    args.personal = cx.form.get("holder") == Some("person");
+    args.max_priority = cx.form.parse("priority")?;
+    args.max_retention_ms = time(cx, "retention")?;
     issued(cx, &cx.engine.create_api_key(args).await?)
 }
 
@@ -127,7 +131,8 @@ fn facts(cx: &Cx, key: &ApiKeyView) -> Markup {
 }
 
 fn issued(cx: &Cx, issued: &ApiKeyIssued) -> Answer {
-    let (key, secret) = (&issued.key, issued.secret.reveal());
+    let key = &issued.key;
+    let secret = issued.secret.reveal();
     let lanes: Vec<_> = issued.private_lanes.iter().map(ToString::to_string).collect();
     let body = html! {
         (title(&format!("The secret of {}", key.name), html! {}, html! {
@@ -172,12 +177,16 @@ pub(super) async fn ask_update(cx: &Cx) -> Answer {
 
 pub(super) async fn update(cx: &Cx) -> Answer {
     let mut args = UpdateApiKey::new(cx.path.need::<String>("key")?);
-    // The form shows all terms, so an empty field removes one.
+    // The form contains every setting of the key, so an empty field removes that setting.
     args.unset = vec![KeyTerm::QuotaPolicyId, KeyTerm::MaxPriority, KeyTerm::MaxRetentionMs];
-    (args.personal, args.groups) = (Some(cx.form.need::<String>("holder")? == "person"), Some(several(cx, "groups")?));
-    (args.lanes, args.budget_ids) = (Some(several(cx, "lanes")?), Some(budgets(cx)?));
-    (args.quota_policy_id, args.expires_in_ms) = (cx.form.read("quota", QuotaPolicyId::resolve)?, time(cx, "expires")?);
-    (args.max_priority, args.max_retention_ms) = (cx.form.parse("priority")?, time(cx, "retention")?);
+    args.personal = Some(cx.form.need::<String>("holder")? == "person");
+    args.groups = Some(several(cx, "groups")?);
+    args.lanes = Some(several(cx, "lanes")?);
+    args.budget_ids = Some(budgets(cx)?);
+    args.quota_policy_id = cx.form.read("quota", QuotaPolicyId::resolve)?;
+    args.expires_in_ms = time(cx, "expires")?;
+    args.max_priority = cx.form.parse("priority")?;
+    args.max_retention_ms = time(cx, "retention")?;
     let key = cx.engine.update_api_key(args).await?;
     Reply::done(cx.back(cx.links.access()), format!("Changed the key {}.", key.name))
 }
@@ -210,7 +219,8 @@ pub(super) async fn ask_rotate(cx: &Cx) -> Answer {
 
 pub(super) async fn rotate(cx: &Cx) -> Answer {
     let mut args = RotateApiKey::new(cx.path.need::<String>("key")?);
-    (args.grace_ms, args.expires_in_ms) = (time(cx, "grace")?, time(cx, "expires")?);
+    args.grace_ms = time(cx, "grace")?;
+    args.expires_in_ms = time(cx, "expires")?;
     issued(cx, &cx.engine.rotate_api_key(args).await?)
 }
 

@@ -42,16 +42,17 @@ pub(super) const ROUTES: &[Route] = &[
 
 const ROWS: u32 = 50;
 
-/// An expiry nearer than this is marked.
+/// A key that expires within this time is highlighted.
 const SOON_MS: u64 = 7 * 86_400_000;
 
-/// Draws a tab of the page. A denial refuses the whole page, and any other error stands in the card.
+/// Renders the Keys or Audit tab. A permission error fails the whole page, and any other error is shown in the card.
 fn framed(cx: &Cx, is_audit: bool, content: EngineResult<Markup>) -> Answer {
     let content = match content {
         Err(error) if Denial::of(&error).is_some() => return Err(error),
         Err(error) => html! { section.card { (failed(&error)) } },
         Ok(content) => content,
     };
+
     let buttons = html! {
         (tabs("Access", &[("Keys", cx.links.access(), !is_audit), ("Audit", cx.links.access().at("audit"), is_audit)]))
         @if cx.may(Scope::Admin) {
@@ -64,6 +65,7 @@ fn framed(cx: &Cx, is_audit: bool, content: EngineResult<Markup>) -> Answer {
     } else {
         "An API key gives a program or a person access. Each key has a role, and can be restricted to one namespace."
     };
+
     let body = html! {
         (title("Access", buttons, html! { (lead) }))
         @if cx.caller.kind() == CallerKind::Anybody {
@@ -79,7 +81,9 @@ fn framed(cx: &Cx, is_audit: bool, content: EngineResult<Markup>) -> Answer {
 
 async fn list(cx: &Cx) -> Answer {
     let mut args = ListApiKeys::default();
-    (args.namespace, args.cursor, args.limit) = (cx.namespace.clone(), cx.query.parse("cursor")?, Some(ROWS));
+    args.namespace = cx.namespace.clone();
+    args.cursor = cx.query.parse("cursor")?;
+    args.limit = Some(ROWS);
     let content = cx.engine.list_api_keys(args).await.map(|page| {
         let rows = html! { @for key in &page.items { (key_row(cx, key)) } };
         html! {
@@ -116,7 +120,7 @@ fn last_use(cx: &Cx, key: &ApiKeyView) -> Markup {
     }
 }
 
-/// Shows the namespace of a key, and what else it is given.
+/// Renders a key's namespace, and its lanes, limits and approver groups.
 fn reach(cx: &Cx, key: &ApiKeyView) -> Markup {
     let lanes: Vec<_> = key.lanes.iter().map(ToString::to_string).collect();
     html! {
@@ -132,6 +136,7 @@ fn reach(cx: &Cx, key: &ApiKeyView) -> Markup {
 
 fn key_row(cx: &Cx, key: &ApiKeyView) -> Markup {
     let to = |action| cx.links.access().at(key.key_id).at(action).back_to(&cx.here);
+
     html! {
         tr id={ "key-" (key.key_id) } {
             th.two scope="row" {
@@ -148,6 +153,7 @@ fn key_row(cx: &Cx, key: &ApiKeyView) -> Markup {
                     small.wrap { "The old secret works until " (cx.minute(at.0)) }
                 }
             }
+
             td.two.extra.wrap { (role(key)) small { (key.scopes) } }
             td.extra.wrap { (reach(cx, key)) }
             td.extra { (last_use(cx, key)) }
@@ -157,6 +163,7 @@ fn key_row(cx: &Cx, key: &ApiKeyView) -> Markup {
                     None => span.faint { "never" },
                 }
             }
+
             td.num {
                 @if cx.may(Scope::Admin) {
                     div.buttons {
@@ -172,9 +179,12 @@ async fn audit(cx: &Cx) -> Answer {
     const TERMS: [(&str, &str); 3] = [("Caller", "caller"), ("Operation", "operation"), ("Target", "target")];
     let mut args = ListAudit::default();
     [args.caller, args.operation, args.target] = TERMS.map(|(_, name)| cx.query.get(name).map(str::to_owned));
-    (args.cursor, args.limit) = (cx.query.parse("cursor")?, Some(ROWS));
+    args.cursor = cx.query.parse("cursor")?;
+    args.limit = Some(ROWS);
+
     let all = cx.links.access().at("audit");
     let is_narrowed = TERMS.iter().any(|(_, name)| cx.query.get(name).is_some());
+
     let content = cx.engine.list_audit(args).await.map(|page| {
         let rows = html! { @for entry in &page.items { (audit_row(cx, &all, entry)) } };
         html! {
@@ -200,6 +210,7 @@ async fn audit(cx: &Cx) -> Answer {
             }
         }
     });
+
     framed(cx, true, content)
 }
 
@@ -210,6 +221,7 @@ fn audit_row(cx: &Cx, all: &Link, entry: &AuditView) -> Markup {
         Some(code) => ("failed", Tone::Bad, code),
         None => ("warning", Tone::Late, "unknown"),
     };
+
     html! {
         tr {
             th.two scope="row" {
@@ -221,6 +233,7 @@ fn audit_row(cx: &Cx, all: &Link, entry: &AuditView) -> Markup {
                 }
             }
             td { a.name href=(all.clone().with("caller", &call.caller)) { (call.caller) } }
+
             td.extra.clip.part {
                 @match &call.target {
                     Some(target) => {

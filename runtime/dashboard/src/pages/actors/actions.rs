@@ -1,6 +1,6 @@
 //! Pauses and resumes a mailbox, and retries or skips the message whose failure has paused it.
 //!
-//! The form names that message. So an old page never skips one that has failed since.
+//! The form includes that message's id, so an outdated page cannot skip another message that has failed since.
 
 use super::{address, line, page, read};
 use crate::prelude::*;
@@ -16,6 +16,7 @@ fn action(cx: &Cx) -> EngineResult<&str> {
     }
 }
 
+/// Returns the message whose failure paused the mailbox.
 fn poison(mailbox: &MailboxView) -> Option<ExecutionId> {
     mailbox.paused.as_ref()?.poison
 }
@@ -24,7 +25,7 @@ fn passed() -> EngineError {
     EngineError::invalid_input("that message no longer pauses the mailbox, so nothing has changed; reload the page")
 }
 
-/// Draws the choice that a replay needs once the state of an actor has changed.
+/// Renders the checkbox that a replay needs if the actor's state has changed.
 pub(crate) fn keep_steps() -> Markup {
     html! {
         label.check { input type="checkbox" name="keep"; "Keep finished steps even if the actor's state has changed" }
@@ -32,9 +33,12 @@ pub(crate) fn keep_steps() -> Markup {
 }
 
 pub(super) async fn question(cx: &Cx) -> Answer {
-    let (action, mailbox) = (action(cx)?, &read(cx).await?);
-    let (address, back) = (address(mailbox), page(cx, mailbox));
+    let action = action(cx)?;
+    let mailbox = &read(cx).await?;
+    let address = address(mailbox);
+    let back = page(cx, mailbox);
     let waiting = html! { b { (plural(mailbox.count, "message")) } };
+
     let question = match action {
         "pause" => {
             let body = html! {
@@ -51,7 +55,8 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             Confirm::new(format!("Resume {address}?"), "Resume", back, body).command(line(mailbox, &[action])?)
         }
         _ => {
-            let (id, skips) = (poison(mailbox).ok_or_else(passed)?, action == "skip");
+            let id = poison(mailbox).ok_or_else(passed)?;
+            let skips = action == "skip";
             let info = cx.engine.read_execution_info(id).await?;
             let body = html! {
                 p {
@@ -67,16 +72,19 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             Confirm { destroys: skips, ..question }.command(line(mailbox, &["resume", flag])?)
         }
     };
+
     question.reply(cx, Section::Actors)
 }
 
 pub(super) async fn change(cx: &Cx) -> Answer {
-    let (action, mailbox) = (action(cx)?, &read(cx).await?);
+    let action = action(cx)?;
+    let mailbox = &read(cx).await?;
     let resume = |poison| {
         let mut args = ResumeMailbox::new(&mailbox.name, &mailbox.key).in_namespace(mailbox.namespace.clone());
         args.poison = poison;
         cx.engine.resume_mailbox(args)
     };
+
     let retried = "The message will run again. Resumed";
     let done = match action {
         "pause" => {
@@ -94,5 +102,6 @@ pub(super) async fn change(cx: &Cx) -> Answer {
         }
         _ => resume(Some(PoisonChoice::Retry)).await.map(|_| retried),
     }?;
+
     Reply::done(cx.back(page(cx, mailbox)), format!("{done} {}.", address(mailbox)))
 }

@@ -39,7 +39,7 @@ pub(super) const ROUTES: &[Route] = &[
 
 const ROWS: u32 = 50;
 
-/// Describes the mailbox that the query names. One that has no record is empty.
+/// Reads the mailbox named in the URL. A mailbox that does not exist is returned as empty.
 async fn read(cx: &Cx) -> EngineResult<MailboxView> {
     let text = |name| cx.query.raw(name).ok_or_else(|| refused(name, &"a value is required"));
     let namespace = cx.query.parse("in")?.or_else(|| cx.namespace.clone());
@@ -54,7 +54,7 @@ fn page(cx: &Cx, mailbox: &MailboxView) -> Link {
     cx.links.actor(&mailbox.namespace, &mailbox.name, &mailbox.key)
 }
 
-/// Writes the command line of a verb with its flags.
+/// Returns the `leasehold actor` command with these words, for this mailbox.
 fn line(mailbox: &MailboxView, words: &[&str]) -> EngineResult<String> {
     Ok(actor_command(words, &MailboxAddress::new(mailbox.namespace.clone(), &mailbox.name, &mailbox.key)?))
 }
@@ -81,14 +81,21 @@ async fn with_details(cx: &Cx, plain: ListActors) -> EngineResult<ActorPage> {
 }
 
 async fn list(cx: &Cx) -> Answer {
-    let (typed, cursor) = (cx.query.get("q"), cx.query.raw("cursor"));
+    let typed = cx.query.get("q");
+    let cursor = cx.query.raw("cursor");
     let (name, prefix) = typed.map_or(("", ""), |text| text.split_once('/').unwrap_or((text, "")));
     let given = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     let is_stuck = cx.query.parse("stuck")?.unwrap_or(false);
+
     let mut args = ListActors::default();
-    (args.namespace, args.name, args.prefix) = (cx.namespace.clone(), given(name), given(prefix));
-    (args.stuck, args.cursor, args.limit) = (is_stuck, cursor.map(str::to_owned), Some(ROWS));
+    args.namespace = cx.namespace.clone();
+    args.name = given(name);
+    args.prefix = given(prefix);
+    args.stuck = is_stuck;
+    args.cursor = cursor.map(str::to_owned);
+    args.limit = Some(ROWS);
     let listed = cx.cached(&format!("{args:?}"), SHARED_MS, with_details(cx, args)).await;
+
     let to = |is_stuck: bool| cx.links.actors().maybe("stuck", is_stuck.then_some(true));
     let choices = [("All", false), ("Stuck", true)].map(|(text, it)| (text, to(it).maybe("q", typed), it == is_stuck));
     let content = listed.as_ref().map_or_else(failed, |listed| {
@@ -113,6 +120,7 @@ async fn list(cx: &Cx) -> Answer {
             (by_cursor(cx, "cursor", listed.next.as_ref().map(|next| next as &dyn Display)))
         }
     });
+
     let body = html! {
         (title("Actors", html! {}, html! {
             "Each actor stores a state and handles its messages one at a time, in order."
@@ -129,6 +137,7 @@ async fn list(cx: &Cx) -> Answer {
 fn row(cx: &Cx, mailbox: &MailboxView) -> Markup {
     let (symbol, tone, word) = label(mailbox);
     let next = mailbox.reminders.iter().filter_map(|reminder| Some((reminder.due_at?.0, &reminder.name))).min();
+
     html! {
         tr id={ "actor-" (mailbox.namespace) "/" (address(mailbox)) } {
             th.clip.two.part scope="row" {

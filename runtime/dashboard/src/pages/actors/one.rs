@@ -1,4 +1,4 @@
-//! Shows one actor: what holds it up, its state, its waiting and its last messages, and its reminders.
+//! Shows one actor: why it is blocked, its state, its pending and finished messages, and its reminders.
 
 use super::{address, label, line, page, read, recent, state};
 use crate::pages::schedules::words;
@@ -11,7 +11,7 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::mailbox::ORDERED;
 use leasehold_core::state::PublicState;
 
-/// The most messages that are read.
+/// The maximum number of messages that are read.
 const MESSAGES_MAX: usize = 20;
 
 pub(super) async fn show(cx: &Cx) -> Answer {
@@ -24,7 +24,9 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         Box::pin(recent::owner(cx, mailbox)),
         Box::pin(state::show(cx, mailbox))
     );
-    let ((symbol, tone, word), address) = (label(mailbox), address(mailbox));
+
+    let (symbol, tone, word) = label(mailbox);
+    let address = address(mailbox);
     let is_actor = mailbox.name != ORDERED;
     let body = html! {
         div.title {
@@ -44,12 +46,14 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                 @if let Some(at) = mailbox.changed_at { " Its state changed " (cx.ago(at.0)) "." }
             }
         }
+
         (why)
         div.halves {
             @if is_actor { div.stack { (state) (reminders(cx, mailbox)) } div.stack { (messages) (ended) } }
             @else { (messages) (ended) }
         }
     };
+
     Page::new(Section::Actors, address, body).live().reply()
 }
 
@@ -70,7 +74,7 @@ async fn cause(cx: &Cx, id: ExecutionId) -> Markup {
     html! { (text) " " a.link href=(cx.links.execution(id)) { "Open the message" } }
 }
 
-/// Draws the card of a mailbox that is paused or stuck.
+/// Renders the card of a mailbox that is paused or stuck.
 async fn why(cx: &Cx, mailbox: &MailboxView) -> Markup {
     let pause = mailbox.paused.as_ref();
     let Some(since) = pause.map(|pause| pause.since).or(mailbox.stuck_since) else { return html! {} };
@@ -123,7 +127,8 @@ async fn messages(cx: &Cx, mailbox: &MailboxView, line: &str) -> Markup {
 }
 
 fn message(cx: &Cx, status: &ExecutionStatus) -> Markup {
-    let (id, state) = (status.info.execution_id, status.info.public_state);
+    let id = status.info.execution_id;
+    let state = status.info.public_state;
     let word = match state {
         PublicState::WaitingChildren => "Queued",
         PublicState::Delayed if status.failure_reason.is_some() => "Waiting for a retry",

@@ -1,7 +1,7 @@
 //! Shows the last messages of a mailbox, and the node that owns it.
 //!
-//! No index leads from a mailbox to its ended messages. So the card looks at two bounded windows of all ended
-//! executions: the newest, and those that ended with the last change of the state.
+//! Finished messages are not indexed by mailbox. So the card searches two bounded windows of all finished
+//! executions: the newest ones, and those that finished just before the actor's state last changed.
 
 use super::{address, history};
 use crate::prelude::*;
@@ -14,13 +14,13 @@ use leasehold_core::time::Rfc3339;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-/// The executions of the newest window, which all actors share.
+/// The size of the newest window. Its result is cached for all actors.
 const NEWEST: u32 = 500;
 
-/// The executions of the window at the last change.
+/// The size of the window that ends when the state last changed.
 const AT_CHANGE: u32 = 100;
 
-/// The most messages that are shown.
+/// The maximum number of messages that are shown.
 const ROWS: usize = 8;
 
 async fn window(cx: &Cx, until: Option<Rfc3339>, limit: u32) -> EngineResult<Arc<SearchPage>> {
@@ -71,7 +71,7 @@ fn row(cx: &Cx, message: &FoundExecution) -> Markup {
     }
 }
 
-/// Writes the sentence about the node that owns a mailbox. A confined viewer learns nothing of nodes.
+/// Says which node owns a mailbox. A confined viewer may not see anything about nodes.
 pub(super) async fn owner(cx: &Cx, mailbox: &MailboxView) -> Markup {
     if cx.is_confined() {
         return html! {};

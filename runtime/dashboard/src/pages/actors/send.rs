@@ -16,11 +16,13 @@ fn name_of<'a>(task: &'a TaskEntry, actor: &str) -> &'a str {
 pub(super) async fn question(cx: &Cx) -> Answer {
     let mailbox = &read(cx).await?;
     let methods = methods(cx, mailbox).await?;
+
     let body = html! {
         p.soft {
             @if mailbox.count > 0 { "Your message will wait behind " (plural(mailbox.count, "message")) ". " }
             "The result appears on the message's page. A failure does not pause the mailbox."
         }
+
         @if methods.is_empty() {
             (notice(Tone::Late, html! {
                 "No worker is known to declare this actor. A message that no worker handles blocks all later ones."
@@ -43,9 +45,10 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             textarea.code name="argument" rows="4" spellcheck="false" {}
             small { "Optional JSON." }
         }
-        // The form names the key, so that posting it twice sends one message.
+        // This idempotency key ensures that posting the form twice sends one message.
         input type="hidden" name="once" value=(FlowId::new());
     };
+
     Confirm::new(format!("Send a message to {}", address(mailbox)), "Send", page(cx, mailbox), body)
         .command(line(mailbox, &["ask"])? + " METHOD ARGUMENT")
         .reply(cx, Section::Actors)
@@ -61,6 +64,7 @@ fn argument(cx: &Cx) -> EngineResult<Option<JsonText>> {
 pub(super) async fn send(cx: &Cx) -> Answer {
     let mailbox = &read(cx).await?;
     let methods = methods(cx, mailbox).await?;
+
     let mut message = ActorMessage::new(cx.form.need::<String>("method")?);
     message.ask = true;
     message.payload = argument(cx)?;
@@ -74,10 +78,12 @@ pub(super) async fn send(cx: &Cx) -> Answer {
         None if cx.form.raw("lane").is_some() => message.lane_id = cx.form.parse("lane")?,
         None => return Err(refused("method", &"no worker declares this method; reload the page")),
     }
+
     let mut args = SendToActor::new(&mailbox.name, &mailbox.key).in_namespace(mailbox.namespace.clone());
     args.items.push(message);
     let sent = cx.engine.send_to_actor(args).await?.items.pop();
     let sent = sent.ok_or(EngineError::OutcomeUnknown { op: "send_to_actor" })??;
+
     let done = if sent.duplicate {
         "This form was already submitted, and sent this message to"
     } else {

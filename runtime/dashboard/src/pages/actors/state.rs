@@ -1,4 +1,5 @@
-//! Shows, edits and deletes the state of an actor. Each form names the version that it was drawn for.
+//! Shows, edits and deletes an actor's state. Each form includes the version that it shows, so it cannot overwrite a
+//! newer state.
 
 use super::{address, history, line, page, read};
 use crate::fields::refused;
@@ -49,7 +50,8 @@ async fn declared_schema(cx: &Cx, mailbox: &MailboxView) -> EngineResult<u32> {
     Ok(methods.iter().filter_map(|task| Some(task.actor.as_ref()?.schema)).max().unwrap_or(1))
 }
 
-/// Draws the field of the schema. A new state gets no default where a wrong one would be migrated.
+/// Renders the schema field. A new state has no default once the workers use a schema above 1, because a wrong guess
+/// would run a migration on it.
 fn schema_field(stored: Option<u32>, declared: u32) -> Markup {
     let value = stored.or((declared <= 1).then_some(1));
     html! {
@@ -95,7 +97,8 @@ pub(super) async fn edit(cx: &Cx) -> Answer {
     let text = text.map_err(|error| refused("state", &format!("invalid JSON ({error}); correct it and try again")))?;
     let state = JsonText::new(text).ok_or_else(|| refused("state", &"enter a JSON object"))?;
     let mut args = PutActor::new(&mailbox.name, &mailbox.key, state).in_namespace(mailbox.namespace.clone());
-    (args.schema, args.if_version) = (cx.form.parse("schema")?, cx.form.parse("version")?);
+    args.schema = cx.form.parse("schema")?;
+    args.if_version = cx.form.parse("version")?;
     args.force = cx.form.get("force").is_some();
     if args.schema.is_none()
         && args.if_version.is_none()

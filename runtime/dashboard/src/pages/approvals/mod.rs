@@ -24,19 +24,19 @@ pub(super) const ROUTES: &[Route] = &[
 const CARDS: usize = 10;
 const TABS_MAX: usize = 6;
 
-/// A larger payload is left to the page of its execution.
+/// A larger payload is shown only on the execution's page.
 const PAYLOAD_BYTES_MAX: usize = 4096;
 
 /// A deadline nearer than this is urgent.
 const SOON_MS: u64 = 3_600_000;
 
-/// The tags and the payload by which an approver judges.
-struct Matter {
+/// The tags and the payload that an approver needs in order to decide.
+struct RequestDetails {
     tags: Vec<String>,
     payload: Markup,
 }
 
-async fn matter(cx: &Cx, item: &PendingApproval) -> EngineResult<Arc<Matter>> {
+async fn matter(cx: &Cx, item: &PendingApproval) -> EngineResult<Arc<RequestDetails>> {
     let id = item.execution_id;
     let read = async {
         let (tags, payload) = if cx.has(Scope::Payloads) {
@@ -52,7 +52,7 @@ async fn matter(cx: &Cx, item: &PendingApproval) -> EngineResult<Arc<Matter>> {
             let found = cx.engine.describe_execution(id).await?.ok_or(EngineError::execution_not_found())?;
             (found.tags, needs("payloads", Scope::Payloads))
         };
-        Ok(Matter { tags: tags.iter().map(|(key, value)| format!("{key}={value}")).collect(), payload })
+        Ok(RequestDetails { tags: tags.iter().map(|(key, value)| format!("{key}={value}")).collect(), payload })
     };
     cx.cached(&format!("{id} {}", item.suspended_at), 6 * SHARED_MS, read).await
 }
@@ -62,15 +62,18 @@ async fn inbox(cx: &Cx) -> Answer {
     let approver = cx.query.raw("for").filter(|key| !key.is_empty());
     let page = match approver {
         Some(key) => {
-            let (namespace, approver) = (cx.namespace.clone(), Some(key.to_owned()));
+            let namespace = cx.namespace.clone();
+            let approver = Some(key.to_owned());
             let args = ListApprovals { namespace, approver, limit: Some(200), ..ListApprovals::default() };
             cx.cached(key, SHARED_MS, async { cx.engine.list_approvals(args).await }).await?
         }
         None => all.clone(),
     };
+
     let (shown, foot) = by_number(cx, page.items.len(), CARDS)?;
     let items = &page.items[shown];
     let matters = join_all(items.iter().map(|item| Box::pin(matter(cx, item)))).await;
+
     let lead = html! {
         @match page.total {
             0 => "Executions that need a person's approval appear here.",
@@ -79,6 +82,7 @@ async fn inbox(cx: &Cx) -> Answer {
         }
         @if page.total > 0 && !cx.has(Scope::Approve) { " To vote, you need the scope " code { "approve" } "." }
     };
+
     let body = html! {
         (title("Approvals", approvers(cx, &all, approver), lead))
         @if page.is_partial {
@@ -89,6 +93,7 @@ async fn inbox(cx: &Cx) -> Answer {
                 "Only the " (page.items.len()) " most urgent are listed. Choose an approver to see others."
             }))
         }
+
         @if items.is_empty() {
             section.card {
                 (empty("No pending approvals.", html! {
@@ -102,10 +107,11 @@ async fn inbox(cx: &Cx) -> Answer {
             (foot)
         }
     };
+
     Page::new(Section::Approvals, "Approvals", body).every(5000).reply()
 }
 
-/// Draws a tab for each of the first approvers. The caller's own names come first.
+/// Renders a tab for each of the first approvers. The caller's own names come first.
 fn approvers(cx: &Cx, all: &ApprovalPage, chosen: Option<&str>) -> Markup {
     let mut keys: Vec<_> =
         all.items.iter().flat_map(|item| &item.waiting_for).map(String::as_str).chain(chosen).collect();
@@ -123,7 +129,7 @@ fn approvers(cx: &Cx, all: &ApprovalPage, chosen: Option<&str>) -> Markup {
     tabs("Approver", &[("All", cx.links.approvals(), chosen.is_none())].into_iter().chain(named).collect::<Vec<_>>())
 }
 
-/// Shows the matter that the handler has named. The guard hides it from a caller who may not read payloads.
+/// Renders the subject that the handler gave. The guard removes it for a caller who may not read payloads.
 pub(super) fn subject(item: &PendingApproval) -> Markup {
     html! {
         @if let Some(text) = item.subject.as_ref().filter(|text| !text.is_empty()) {
@@ -135,13 +141,14 @@ pub(super) fn subject(item: &PendingApproval) -> Markup {
     }
 }
 
-fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<Matter>>) -> Markup {
+fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<RequestDetails>>) -> Markup {
     let to = cx.links.execution(item.execution_id);
     let (tone, left) = match item.deadline_at.map(|at| at.0.since(cx.now)) {
         _ if item.needs_review => (Tone::Ask, "In review".to_owned()),
         Some(ms) => (if ms < SOON_MS { Tone::Late } else { Tone::Idle }, format!("{} left", rough(ms))),
         None => (Tone::Idle, "No deadline".to_owned()),
     };
+
     html! {
         article.card.approval id={ "approval-" (item.execution_id.plain()) } {
             header {
@@ -153,6 +160,7 @@ fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<Matter>>) ->
                     " · " (item.namespace) " · requested " (cx.ago(item.suspended_at.0))
                 }
             }
+
             div.matter {
                 (subject(item))
                 @match matter {
@@ -163,6 +171,7 @@ fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<Matter>>) ->
                     Err(error) => (failed(error)),
                 }
             }
+
             div.ballot {
                 @if item.needs_review {
                     p {

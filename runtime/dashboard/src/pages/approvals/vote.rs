@@ -1,6 +1,6 @@
 //! Shows the votes of an approval, and casts one. The inbox and the page of an execution share all of it.
 //!
-//! The address of a vote names the start of its wait. So an old page never answers a later question.
+//! A vote's URL includes the time when the wait began, so an outdated page cannot approve a later request.
 
 use crate::fields::refused;
 use crate::parts::figures::listed;
@@ -12,7 +12,7 @@ use leasehold_contract::{
 use leasehold_core::ids::{ExecutionId, SignalId};
 use leasehold_core::record::TimeoutBehavior;
 
-/// The most approvers that get a button each, and the most that a sentence names.
+/// The maximum number of approvers that get their own button, and that are named in a sentence.
 const BUTTONS_MAX: usize = 2;
 const NAMED_MAX: usize = 4;
 
@@ -28,9 +28,10 @@ fn own_keys<'a>(cx: &Cx, item: &'a PendingApproval) -> Vec<&'a str> {
     item.waiting_for.iter().map(String::as_str).filter(|key| cx.caller.may_vote_at(key, is_only)).collect()
 }
 
-/// Says who must answer: `Waits for finance or risk`.
+/// Says who must vote: `Waiting for finance or risk`.
 pub(super) fn wanted(item: &PendingApproval) -> String {
-    let (keys, missing) = (&item.waiting_for, item.missing as usize);
+    let keys = &item.waiting_for;
+    let missing = item.missing as usize;
     match keys.len() {
         0 => "Waiting for an operator".to_owned(),
         all if all > NAMED_MAX => format!("Waiting for {missing} of {all} approvers"),
@@ -40,7 +41,7 @@ pub(super) fn wanted(item: &PendingApproval) -> String {
     }
 }
 
-/// Says how many votes it needs, and what its deadline does.
+/// Says how many votes the approval needs, and what happens at its deadline.
 pub(crate) fn terms(cx: &Cx, item: &PendingApproval) -> Markup {
     let counted = item.votes.iter().filter(|vote| vote.counted).count();
     let needed = counted + item.missing as usize;
@@ -90,7 +91,7 @@ pub(crate) fn votes(cx: &Cx, item: &PendingApproval) -> Markup {
     }
 }
 
-/// Draws the votes that the caller may cast, or the cause for which there are none.
+/// Renders the caller's voting buttons, or the reason why the caller cannot vote.
 pub(crate) fn buttons(cx: &Cx, item: &PendingApproval, back: &Link) -> Markup {
     let keys = own_keys(cx, item);
     let to = |answer| {
@@ -154,12 +155,14 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let Some(first) = keys.first() else {
         return Err(Denial::VoteRefused.error("you are not an approver of this execution"));
     };
+
     let id = item.execution_id.plain();
     let waitpoints = ListPendingWaitpoints { execution_id: item.execution_id, after: None, limit: Some(1000) };
     let counts = cx.engine.list_pending_waitpoints(waitpoints).await?.entries.iter().any(|waitpoint| {
         let names = &waitpoint.required_signal_names;
         waitpoint.waitpoint_key == *first && (names.is_empty() || names.iter().any(|name| name == signal))
     });
+
     let body = html! {
         p.soft {
             (wanted(&item)) ". "
@@ -175,6 +178,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             label.field { span { "Vote as" } select name="at" { @for key in &keys { option value=(key) { (key) } } } }
         }
     };
+
     let line = command(&[&verb.to_lowercase(), &id, first, "--by", cx.caller.name()]);
     let heading = format!("{verb} {} {id}?", item.kind);
     let question = Confirm::new(heading, verb, cx.links.approvals(), body).command(line);
@@ -195,9 +199,10 @@ pub(super) async fn cast(cx: &Cx) -> Answer {
     Reply::done(cx.back(cx.links.approvals()), said)
 }
 
-/// Returns true if the wait that the address names has this very vote of the caller.
+/// Returns true if the caller has already cast this same vote on the wait in the URL.
 async fn has_counted(cx: &Cx, id: ExecutionId, key: &str, signal: &str) -> EngineResult<bool> {
-    let (since, own) = (cx.query.need::<i64>("since")?, (key, signal, cx.caller.name()));
+    let since = cx.query.need::<i64>("since")?;
+    let own = (key, signal, cx.caller.name());
     if let Some(item) = open(cx).await? {
         return Ok(item.votes.iter().any(|it| it.counted && (&*it.waitpoint_key, &*it.vote, &*it.by) == own));
     }
@@ -208,7 +213,7 @@ async fn has_counted(cx: &Cx, id: ExecutionId, key: &str, signal: &str) -> Engin
 
 /// Votes, and returns the message that says so.
 async fn deliver(cx: &Cx, execution_id: ExecutionId, key: &str, signal: &str) -> EngineResult<String> {
-    // The waitpoints are read first. If the wait is still open after that, they are its own.
+    // Read the waitpoints first. If the same wait is still open afterwards, they cannot belong to a later wait.
     let args = ListPendingWaitpoints { execution_id, after: None, limit: Some(1000) };
     let waitpoints = cx.engine.list_pending_waitpoints(args).await?.entries;
     let item = open(cx).await?.ok_or_else(closed)?;
@@ -216,11 +221,14 @@ async fn deliver(cx: &Cx, execution_id: ExecutionId, key: &str, signal: &str) ->
     let waitpoint = waitpoint.filter(|it| item.waiting_for.contains(&it.waitpoint_key));
     let waitpoint = waitpoint
         .ok_or_else(|| refused("at", &"this approver has already voted, or was not asked; reload the page"))?;
-    let (name, lane) = (WaitpointName::Id(waitpoint.waitpoint_id), item.lane_id.clone());
+
+    let name = WaitpointName::Id(waitpoint.waitpoint_id);
+    let lane = item.lane_id.clone();
     let mut vote = DeliverApproval::new(execution_id, lane, name, SignalId::new(), signal, cx.caller.name());
     cx.caller.name().clone_into(&mut vote.source_identity);
     let outcome = cx.engine.deliver_approval(vote).await?;
-    // The vote stands even if this read fails.
+
+    // The vote has been stored, so a failure of this read must not be reported as an error.
     let rest = match open(cx).await {
         Ok(Some(item)) => format!(" It still needs {}.", plural(item.missing.into(), "vote")),
         Ok(None) => " The execution continues.".to_owned(),

@@ -1,4 +1,4 @@
-//! Asks before a change of one execution, and makes it.
+//! The actions on one execution: their buttons, their confirmation pages and their handlers.
 
 use super::{Subject, group, id, reason_field, replay, restart};
 use crate::fields::refused;
@@ -28,7 +28,7 @@ pub(super) enum Action {
 }
 
 impl Action {
-    /// The first three stand beside the title, and the others in a menu.
+    /// The first three are shown beside the title, and the others in a menu.
     pub const ALL: [Self; 11] = [
         Self::Restart,
         Self::Cancel,
@@ -43,7 +43,7 @@ impl Action {
         Self::CancelGroup,
     ];
 
-    /// Returns the word of its path and its command, its label, and its scope.
+    /// Returns the action's name in URLs and CLI commands, its label, and the scope that it needs.
     const fn row(self) -> (&'static str, &'static str, Scope) {
         match self {
             Self::Restart => ("restart", "Restart", Scope::Operate),
@@ -67,17 +67,22 @@ impl Action {
     /// Returns true if the caller may do it and the execution's state allows it.
     pub fn is_offered(self, cx: &Cx, subject: &Subject) -> bool {
         use PublicState::{Active, Delayed, RateLimited, Suspended, Waiting};
-        let (state, is_open, is_held) = (subject.state(), !subject.has_ended(), subject.is_blocked_by("held"));
-        // The explanation points to the parent where that one must be replayed instead.
+        let state = subject.state();
+        let is_open = !subject.has_ended();
+        let is_held = subject.is_blocked_by("held");
+
+        // If the parent must be replayed instead, the explanation suggests a command for the parent.
         let parent = subject.terms.as_ref().ok().and_then(|terms| terms.parent_id);
         let advice = subject.explanation.as_ref().ok().and_then(|found| found.blockers.first()?.command.as_ref());
         let is_attached = parent.is_some_and(|id| advice == Some(&command(&["explain", &id.plain()])));
         let is_spent = subject.terms.as_ref().is_ok_and(|terms| terms.replays >= terms.max_replays);
         let is_barred =
             is_attached || is_spent || ["unwinding", "flow_cancelled"].iter().any(|it| subject.is_blocked_by(it));
+
         let has_steps = subject.terms.as_ref().is_ok_and(|terms| {
             terms.required_capabilities.iter().any(|name| name == leasehold_contract::STEPS_CAPABILITY)
         });
+
         cx.may(self.row().2)
             && match self {
                 Self::Restart => {
@@ -106,7 +111,7 @@ impl Action {
     }
 }
 
-/// Reads the path, and refuses a caller who may not do that.
+/// Parses the path, and checks that the caller has the action's scope.
 fn requested(cx: &Cx) -> EngineResult<(ExecutionId, Action)> {
     let action = Action::ALL.into_iter().find(|action| cx.path.get("action") == Some(action.row().0));
     let (id, action) = id(cx).zip(action).ok_or_else(EngineError::execution_not_found)?;
@@ -121,9 +126,11 @@ fn requested(cx: &Cx) -> EngineResult<(ExecutionId, Action)> {
 pub(super) async fn question(cx: &Cx) -> Answer {
     let (id, action) = requested(cx)?;
     let subject = Subject::read(cx, id).await?.ok_or_else(EngineError::execution_not_found)?;
-    let (plain, priority) = (id.plain(), subject.status.info.priority.to_string());
+    let plain = id.plain();
+    let priority = subject.status.info.priority.to_string();
     let name = format!("{} {plain}", subject.kind());
     let topic = awaited_topic(&subject).unwrap_or_default();
+
     let (question, button, more, body): (_, _, &[&str], _) = match action {
         Action::Restart => return restart::question(cx, &subject, &name),
         Action::Replay => return replay::question(cx, &subject, &name).await,
@@ -195,7 +202,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             let body = html! {
                 (field("Topic", "topic", &topic, ""))
                 label.field { span { "Value" } textarea.code name="value" rows="4" {} small { "Optional JSON." } }
-                // The key makes a form that is sent twice count once.
+                // This idempotency key ensures that posting the form twice sends one message.
                 input type="hidden" name="key" value=(SignalId::new());
             };
             let confirm = Confirm::new(format!("Send a message to {name}?"), "Send", cx.links.execution(id), body);
@@ -204,12 +211,13 @@ pub(super) async fn question(cx: &Cx) -> Answer {
                 .reply(cx, Section::Executions);
         }
     };
+
     let mut confirm = Confirm::new(question, button, cx.links.execution(id), body);
     confirm.destroys = matches!(action, Action::Cancel | Action::Resume);
     confirm.command(command(&[&[action.row().0, &plain], more].concat())).reply(cx, Section::Executions)
 }
 
-/// Returns the topic in the command of a wait for a message.
+/// Returns the topic that the execution is waiting on. The explanation has it only inside its suggested `send` command.
 fn awaited_topic(subject: &Subject) -> Option<String> {
     let opening = command(&["send", &subject.id.plain()]) + " ";
     let mut blockers = subject.explanation.as_ref().ok()?.blockers.iter();
@@ -241,11 +249,14 @@ fn message(cx: &Cx, id: ExecutionId) -> EngineResult<SendMessage> {
 
 pub(super) async fn change(cx: &Cx) -> Answer {
     let (execution_id, action) = requested(cx)?;
-    let (engine, reason) = (&cx.engine, cx.form.parse::<String>("reason")?);
+    let engine = &cx.engine;
+    let reason = cx.form.parse::<String>("reason")?;
     let requested_by = Some(cx.caller.name().to_owned());
+
     let done = match action {
         Action::Cancel => {
-            let (source, fence) = (CommandSource::OperatorOverride, FenceTriple::NONE);
+            let source = CommandSource::OperatorOverride;
+            let fence = FenceTriple::NONE;
             engine
                 .cancel_execution(CancelExecution { execution_id, reason: reason.unwrap_or_default(), source, fence })
                 .await?;
@@ -257,12 +268,14 @@ pub(super) async fn change(cx: &Cx) -> Answer {
             match cx.query.parse("step")? {
                 Some(from) => {
                     let mut args = ReplaySteps::new(execution_id, from);
-                    (args.requested_by, args.reason) = (requested_by, reason);
+                    args.requested_by = requested_by;
+                    args.reason = reason;
                     engine.replay_steps(args).await?
                 }
                 None if cx.form.get("keep").is_some() => {
                     let mut args = ReplayKeepingSteps::new(execution_id);
-                    (args.requested_by, args.reason) = (requested_by, reason);
+                    args.requested_by = requested_by;
+                    args.reason = reason;
                     engine.replay_keeping_steps(args).await?.into()
                 }
                 None => engine.replay_execution(ReplayExecution { execution_id, requested_by, reason }).await?,
@@ -293,5 +306,6 @@ pub(super) async fn change(cx: &Cx) -> Answer {
         }
         Action::Send => engine.send_message(message(cx, execution_id)?).await.map(|_| "Sent the message.")?,
     };
+
     Reply::done(cx.back(cx.links.execution(execution_id)), done)
 }

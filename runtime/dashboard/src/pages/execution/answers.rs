@@ -1,11 +1,11 @@
-//! Words the signals that have ended a wait.
+//! Describes the signals that ended a wait.
 
 use crate::parts::figures::listed;
 use crate::parts::number::plural;
 use leasehold_contract::SuspensionView;
 use leasehold_core::suspension::TIMEOUT_SIGNAL_NAME;
 
-/// More signals are only counted.
+/// If a wait has more signals than this, only their number is shown.
 const SIGNALS_MAX: usize = 10;
 
 /// Says how a wait was answered: `approved by ann and ben`.

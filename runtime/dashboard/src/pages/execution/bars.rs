@@ -1,16 +1,16 @@
-//! Draws the bars of a timeline and its axis. Work is solid, waiting is dashed, and a group is thin.
+//! Renders the bars of a timeline and its axis. Work is solid, waiting is dashed, and a group is thin.
 
 use super::scale::{Scale, Stretch};
 use crate::prelude::*;
 use leasehold_core::time::TimestampMs;
 
-/// The least width of a bar, in percent.
+/// The minimum width of a bar, in percent.
 const WIDTH_MIN: f64 = 0.9;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
     Work,
-    /// The time of a child, in which this execution may do nothing.
+    /// The lifetime of a child, during which this execution may be idle.
     Child,
     Wait,
     Group,
@@ -23,10 +23,10 @@ pub(super) struct Bar {
     pub end: TimestampMs,
 }
 
-/// The scale of a page.
+/// Renders bars and the axis on the time scale of one page of the timeline.
 pub(super) struct Ruler {
     scale: Scale,
-    /// The position of the present, unless all has ended.
+    /// The position of the "now" line, or `None` if everything on the page has finished.
     now: Option<f64>,
 }
 
@@ -50,6 +50,9 @@ impl Ruler {
     pub fn axis(&self, origin: TimestampMs) -> Markup {
         let mut ticks: Vec<_> = self.scale.ticks(origin).into_iter().map(|(ms, x)| (label(ms), x)).collect();
         ticks.dedup_by(|a, b| a.0 == b.0);
+
+        // Positions are percentages. A label near the left edge is left-aligned so that it is not clipped, and the last
+        // 16 % are kept free for the label "now".
         html! {
             svg.axis aria-hidden="true" {
                 (self.ground())
@@ -66,7 +69,7 @@ impl Ruler {
         }
     }
 
-    /// Draws the first bar, and the waits beside it that are wide enough for their dashes.
+    /// Renders the first bar, and the waits beside it that are wide enough for their dashes.
     pub fn track(&self, bars: &[Bar]) -> Markup {
         let is_wide = |bar: &Bar| self.scale.position(bar.end) - self.scale.position(bar.start) > 2.0;
         html! {
@@ -87,6 +90,7 @@ impl Ruler {
         }
     }
 
+    /// Renders the background of a row: the shortened gaps and the "now" line.
     fn ground(&self) -> Markup {
         html! {
             @for fold in self.scale.folds() {

@@ -1,4 +1,4 @@
-//! Shows the chosen row of the timeline in the side panel.
+//! Shows the selected row of the timeline in the side panel.
 
 use super::actions::Action;
 use super::journal::{Kind, Step, error, failure};
@@ -9,7 +9,7 @@ use crate::prelude::*;
 use leasehold_contract::{AttemptView, SuspensionView};
 use leasehold_core::state::AttemptType;
 
-/// The most signals of a wait that the panel shows.
+/// The maximum number of signals of a wait that the panel shows.
 const SIGNALS_MAX: usize = 10;
 
 pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Markup {
@@ -37,6 +37,7 @@ fn panel((symbol, tone, word): Look, name: &str, beside: Markup, facts: Markup, 
 async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, step: &Step) -> Markup {
     let is_own = branch.path.is_empty();
     let entry = history::entry(cx, branch.id, step.last_seq).await;
+
     let replay = Action::Replay.link(cx, subject).with("step", step.seq).maybe("from", cx.query.get("from"));
     let beside = html! {
         small { (noun(step.kind)) }
@@ -44,6 +45,7 @@ async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, st
             a.more href=(replay) data-dialog { "Replay from here…" }
         }
     };
+
     let attempt = history.attempts.get(history.attempt_of(step)).filter(|_| is_own && step.kind != Kind::Undo);
     let facts = html! {
         dt { @if step.is_timed && step.kind != Kind::Try { "Started" } @else { "Stored" } }
@@ -71,6 +73,7 @@ async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, st
         }
         @if step.is_forgotten { dt { "Forgotten" } dd { "The next run does not use this outcome." } }
     };
+
     let download = cx.links.execution(branch.id).at("download").at("step").with("seq", step.last_seq);
     let below = html! {
         @match &entry {
@@ -83,10 +86,11 @@ async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, st
             },
         }
     };
+
     panel(step_look(step, None), &step.name, beside, facts, below)
 }
 
-/// Shows the version of an attempt's worker. Attempts do not store it, so it is known only while that process is listed.
+/// Shows the version of an attempt's worker. Attempts do not store it, so it is known only while the worker runs.
 async fn worker_version(cx: &Cx, attempt: &AttemptView) -> Markup {
     let workers = match cx.workers_of(None).await {
         Ok(workers) => workers,
@@ -130,7 +134,8 @@ async fn attempt(cx: &Cx, subject: &Subject, attempt: &AttemptView) -> Markup {
 }
 
 fn wait(cx: &Cx, wait: &SuspensionView) -> Markup {
-    let ((look, name), signals) = (wait_look(wait), || wait.signals.iter().take(SIGNALS_MAX));
+    let (look, name) = wait_look(wait);
+    let signals = || wait.signals.iter().take(SIGNALS_MAX);
     let facts = html! {
         dt { "Started" } dd { (cx.precise(wait.created_at)) }
         @if let Some(timeout) = wait.timeout { dt { "Deadline" } dd { (cx.exact(timeout.at)) } }

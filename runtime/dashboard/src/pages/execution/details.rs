@@ -9,7 +9,7 @@ use leasehold_core::hook::HOOK_TAG;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 
-/// Draws the cards of the result and the payload. Also returns the payload, if the caller may see it.
+/// Renders the cards of the result and the payload. Also returns the payload, if the caller may see it.
 pub(super) async fn values(cx: &Cx, subject: &Subject) -> (Markup, Option<Bytes>) {
     if !cx.has(Scope::Payloads) {
         return (card("Payload", html! {}, needs("payloads", Scope::Payloads)), None);
@@ -38,7 +38,9 @@ pub(super) async fn values(cx: &Cx, subject: &Subject) -> (Markup, Option<Bytes>
 }
 
 pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Markup {
-    let (status, info, terms) = (&subject.status, &subject.status.info, subject.terms.as_ref().ok());
+    let status = &subject.status;
+    let info = &subject.status.info;
+    let terms = subject.terms.as_ref().ok();
     let mut limits = Vec::new();
     for attached in subject.explanation.iter().flat_map(|explanation| &explanation.limits) {
         limits.push(limit(cx, attached).await);
@@ -49,6 +51,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
         ),
         None => None,
     };
+
     let search = |set: &dyn Fn(&mut FindExecutions)| {
         let mut filter = FindExecutions::default();
         set(&mut filter);
@@ -59,6 +62,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
     } else {
         search(&|filter| filter.lane = Some(info.lane_id.clone()))
     };
+
     let facts = html! {
         dt { "Lane" } dd.wrap { a href=(lane) { (info.lane_id.as_str()) } }
         dt { "Namespace" }
@@ -79,6 +83,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
         @if let Some((address, to)) = subject.mailbox(cx) {
             dt { @if subject.is_for_actor() { "Actor" } @else { "Mailbox" } } dd.wrap { a.link href=(to) { (address) } }
         }
+
         dt { "Created" }
         dd.wrap {
             (cx.exact(status.created_at_ms))
@@ -91,6 +96,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
             dt { "Cancelled by" }
             dd.wrap { @match read { Ok(name) => (name), Err(error) => span title=(sentence(error)) { (dash()) }, } }
         }
+
         @if info.priority != 0 { dt { "Priority" } dd { (info.priority) } }
         @if let Some(terms) = terms {
             dt { "Retries" }
@@ -108,6 +114,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
                 }
             }
         }
+
         @for limit in limits { (limit) }
         @if !subject.snapshot.tags.is_empty() {
             dt { "Tags" }
@@ -117,6 +124,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
             } }
         }
     };
+
     card("Details", html! {}, html! { dl.facts { (facts) } })
 }
 
@@ -134,7 +142,7 @@ fn retries(terms: &ExecutionTerms, history: &History) -> String {
     }
 }
 
-/// Links an execution to its hooks, and a hook to the execution that has failed.
+/// Links an execution to its `after_failure` hooks, and a hook to the execution that failed.
 fn hook(cx: &Cx, subject: &Subject) -> Markup {
     let kind = subject.terms.as_ref().ok().and_then(|terms| terms.policy["after_failure"]["execution_kind"].as_str());
     let failed = subject.snapshot.tags.get(HOOK_TAG).and_then(|id| ExecutionId::parse(id).ok());
@@ -148,10 +156,11 @@ fn hook(cx: &Cx, subject: &Subject) -> Markup {
     }
 }
 
-/// Names a limit. A budget also shows its fullest dimension, if the caller may read it.
+/// Renders a budget or quota. For a budget that the caller may read, it also shows the most used dimension.
 async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
     let is_budget = limit.kind == "budget";
     let name = limit.name.as_ref().map_or_else(|| clipped(&limit.id), |name| html! { code { (name) } });
+
     let is_readable = limit.exists && (!cx.is_confined() || cx.caller.limits().contains(&limit.id));
     let status = match limit.id.parse() {
         Ok(budget_id) if is_budget && is_readable => {
@@ -159,11 +168,13 @@ async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
         }
         _ => None,
     };
+
     let shares = status.iter().flatten().flat_map(|status| {
         let limited = status.hard_limits.iter().filter(|(_, most)| **most > 0);
         limited.map(|(dimension, most)| (status.usage.get(dimension).copied().unwrap_or(0), *most, dimension))
     });
     let fullest = shares.max_by_key(|(used, most, _)| u128::from(*used) * 1000 / u128::from(*most));
+
     let link = if is_budget { cx.links.budget(&limit.id) } else { cx.links.quota(&limit.id) };
     html! {
         dt { @if is_budget { "Budget" } @else { "Quota" } }

@@ -25,7 +25,7 @@ pub(super) async fn serve(cx: &Cx) -> Answer {
     Reply::download(&format!("{what}-{}.{ending}", id.plain()), bytes)
 }
 
-/// Sends a stream page by page, because it may be far larger than a page.
+/// Streams the output one page at a time, because it may be too large to hold in memory.
 async fn output(cx: &Cx, id: ExecutionId) -> Answer {
     cx.engine.read_execution_state(id).await?.ok_or_else(EngineError::execution_not_found)?;
     let mut args = TailStream::new(id, cx.query.need("attempt")?);

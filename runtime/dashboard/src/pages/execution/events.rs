@@ -38,13 +38,14 @@ fn list(cx: &Cx, page: &ExecutionEvents) -> Markup {
     }
 }
 
-/// Shows an event by its JSON, so that new types need no code here.
+/// Renders an event from its JSON form, so that new event types need no code here.
 fn row(cx: &Cx, event: &EventView) -> Markup {
     let notice = serde_json::json!(event.notice);
     let name = notice["type"].as_str().unwrap_or_default().replace('_', " ");
     let is_shown = |name: &str| !["type", "lease_id", "lease_epoch", "signal_id", "waitpoint_id"].contains(&name);
     let fields = notice.as_object().into_iter().flatten();
     let fields = fields.filter(|(name, value)| is_shown(name) && !value.is_null() && **value != false);
+
     html! {
         tr {
             td { (cx.precise(event.occurred_at.0)) }

@@ -1,4 +1,4 @@
-//! Asks before the cancel of an execution's group, and makes it.
+//! Confirms and performs the cancellation of an execution's group.
 
 use super::{Subject, reason_field};
 use crate::prelude::*;
@@ -6,7 +6,7 @@ use leasehold_contract::CancelGroup;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::group::GROUP_TAG;
 
-/// Returns the name of its group.
+/// Returns the name of the execution's group.
 pub(super) fn of(subject: &Subject) -> EngineResult<&str> {
     let name = subject.snapshot.tags.get(GROUP_TAG).map(String::as_str);
     name.ok_or_else(|| EngineError::invalid_input("this execution is not in a group; cancel it individually"))

@@ -1,4 +1,5 @@
-//! Folds the entries of a journal into steps. It keeps no value, so viewers with any scope may share the result.
+//! Turns the entries of a journal into the steps of a timeline. It keeps no step values, which need the `payloads`
+//! scope.
 
 use leasehold_contract::{EntryKind, StepEntry};
 use leasehold_core::command::fitted;
@@ -8,7 +9,7 @@ use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-/// The bytes of a reason that a row keeps. The side panel reads the whole entry.
+/// The maximum length of an error message in a row. The side panel reads the whole entry.
 const REASON_BYTES: usize = 240;
 
 /// The note of a step whose undo has failed.
@@ -16,7 +17,7 @@ pub(super) const KEPT: &str = "not undone";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// One try of a body.
+    /// One try of a step's body.
     Try,
     Sleep,
     Child,
@@ -25,7 +26,7 @@ pub(super) enum Kind {
     Message,
     /// A step that has taken a message.
     Receive,
-    /// The handler has gone on without a step.
+    /// The handler continued without waiting for this step.
     GaveUp,
     /// A step that has closed a topic.
     Close,
@@ -37,11 +38,11 @@ pub(super) enum Kind {
 /// One try, sleep, child, undo or message.
 #[derive(Clone, Debug)]
 pub(super) struct Step {
-    /// The entry that has begun it.
+    /// The sequence number of the entry that started this step.
     pub seq: u64,
     /// The first entry of this name since it was last forgotten. A replay starts there.
     pub first_seq: u64,
-    /// The entry that holds its value or its whole reason.
+    /// The entry that has the step's value or its full error message.
     pub last_seq: u64,
     pub name: String,
     pub kind: Kind,
@@ -60,21 +61,21 @@ pub(super) struct Step {
     pub try_number: usize,
     pub error: Option<String>,
     pub child_id: Option<ExecutionId>,
-    /// The kind of its undo.
+    /// The task kind of the step's undo.
     pub undo: Option<String>,
     pub is_forgotten: bool,
-    /// True if its undo has started, which also forgets it.
+    /// True if the step's undo has started, which also forgets the step.
     pub is_undone: bool,
     pub note: Option<&'static str>,
 }
 
 impl Step {
-    /// Returns true if it has failed and no further try follows.
+    /// Returns true if the step failed and will not be retried.
     pub fn is_final_failure(&self) -> bool {
         self.has_failed() && self.wake_at.is_none()
     }
 
-    /// Returns true for a failed try that another try follows.
+    /// Returns true for a failed try that is followed by a retry.
     pub fn is_retried(&self) -> bool {
         self.kind == Kind::Try && self.has_failed() && self.wake_at.is_some()
     }
@@ -93,22 +94,22 @@ impl Step {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Journal {
     pub steps: Vec<Step>,
-    /// The `seq` of the last entry that was folded.
+    /// The `seq` of the last entry that was added.
     pub read_to: u64,
-    /// The places of each name's steps that are not forgotten.
+    /// For each step name, the indexes in `steps` of the tries that are not forgotten.
     kept: BTreeMap<String, Vec<usize>>,
-    /// The open sleeps, by their end.
+    /// The wake time and index of each unfinished sleep.
     sleeps: BTreeSet<(TimestampMs, usize)>,
 }
 
 impl Journal {
     pub fn step(&self, seq: u64) -> Option<&Step> {
-        self.place(seq).map(|place| &self.steps[place])
+        self.index(seq).map(|index| &self.steps[index])
     }
 
     /// Returns the last step of each name that a replay from `seq` forgets, oldest first.
     fn forgotten_from(&self, seq: u64) -> Vec<&Step> {
-        let last = self.kept.values().filter_map(|places| places.last()).map(|place| &self.steps[*place]);
+        let last = self.kept.values().filter_map(|indexes| indexes.last()).map(|index| &self.steps[*index]);
         let mut steps: Vec<_> = last.filter(|step| step.seq >= seq).collect();
         steps.sort_by_key(|step| step.first_seq);
         steps
@@ -123,13 +124,17 @@ impl Journal {
         steps
     }
 
-    /// Folds the next entry.
+    /// Adds the next entry.
     pub fn push(&mut self, entry: &StepEntry) {
         self.read_to = entry.seq;
+
+        // No entry records the end of one sleep. A sleep has ended once any entry is as late as its wake time, or has
+        // skipped ahead to that time.
         let reach = entry.until.map_or(entry.at, |until| until.max(entry.at));
-        while let Some(&(wake_at, place)) = self.sleeps.first().filter(|(wake_at, _)| *wake_at <= reach) {
-            self.end_sleep(place, wake_at.min(entry.at), PublicState::Completed);
+        while let Some(&(wake_at, index)) = self.sleeps.first().filter(|(wake_at, _)| *wake_at <= reach) {
+            self.end_sleep(index, wake_at.min(entry.at), PublicState::Completed);
         }
+
         match entry.kind {
             EntryKind::Result => {
                 self.drop_timers(entry);
@@ -137,11 +142,13 @@ impl Journal {
             }
             EntryKind::Error => self.begin(entry, if entry.name.is_some() { Kind::Try } else { Kind::Misuse }),
             EntryKind::Sleep => self.begin(entry, Kind::Sleep),
+
             EntryKind::Spawn if entry.undoes.is_some() => {
-                let undone = entry.undoes.and_then(|seq| self.place(seq));
-                if let Some(place) = undone.filter(|place| !self.steps[*place].is_forgotten) {
-                    (self.steps[place].is_undone, self.steps[place].note) = (true, None);
-                    self.forget(&self.steps[place].name.clone(), entry.at);
+                let undone = entry.undoes.and_then(|seq| self.index(seq));
+                if let Some(index) = undone.filter(|index| !self.steps[*index].is_forgotten) {
+                    self.steps[index].is_undone = true;
+                    self.steps[index].note = None;
+                    self.forget(&self.steps[index].name.clone(), entry.at);
                 }
                 self.begin(entry, Kind::Undo);
             }
@@ -149,24 +156,33 @@ impl Journal {
             EntryKind::Message => self.begin(entry, Kind::Message),
             EntryKind::GaveUp => self.begin(entry, Kind::GaveUp),
             EntryKind::Close => self.begin(entry, Kind::Close),
+
             EntryKind::Kept => {
-                if let Some(place) = entry.undoes.and_then(|seq| self.place(seq)) {
-                    let step = &mut self.steps[place];
-                    (step.is_undone, step.is_forgotten, step.note) = (false, false, Some(KEPT));
-                    self.kept.insert(step.name.clone(), vec![place]);
+                if let Some(index) = entry.undoes.and_then(|seq| self.index(seq)) {
+                    let step = &mut self.steps[index];
+                    step.is_undone = false;
+                    step.is_forgotten = false;
+                    step.note = Some(KEPT);
+                    self.kept.insert(step.name.clone(), vec![index]);
                 }
             }
+
             EntryKind::Ended => {
-                if let Some(place) = entry.of.and_then(|seq| self.place(seq)) {
-                    let step = &mut self.steps[place];
-                    (step.outcome, step.end, step.last_seq) = (entry.outcome, Some(entry.at), entry.seq);
+                if let Some(index) = entry.of.and_then(|seq| self.index(seq)) {
+                    let step = &mut self.steps[index];
+                    step.outcome = entry.outcome;
+                    step.end = Some(entry.at);
+                    step.last_seq = entry.seq;
                     step.error = error(entry, REASON_BYTES);
                 }
             }
+
             EntryKind::Forget => {
-                if let Some(lifted) = entry.of.and_then(|seq| self.place(seq)) {
+                if let Some(lifted) = entry.of.and_then(|seq| self.index(seq)) {
                     self.steps[lifted].is_forgotten = true;
                 }
+
+                // An entry with a `floor` is a restart, which forgets every step.
                 let mut names = entry.names.clone().unwrap_or_default();
                 if let Some(from) = entry.floor.map(|_| 0).or(entry.from) {
                     let covered =
@@ -185,7 +201,7 @@ impl Journal {
         }
     }
 
-    fn place(&self, seq: u64) -> Option<usize> {
+    fn index(&self, seq: u64) -> Option<usize> {
         self.steps.binary_search_by_key(&seq, |step| step.seq).ok()
     }
 
@@ -214,41 +230,45 @@ impl Journal {
             is_undone: false,
             note: entry.of.filter(|_| kind == Kind::Child).map(|_| "adopted"),
         };
+
+        // Link this try to the earlier tries of the same step.
         if step.is_replayable() {
-            let places = self.kept.entry(step.name.clone()).or_default();
-            step.first_seq = places.first().map_or(entry.seq, |first| self.steps[*first].seq);
-            if let Some(last) = places.last() {
+            let indexes = self.kept.entry(step.name.clone()).or_default();
+            step.first_seq = indexes.first().map_or(entry.seq, |first| self.steps[*first].seq);
+            if let Some(last) = indexes.last() {
                 self.steps[*last].next_try_at = Some(step.start);
             }
-            places.push(self.steps.len());
-            step.try_number = places.len();
+            indexes.push(self.steps.len());
+            step.try_number = indexes.len();
         }
+
         self.sleeps.extend(entry.wake_at.filter(|_| kind == Kind::Sleep).map(|wake_at| (wake_at, self.steps.len())));
         self.steps.push(step);
     }
 
-    /// Ends the timers that have lost a choice. They sleep under its name and a slash, and it has no duration.
+    /// Ends the timers that lost a race. The race's result has no duration, and its timers are named `RACE/…`.
     fn drop_timers(&mut self, choice: &StepEntry) {
         let Some(name) = choice.name.as_ref().filter(|_| choice.took_ms.is_none()) else { return };
-        // `0` follows `/` in ASCII.
+        // `0` follows `/` in ASCII, so this range has exactly the names with that prefix.
         let below = self.kept.range(format!("{name}/")..format!("{name}0"));
-        for place in below.flat_map(|(_, places)| places).copied().collect::<Vec<_>>() {
-            self.end_sleep(place, choice.at, PublicState::Skipped);
+        for index in below.flat_map(|(_, indexes)| indexes).copied().collect::<Vec<_>>() {
+            self.end_sleep(index, choice.at, PublicState::Skipped);
         }
     }
 
     /// Does nothing unless the step is an open sleep.
-    fn end_sleep(&mut self, place: usize, at: TimestampMs, outcome: PublicState) {
-        let step = &mut self.steps[place];
-        if step.wake_at.is_some_and(|wake_at| self.sleeps.remove(&(wake_at, place))) {
-            (step.end, step.outcome) = (Some(at.max(step.start)), Some(outcome));
+    fn end_sleep(&mut self, index: usize, at: TimestampMs, outcome: PublicState) {
+        let step = &mut self.steps[index];
+        if step.wake_at.is_some_and(|wake_at| self.sleeps.remove(&(wake_at, index))) {
+            step.end = Some(at.max(step.start));
+            step.outcome = Some(outcome);
         }
     }
 
     fn forget(&mut self, name: &str, at: TimestampMs) {
-        for place in self.kept.remove(name).unwrap_or_default() {
-            self.steps[place].is_forgotten = true;
-            self.end_sleep(place, at, PublicState::Skipped);
+        for index in self.kept.remove(name).unwrap_or_default() {
+            self.steps[index].is_forgotten = true;
+            self.end_sleep(index, at, PublicState::Skipped);
         }
     }
 }
@@ -308,7 +328,8 @@ pub(super) mod tests {
             "kind":"result","name":"ask","at":95"#,
         );
         let ends: Vec<_> = journal.steps.iter().map(|step| step.end.map(|end| end.0).zip(step.outcome)).collect();
-        let (over, lost) = (PublicState::Completed, PublicState::Skipped);
+        let over = PublicState::Completed;
+        let lost = PublicState::Skipped;
         assert_eq!(ends[..4], [Some((50, over)), Some((80, over)), Some((95, lost)), None]);
     }
 

@@ -1,7 +1,7 @@
 //! Shows one execution: why it waits, what it has done, and what can be done to it.
 //!
-//! The query holds the whole view: `tab`, the chosen `row`, the groups and children in `open`, the `page`,
-//! and in `from` the first entry of a journal that is too long to read whole.
+//! The URL's query holds the whole view: the `tab`, the selected `row`, the toggled groups and children in `open`, the
+//! `page`, and in `from` the first entry of a journal that is too long to read whole.
 
 mod actions;
 mod answers;
@@ -47,10 +47,10 @@ pub(super) const ROUTES: &[Route] = &[
     ),
 ];
 
-/// The most parents in the breadcrumb.
+/// The maximum number of parents in the breadcrumb.
 const PARENTS_MAX: usize = 4;
 
-/// The facts of which most parts of the page need some.
+/// The execution that the page is about, with the data that most parts of the page need.
 struct Subject {
     id: ExecutionId,
     status: ExecutionStatus,
@@ -68,8 +68,10 @@ impl Subject {
             cx.engine.read_execution_policy(ReadExecutionPolicy::new(id)),
         );
         let (Some(status), Some(snapshot)) = (status?, snapshot?) else { return Ok(None) };
-        // An explanation of waiting work reads every partition, so it is kept until the execution changes.
-        // A vote, an escalation during a notification and the end of an unwinding may leave its record as it is.
+
+        // Explaining a waiting execution reads every partition, so the result is cached until the execution changes.
+        // Votes, escalations and finished undos may not change its record, so the states in which they occur expire
+        // sooner.
         let is_running = status.info.state_vector.ownership_state() == OwnershipState::Leased;
         let for_ms = match status.info.public_state {
             PublicState::Suspended => 4000,
@@ -80,6 +82,7 @@ impl Subject {
         let changed = snapshot.current_lease.is_none().then_some(snapshot.last_mutation_at);
         let key = format!("{id} {:?} {changed:?}", status.info.state_vector);
         let explanation = cx.cached(&key, for_ms, cx.engine.explain_execution(ExplainExecution::new(id))).await;
+
         Ok(Some(Self { id, status, snapshot, terms, explanation }))
     }
 
@@ -112,7 +115,7 @@ impl Subject {
     }
 }
 
-/// Reads the id of the path in either spelling and any letter case.
+/// Parses the id in the path. It accepts `fp68-UUID` and `{fp:68}:UUID`, in any letter case.
 fn id(cx: &Cx) -> Option<ExecutionId> {
     cx.path.get("id")?.to_lowercase().parse().ok()
 }
@@ -128,6 +131,7 @@ async fn show(cx: &Cx) -> Answer {
     };
     let Some(subject) = subject else { return unknown(cx).await };
     let history = history::read(cx, &subject).await?;
+
     let tab = cx.query.get("tab").filter(|tab| ["output", "events", "policy"].contains(tab));
     let link = |name, value| (name, cx.links.execution(subject.id).maybe("tab", value), tab == value);
     let links = [
@@ -137,6 +141,7 @@ async fn show(cx: &Cx) -> Answer {
         link("Policy", Some("policy")),
     ];
     let switch = html! { div.end { (tabs("Views of the execution", &links)) } };
+
     let main = match tab {
         Some("output") => output::show(cx, &subject, switch).await,
         Some("events") => events::show(cx, &subject, switch).await,
@@ -148,6 +153,7 @@ async fn show(cx: &Cx) -> Answer {
         details::values(cx, &subject),
         details::show(cx, &subject, &history.0),
     );
+
     let reason = why::Reason::of(cx, &subject, &history.0);
     let plain = subject.id.plain();
     let body = html! {
@@ -162,6 +168,7 @@ async fn show(cx: &Cx) -> Answer {
             div.stack #panel { (chosen) (values) (details) }
         }
     };
+
     let mut page = Page::new(Section::Executions, subject.kind(), body);
     for (name, link) in parents(cx, &subject).await? {
         page = page.crumb(name, link);
@@ -171,7 +178,7 @@ async fn show(cx: &Cx) -> Answer {
 
 fn buttons(cx: &Cx, subject: &Subject) -> Markup {
     let offered = |action: &Action| action.is_offered(cx, subject);
-    // The reason of any other end has the replay beside it.
+    // For other finished executions, the card that explains the outcome has the Replay button.
     let is_main = |action: &Action| {
         *action != Action::Replay
             || subject.state() == PublicState::Completed
@@ -186,9 +193,10 @@ fn buttons(cx: &Cx, subject: &Subject) -> Markup {
     }
 }
 
-/// Returns the nearest parents, the oldest first. A parent that retention has removed ends the line.
+/// Returns the nearest ancestors, outermost first. The chain stops at a parent that retention has removed.
 async fn parents(cx: &Cx, subject: &Subject) -> EngineResult<Vec<(String, Link)>> {
-    let (mut next, mut parents) = (subject.terms.as_ref().ok().and_then(|terms| terms.parent_id), Vec::new());
+    let mut next = subject.terms.as_ref().ok().and_then(|terms| terms.parent_id);
+    let mut parents = Vec::new();
     while let Some(id) = next {
         let Some(parent) = cx.engine.read_execution_info(id).await? else { break };
         if parents.len() == PARENTS_MAX {
@@ -201,7 +209,7 @@ async fn parents(cx: &Cx, subject: &Subject) -> EngineResult<Vec<(String, Link)>
     Ok(parents)
 }
 
-/// Answers for an id that the store does not have, with the rule that may have removed it.
+/// Renders the page for an unknown id, with the retention rule that may have removed the execution.
 async fn unknown(cx: &Cx) -> Answer {
     let rule = match id(cx) {
         None => "That is not an execution id. Ids look like fp7-01937c1e-52d0-7f06-8b1d-5e2a90c4d7f3.".into(),

@@ -1,4 +1,5 @@
-//! Shows the output of an execution. The page has what is stored, and script follows all attempts from their start.
+//! Shows an execution's output. The HTML has the stored output, and JavaScript then streams all attempts from their
+//! start.
 
 use super::{Subject, id};
 use crate::prelude::*;
@@ -14,12 +15,12 @@ use leasehold_core::state::PublicState;
 use serde_json::{Value, json};
 use std::convert::Infallible;
 
-/// The most bytes, attempts and frames of each attempt that the page itself has.
+/// The limits for the output in the HTML: bytes, attempts, and frames for each attempt.
 const SHOWN_BYTES: usize = 64 * 1024;
 const SHOWN_ATTEMPTS: u32 = 8;
 const SHOWN_FRAMES: u32 = 1000;
 
-/// Joins the contents of frames. Marks and patches of the summary are no output.
+/// Joins the contents of frames, leaving out retry markers and updates of the summary.
 pub(super) fn joined(frames: &[StreamFrame]) -> EngineResult<Vec<u8>> {
     let output = frames.iter().filter(|frame| frame.mode != StreamMode::Summary && frame.frame_type != STEP_RETRY);
     Ok(output.map(StreamFrame::bytes).collect::<EngineResult<Vec<_>>>()?.concat())
@@ -59,13 +60,16 @@ async fn folded(cx: &Cx, subject: &Subject, last: u32) -> EngineResult<(String, 
 }
 
 async fn stored(cx: &Cx, subject: &Subject) -> EngineResult<Markup> {
-    let (id, attempt) = (subject.id, subject.status.info.current_attempt_index.0);
+    let id = subject.id;
+    let attempt = subject.status.info.current_attempt_index.0;
     let read = folded(cx, subject, attempt);
     let kept = cx.cached(&format!("output {id} {attempt} {}", subject.state()), SHARED_MS, read).await?;
     let summary = cx.engine.read_summary(ReadSummary::new(id, attempt)).await?.summary;
+
     let page = cx.links.execution(id);
-    // A replay gives the block a new id, so that script follows it again.
+    // A replay changes the element's id, which makes the JavaScript start a new stream.
     let replays = subject.terms.as_ref().map_or(0, |terms| terms.replays);
+
     Ok(html! {
         pre.output id={ "output-" (replays) } tabindex="0" role="log" aria-label="Output" hx-morph-skip
             data-follow=(page.clone().at("follow"))
@@ -89,9 +93,9 @@ async fn stored(cx: &Cx, subject: &Subject) -> EngineResult<Markup> {
     })
 }
 
-/// Sends the events `text` and `remark`, and at last `end`.
+/// Streams the server-sent events `text` and `remark`, and finally `end`.
 ///
-/// The data of each has a `text`, and the facts with which script applies the rules of [`Transcript`].
+/// Each event has a `text`, and the fields that the JavaScript needs to apply the rules of [`Transcript`].
 pub(super) async fn follow(cx: &Cx) -> Answer {
     let mut args = FollowExecution::new(id(cx).ok_or_else(EngineError::execution_not_found)?);
     let resumed = cx.headers.get("last-event-id").and_then(|value| value.to_str().ok());
@@ -104,7 +108,7 @@ pub(super) async fn follow(cx: &Cx) -> Answer {
             Ok(event(name, data).id(followed.cursor))
         });
         Ok::<_, Infallible>(shown.unwrap_or_else(|error| {
-            // The browser connects again after any end but this event.
+            // The browser reconnects unless it has received an `end` event.
             let is_final = Denial::of(&error).is_some() || !error.is_retryable();
             if is_final {
                 event("end", json!({"text": sentence(&error)}))
@@ -140,7 +144,7 @@ fn described(item: FollowItem, unfinished: &mut Vec<u8>) -> EngineResult<(&'stat
     })
 }
 
-/// Decodes the next bytes. The start of a character at their end waits in `unfinished` for its rest.
+/// Decodes the next bytes as UTF-8. An incomplete character at the end is kept in `unfinished` for the next call.
 fn decoded(unfinished: &mut Vec<u8>, bytes: &[u8]) -> String {
     unfinished.extend(bytes);
     let open = unfinished.utf8_chunks().last().map_or(0, |chunk| chunk.invalid().len());

@@ -3,13 +3,13 @@
 use super::journal::Step;
 use std::collections::{BTreeSet, HashMap};
 
-/// Fewer equal tries keep their own rows.
+/// The minimum number of tries with the same error that are collapsed into one row.
 const FOLDED_MIN: usize = 3;
 
 /// A series of equal tries. The row of the last try stands for all of them.
 #[derive(Clone)]
 pub(super) struct Repeat<'a> {
-    /// Names the series in the query. It does not change when the series grows.
+    /// Identifies the series in the URL. It does not change when the series grows.
     pub key: String,
     pub first: &'a Step,
     pub is_unfolded: bool,

@@ -10,16 +10,16 @@ use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-/// The most rows of a page. An error below its row counts as one.
+/// The maximum number of rows of a page. An error below its row counts as one.
 pub(super) const ROWS_MAX: usize = 200;
 
-/// The most steps of a group that is open at first, and the most failures that a closed group shows.
-const GLANCE: usize = 5;
+/// A group with at most this many steps starts expanded. A collapsed group shows at most this many failures.
+const SMALL_GROUP_MAX: usize = 5;
 
-/// The journal of the execution, or of a child that is opened in place.
+/// The journal of the execution, or of a child that the viewer has expanded.
 pub(super) struct Branch {
     pub id: ExecutionId,
-    /// The start of its steps' keys: the `seq` of each spawn that leads here, with a dot.
+    /// The prefix of this journal's step keys: the `seq` of each spawn that leads here, each followed by a dot.
     pub path: String,
     pub journal: Arc<Journal>,
 }
@@ -37,9 +37,9 @@ pub(super) struct History {
     /// The last suspension.
     pub wait: Option<SuspensionView>,
     pub own: Branch,
-    /// True if its own journal has entries that were not read.
+    /// True if the execution's own journal has entries that were not read.
     pub is_partial: bool,
-    /// By the key of their spawn.
+    /// The expanded children, by the key of the step that spawned each.
     pub children: BTreeMap<String, Branch>,
 }
 
@@ -49,18 +49,18 @@ pub(super) struct Row<'a> {
 }
 
 pub(super) enum Item<'a> {
-    /// The time of an execution that has no attempt.
+    /// The only row of an execution that has no attempt.
     Queued,
-    /// An attempt by its place, and the number of steps that it has stored.
+    /// An attempt's index in `attempts`, and the number of steps that it stored.
     Attempt(usize, usize),
     /// The reason for which an attempt has ended.
     AttemptError(&'a AttemptView),
     Wait(&'a SuspensionView),
-    /// A step, whether it stands in a group, and the equal tries that end with it.
+    /// A step, whether it is inside a group, and the series of equal tries that ends with it.
     Step(&'a Branch, &'a Step, bool, Option<Repeat<'a>>),
     StepError(&'a Branch, &'a Step),
     Group(Group<'a>),
-    /// A child that is opened and has no step.
+    /// An expanded child that has no steps.
     NoSteps,
 }
 
@@ -78,7 +78,7 @@ pub(super) struct Group<'a> {
 }
 
 impl History {
-    /// Returns the step that a key names, if its journal is at hand.
+    /// Returns the step that a key identifies, if its journal was loaded.
     pub fn find(&self, key: &str) -> Option<(&Branch, &Step)> {
         let (branch, seq) = match key.rsplit_once('.') {
             Some((spawn, seq)) => (self.children.get(spawn)?, seq),
@@ -87,13 +87,14 @@ impl History {
         Some((branch, branch.journal.step(seq.parse().ok()?)?))
     }
 
-    /// Returns the place of the attempt that covers a step. At the border of two, a failure has ended the earlier one.
+    /// Returns the index of the attempt that stored a step. A final failure in the same millisecond as the start of an
+    /// attempt belongs to the previous attempt, which it ended.
     pub fn attempt_of(&self, step: &Step) -> usize {
         let is_before = |at: TimestampMs| at < step.stored_at || (at == step.stored_at && !step.is_final_failure());
         self.attempts.partition_point(|attempt| is_before(attempt.started_at)).saturating_sub(1)
     }
 
-    /// Returns all rows. `toggled` names the children that are open, and the groups that are not as at first.
+    /// Returns all rows. `toggled` has the expanded children, and the groups that the viewer has expanded or collapsed.
     pub fn rows<'a>(&'a self, toggled: &BTreeSet<String>) -> Vec<Row<'a>> {
         let mut rows = Rows { history: self, toggled, rows: Vec::new() };
         let mut shares = vec![Vec::new(); self.attempts.len().max(1)];
@@ -101,9 +102,10 @@ impl History {
         for step in steps {
             shares[self.attempt_of(step)].push(step);
         }
-        for (place, share) in shares.iter().enumerate() {
-            let attempt = self.attempts.get(place);
-            rows.push(0, attempt.map_or(Item::Queued, |_| Item::Attempt(place, share.len())));
+
+        for (index, share) in shares.iter().enumerate() {
+            let attempt = self.attempts.get(index);
+            rows.push(0, attempt.map_or(Item::Queued, |_| Item::Attempt(index, share.len())));
             let wait =
                 self.wait.as_ref().filter(|wait| attempt.is_some_and(|it| it.attempt_index == wait.attempt_index));
             let (before, after) =
@@ -114,6 +116,7 @@ impl History {
             let failed = attempt.filter(|it| it.failure_reason.is_some() || has_lost_its_lease(it));
             rows.rows.extend(failed.map(|attempt| Row { depth: 1, item: Item::AttemptError(attempt) }));
         }
+
         if !undos.is_empty() {
             rows.group(&self.own, "Undos", undos, 0);
         }
@@ -140,8 +143,9 @@ impl<'a> Rows<'a, '_> {
         self.rows.push(Row { depth, item });
     }
 
-    /// Adds steps in their order. A group stands at the place of its first step.
+    /// Adds steps in order. A group takes the position of its first step.
     fn steps(&mut self, branch: &'a Branch, steps: &[&'a Step], depth: usize) {
+        // Steps with the same stem form a group. The number keeps undos (0), messages, bugs and named steps apart.
         let stem = |step: &'a Step| match step.kind {
             Kind::Undo => Some(("Undos", 0)),
             Kind::Message => Some((step.name.as_str(), 1)),
@@ -154,7 +158,9 @@ impl<'a> Rows<'a, '_> {
                 groups.entry(stem).or_default().push(step);
             }
         }
+        // The tries of a single step are not a group, but undos always are.
         groups.retain(|(_, class), own| *class == 0 || own.iter().any(|step| step.first_seq != own[0].first_seq));
+
         let repeats = Repeats::among(steps, &branch.path, self.toggled);
         for &step in steps {
             match stem(step).and_then(|stem| Some((stem.0, groups.get_mut(&stem)?))) {
@@ -171,7 +177,9 @@ impl<'a> Rows<'a, '_> {
         const OPEN: u8 = 1;
         const RECOVERED: u8 = 2;
         let key = format!("g{}", branch.key(steps[0]));
-        // The last try of a step decides its rank.
+
+        // The rank orders the steps: failed, unfinished, succeeded after a retry, succeeded at once. The last try
+        // decides.
         let mut ranks = HashMap::new();
         for step in &steps {
             let rank = match step.outcome {
@@ -183,20 +191,24 @@ impl<'a> Rows<'a, '_> {
             ranks.insert(step.first_seq, rank);
         }
         let count = |wanted: u8| ranks.values().filter(|rank| **rank == wanted).count();
-        let (failed, open) = (count(FAILED), count(OPEN));
+        let failed = count(FAILED);
+        let open = count(OPEN);
+
         // Undos keep the order in which they ran.
-        if steps[0].kind != Kind::Undo || steps.len() > GLANCE {
+        if steps[0].kind != Kind::Undo || steps.len() > SMALL_GROUP_MAX {
             steps.sort_by_cached_key(|step| (ranks[&step.first_seq], step.first_seq));
         }
-        let is_unfolded = (steps.len() <= GLANCE) != self.toggled.contains(&key);
+
+        let is_unfolded = (steps.len() <= SMALL_GROUP_MAX) != self.toggled.contains(&key);
         let is_trouble = |step: &Step| step.has_failed() && ranks[&step.first_seq] <= OPEN;
         let repeats = Repeats::among(&steps, &branch.path, self.toggled);
         let visible = steps.iter().copied().filter(|step| !repeats.hides(step));
         let shown: Vec<_> = if is_unfolded {
             visible.collect()
         } else {
-            visible.filter(|step| is_trouble(step)).take(GLANCE).collect()
+            visible.filter(|step| is_trouble(step)).take(SMALL_GROUP_MAX).collect()
         };
+
         self.push(depth, Item::Group(Group { key, name, steps, count: ranks.len(), failed, open, is_unfolded }));
         for step in shown {
             self.step(branch, step, depth + 1, true, &repeats);

@@ -2,21 +2,37 @@
 
 use leasehold_core::time::TimestampMs;
 
-/// The share of the width that a fold takes, in percent.
+/// The width of a fold, which stands for a long gap, in percent.
 const FOLD_WIDTH: f64 = 9.0;
 
+/// Five folds leave 55 % of the width for the rest.
 const FOLDS_MAX: usize = 5;
 
 /// Shorter gaps are never folded.
 const FOLD_MS_MIN: u64 = 2000;
 
-/// The distances between ticks, in ms. Longer ones are multiples of the last.
+/// A wait is folded if it takes more than one fifth of the time that is not folded yet.
+const WAIT_DIVISOR: u64 = 5;
+
+/// Work is what the viewer wants to see, so it is folded only if it leaves less than one twentieth for everything else.
+const WORK_DIVISOR: u64 = 20;
+
+/// The minimum distance between ticks, in percent. It leaves room for a label such as `1 h 30 min`.
+const TICK_DISTANCE_MIN: f64 = 15.0;
+
+/// The minimum distance between a tick and the middle of a fold, which has its own label, in percent.
+const FOLD_CLEARANCE: f64 = 8.0;
+
+/// Ticks end at this position, to leave room for the label "now".
+const TICK_POSITION_MAX: f64 = 86.0;
+
+/// The round intervals between ticks, from 1 ms to one day. Longer intervals are whole days.
 const TICKS_MS: [u64; 23] = [
     1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 30_000, 60_000, 120_000, 300_000, 600_000, 1_800_000,
     3_600_000, 10_800_000, 21_600_000, 86_400_000,
 ];
 
-/// A stretch of time that a row draws.
+/// The period that one bar covers.
 #[derive(Clone, Copy)]
 pub(super) struct Stretch {
     pub start: TimestampMs,
@@ -25,7 +41,7 @@ pub(super) struct Stretch {
     pub is_work: bool,
 }
 
-/// A part of the width, within which time is linear.
+/// A part of the width within which time is linear: a fold, or the range between two folds.
 pub(super) struct Piece {
     start: TimestampMs,
     pub ms: u64,
@@ -40,33 +56,41 @@ pub(super) struct Scale {
 }
 
 impl Scale {
-    /// Folds the longest gap while it exceeds a fifth of the unfolded time. Within work it must exceed 19 of 20 parts.
+    /// Folds the gaps that would dominate the timeline. A gap is a period in which no bar starts or ends.
     pub fn new(stretches: &[Stretch]) -> Self {
         let mut times: Vec<_> = stretches.iter().flat_map(|stretch| [stretch.start, stretch.end]).collect();
         times.sort_unstable();
         times.dedup();
         let (Some(&first), Some(&last)) = (times.first(), times.last()) else { return Self { pieces: Vec::new() } };
+
+        // Try the longest gap first. Each fold shrinks the remaining time, so the next gap may then qualify too.
         let mut gaps: Vec<_> = times.windows(2).map(|pair| (pair[1].since(pair[0]), pair[0])).collect();
         gaps.sort_unstable_by(|a, b| b.cmp(a));
-        let (mut rest, mut folds) = (last.since(first), Vec::new());
+        let mut unfolded_ms = last.since(first);
+        let mut folds = Vec::new();
         for (ms, start) in gaps {
-            if folds.len() == FOLDS_MAX || ms < FOLD_MS_MIN || ms <= rest / 5 || ms == rest {
+            if folds.len() == FOLDS_MAX || ms < FOLD_MS_MIN || ms <= unfolded_ms / WAIT_DIVISOR || ms == unfolded_ms {
                 break;
             }
             let is_work = stretches.iter().any(|it| it.is_work && it.start <= start && start < it.end);
-            if !is_work || rest - ms < rest / 20 {
+            if !is_work || unfolded_ms - ms < unfolded_ms / WORK_DIVISOR {
                 folds.push((start, ms));
-                rest -= ms;
+                unfolded_ms -= ms;
             }
         }
         folds.sort_unstable();
-        let per_ms = (100.0 - FOLD_WIDTH * folds.len() as f64) / rest.max(1) as f64;
-        let (mut pieces, mut at, mut left) = (Vec::new(), first, 0.0);
+
+        // Folds have a fixed width, and the other pieces share the rest. The empty last fold closes the final piece.
+        let per_ms = (100.0 - FOLD_WIDTH * folds.len() as f64) / unfolded_ms.max(1) as f64;
+        let mut pieces = Vec::new();
+        let mut at = first;
+        let mut left = 0.0;
         for (start, folded) in folds.into_iter().chain([(last, 0)]) {
             for (ms, is_fold) in [(start.since(at), false), (folded, true)].into_iter().filter(|(ms, _)| *ms > 0) {
                 let width = if is_fold { FOLD_WIDTH } else { ms as f64 * per_ms };
                 pieces.push(Piece { start: at, ms, left, width, is_fold });
-                (at, left) = (at.plus(ms), left + width);
+                at = at.plus(ms);
+                left += width;
             }
         }
         Self { pieces }
@@ -84,17 +108,23 @@ impl Scale {
     /// Returns round times since `origin` with their positions. They keep clear of the folds and of the right end.
     pub fn ticks(&self, origin: TimestampMs) -> Vec<(u64, f64)> {
         let linear = || self.pieces.iter().filter(|piece| !piece.is_fold);
-        let Some(least) = linear().next().map(|piece| (piece.ms as f64 / piece.width * 15.0).ceil() as u64) else {
+        let Some(least) =
+            linear().next().map(|piece| (piece.ms as f64 / piece.width * TICK_DISTANCE_MIN).ceil() as u64)
+        else {
             return Vec::new();
         };
         let day = TICKS_MS[TICKS_MS.len() - 1];
         let step = TICKS_MS.into_iter().find(|step| *step >= least).unwrap_or(least / day * day);
+
         let times = linear().flat_map(|piece| {
             let from = piece.start.since(origin);
             (from.div_ceil(step)..=from.saturating_add(piece.ms) / step).map(move |count| count * step)
         });
-        let is_clear = |x: f64| self.folds().all(|fold| (x - fold.left - fold.width / 2.0).abs() > 8.0);
-        times.map(|ms| (ms, self.position(origin.plus(ms)))).filter(|(_, x)| *x < 86.0 && is_clear(*x)).collect()
+        let is_clear = |x: f64| self.folds().all(|fold| (x - fold.left - fold.width / 2.0).abs() > FOLD_CLEARANCE);
+        times
+            .map(|ms| (ms, self.position(origin.plus(ms))))
+            .filter(|(_, x)| *x < TICK_POSITION_MAX && is_clear(*x))
+            .collect()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Draws one page of the rows of a timeline.
+//! Renders one page of the rows of a timeline.
 
 use super::Subject;
 use super::answers::answers;
@@ -16,7 +16,7 @@ use leasehold_core::state::{AttemptLifecycle, AttemptType, PublicState};
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeSet, HashMap};
 
-/// The most children of a page whose kind and present state are read.
+/// The maximum number of children on a page whose kind and current state are read.
 const LOOKUPS_MAX: usize = 32;
 
 /// The symbol, the tone and the word of a mark.
@@ -24,17 +24,17 @@ pub(super) type Look = (&'static str, Tone, &'static str);
 
 /// A row with a name and bars.
 struct Line {
-    /// Names the row in the query, if the side panel can show it.
+    /// Identifies the row in the URL, if the side panel can show it.
     key: Option<String>,
     look: Look,
     name: String,
-    /// The bytes at the start of its name that its group shows.
+    /// The length of the name's prefix, which is left out because the group's row shows it.
     stem: usize,
     notes: Vec<String>,
     bars: Vec<Bar>,
     took_ms: Option<u64>,
-    /// The key that opens or closes it, and whether it is open.
-    hinge: Option<(String, bool)>,
+    /// The key that expands or collapses the row, and whether the row is expanded.
+    toggle: Option<(String, bool)>,
     child_id: Option<ExecutionId>,
     is_dimmed: bool,
 }
@@ -49,7 +49,7 @@ impl Line {
             notes: Vec::new(),
             bars: vec![Bar { form, tone: look.1, start, end: end.max(start) }],
             took_ms: Some(end.since(start)),
-            hinge: None,
+            toggle: None,
             child_id: None,
             is_dimmed: false,
         }
@@ -71,7 +71,7 @@ struct Timeline<'a> {
     history: &'a History,
     toggled: BTreeSet<String>,
     children: HashMap<ExecutionId, ExecutionInfo>,
-    /// The end of the execution, or the present.
+    /// When the execution finished, or the current time.
     end: TimestampMs,
 }
 
@@ -81,11 +81,13 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, (history, notices): &(Histo
     let pages = pages(&rows);
     let number = cx.query.parse::<usize>("page").ok().flatten().unwrap_or(1).clamp(1, pages.len());
     let page = pages[number - 1];
+
     let end = subject.status.completed_at_ms.unwrap_or(cx.now);
     let timeline = Timeline { cx, subject, history, toggled, children: children(cx, page).await, end };
     let drawn: Vec<_> = page.iter().map(|row| (row, timeline.draw(&row.item))).collect();
     let bars = drawn.iter().flat_map(|(_, drawn)| if let Drawn::Line(line) = drawn { &line.bars[..] } else { &[] });
     let ruler = Ruler::new(bars, (!subject.has_ended()).then_some(cx.now));
+
     let created = subject.status.created_at_ms;
     let to = |number: usize| cx.here.clone().with("page", number);
     let has_failure = |page: &&[Row]| page.iter().any(|row| matches!(row.item, Item::StepError(..)));
@@ -94,6 +96,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, (history, notices): &(Histo
         small { (duration(end.since(created))) @if ruler.is_folded() { " · long waits are shortened" } }
         (switch)
     };
+
     let body = html! {
         (notices)
         div.wide role="group" aria-label="Timeline" tabindex="0" {
@@ -110,6 +113,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, (history, notices): &(Histo
                 }
             }
         }
+
         @if pages.len() > 1 {
             nav.foot aria-label="Pages of the timeline" {
                 small {
@@ -126,10 +130,11 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, (history, notices): &(Histo
             }
         }
     };
+
     card("Timeline", beside, body)
 }
 
-/// Reads the first children of a page. A row stands without that, so a child that cannot be read is left out.
+/// Reads the first children on a page. A row is still useful without this data, so errors are ignored.
 async fn children(cx: &Cx, page: &[Row<'_>]) -> HashMap<ExecutionId, ExecutionInfo> {
     let ids = page.iter().filter_map(|row| if let Item::Step(_, step, ..) = row.item { step.child_id } else { None });
     let reads: Vec<_> = ids.take(LOOKUPS_MAX).map(|id| cx.engine.read_execution_info(id)).collect();
@@ -202,10 +207,11 @@ impl Timeline<'_> {
                 let name = if subject.has_ended() { "Never started" } else { "Not started yet" };
                 Line::new(look(subject.state()), name, Form::Wait, subject.status.created_at_ms, self.end)
             }
-            Item::Attempt(place, steps) => self.attempt(*place, *steps),
+            Item::Attempt(index, steps) => self.attempt(*index, *steps),
             Item::Wait(wait) => self.wait(wait),
             Item::Step(branch, step, is_grouped, repeat) => self.step(branch, step, *is_grouped, repeat.as_ref()),
             Item::Group(group) => self.group(group),
+
             Item::NoSteps => return Drawn::Remark(Tone::Idle, html! { "This child has no steps." }),
             Item::StepError(branch, step) => {
                 let tone = if self.is_dimmed(branch, step) { Tone::Idle } else { step_look(step, None).1 };
@@ -227,10 +233,12 @@ impl Timeline<'_> {
         })
     }
 
-    fn attempt(&self, place: usize, steps: usize) -> Line {
-        let (attempts, attempt) = (&self.history.attempts, &self.history.attempts[place]);
+    fn attempt(&self, index: usize, steps: usize) -> Line {
+        let attempts = &self.history.attempts;
+        let attempt = &self.history.attempts[index];
         let is_plain = steps == 0 && attempt.suspended_at.is_none() && attempt.resumed_at.is_none();
-        let (form, end) = (if is_plain { Form::Work } else { Form::Group }, attempt.ended_at.unwrap_or(self.end));
+        let form = if is_plain { Form::Work } else { Form::Group };
+        let end = attempt.ended_at.unwrap_or(self.end);
         let name = format!("Attempt {}", u64::from(attempt.attempt_index.0) + 1);
         let mut line = Line::new(attempt_look(attempt, self.subject), name, form, attempt.started_at, end);
         line.key = Some(format!("a{}", attempt.attempt_index.0));
@@ -238,16 +246,18 @@ impl Timeline<'_> {
         line.note(attempt.attempt_type == AttemptType::Replay, "replay");
         let waited = |start, end| Bar { form: Form::Wait, tone: Tone::Idle, start, end };
         let created = (attempt.attempt_index.0 == 0).then_some(self.subject.status.created_at_ms);
-        let since = place.checked_sub(1).map_or(created, |before| attempts[before].ended_at);
+        let since = index.checked_sub(1).map_or(created, |before| attempts[before].ended_at);
         line.bars.extend(since.map(|since| waited(since.min(attempt.started_at), attempt.started_at)));
-        line.bars.extend((place + 1 == attempts.len() && end < self.end).then(|| waited(end, self.end)));
+        line.bars.extend((index + 1 == attempts.len() && end < self.end).then(|| waited(end, self.end)));
         line
     }
 
     fn wait(&self, wait: &SuspensionView) -> Line {
-        let ((look, name), end) = (wait_look(wait), wait.closed.map_or(self.end, |closed| closed.at));
+        let (look, name) = wait_look(wait);
+        let end = wait.closed.map_or(self.end, |closed| closed.at);
         let mut line = Line::new(look, name, Form::Wait, wait.created_at, end);
-        (line.key, line.bars[0].tone) = (Some("w".to_owned()), Tone::Ask);
+        line.key = Some("w".to_owned());
+        line.bars[0].tone = Tone::Ask;
         if let Some(approval) = self.subject.explanation.as_ref().ok().and_then(|it| it.approval.as_ref()) {
             let counted = approval.votes.iter().filter(|vote| vote.counted).count();
             line.note(approval.missing > 0, format!("{counted} of {}", counted + approval.missing as usize));
@@ -256,12 +266,13 @@ impl Timeline<'_> {
         line
     }
 
-    /// A sleep ends with its execution, but a child runs on.
+    /// An unfinished sleep ends with its execution, but a child keeps running.
     fn end_of(&self, step: &Step) -> TimestampMs {
         step.end.unwrap_or(if step.kind == Kind::Sleep { self.end } else { self.cx.now })
     }
 
-    /// A handler forgets the failed step that ends it. That step must not look outdated before it is.
+    /// Forgotten steps are dimmed. The step that failed the handler is forgotten at once, but it is dimmed only when
+    /// another attempt has started.
     fn is_dimmed(&self, branch: &Branch, step: &Step) -> bool {
         let is_last = !branch.path.is_empty() || self.history.attempt_of(step) + 1 >= self.history.attempts.len();
         step.is_forgotten && !(step.is_final_failure() && is_last)
@@ -275,18 +286,23 @@ impl Timeline<'_> {
             _ => Form::Work,
         };
         let mut line = Line::new(step_look(step, child), &step.name, form, step.start, self.end_of(step));
+
         let key = branch.key(step);
         let is_open = self.history.children.contains_key(&key);
         let may_open = is_open || self.history.children.len() < CHILDREN_MAX;
-        line.hinge = step.child_id.filter(|_| may_open).map(|_| (key.clone(), is_open));
-        (line.key, line.child_id, line.is_dimmed) = (Some(key), step.child_id, self.is_dimmed(branch, step));
+        line.toggle = step.child_id.filter(|_| may_open).map(|_| (key.clone(), is_open));
+        line.key = Some(key);
+        line.child_id = step.child_id;
+        line.is_dimmed = self.is_dimmed(branch, step);
+
         let has_stem = is_grouped && step.is_replayable();
         line.stem = step.name.find('/').filter(|at| has_stem && at + 1 < step.name.len()).map_or(0, |at| at + 1);
         line.took_ms = line.took_ms.filter(|_| step.is_timed);
         line.note(noun(step.kind) != "step" && !(is_grouped && child.is_some()), noun(step.kind));
         line.notes.extend(child.map(|child| child.execution_kind.clone()));
+
         if let Some(repeat) = repeat {
-            line.hinge = Some((repeat.key.clone(), repeat.is_unfolded));
+            line.toggle = Some((repeat.key.clone(), repeat.is_unfolded));
         }
         if let Some(Repeat { first, is_unfolded: false, .. }) = repeat {
             line.notes.push(format!("tries {} to {}", first.try_number, step.try_number));
@@ -300,6 +316,7 @@ impl Timeline<'_> {
         } else if step.try_number > 1 || (step.kind == Kind::Try && step.has_failed()) {
             line.notes.push(format!("try {}", step.try_number));
         }
+
         match (step.kind, step.wake_at) {
             (Kind::Sleep, _) if step.end.is_none() && self.subject.has_ended() => {
                 line.look = look(PublicState::Skipped);
@@ -316,6 +333,7 @@ impl Timeline<'_> {
             }
             _ => {}
         }
+
         line.note(step.is_undone, "undone");
         line.notes.extend(step.note.map(str::to_owned));
         line.note(line.is_dimmed && !step.is_undone && step.error.is_none(), "forgotten");
@@ -332,7 +350,7 @@ impl Timeline<'_> {
         let start = steps().map(|step| step.start).min().unwrap_or(self.end);
         let end = steps().map(|step| self.end_of(step)).max().unwrap_or(start);
         let mut line = Line::new(look, group.name, Form::Group, start, end);
-        line.hinge = Some((group.key.clone(), group.is_unfolded));
+        line.toggle = Some((group.key.clone(), group.is_unfolded));
         line.is_dimmed = group.failed == 0 && steps().all(|step| step.is_forgotten);
         let kind = group.steps[0].kind;
         line.notes.push(match kind {
@@ -347,8 +365,8 @@ impl Timeline<'_> {
         line
     }
 
-    /// Returns the address of this page with one group or child turned.
-    fn turning(&self, key: &str) -> Link {
+    /// Returns this page's URL with one group or child expanded or collapsed.
+    fn toggle_link(&self, key: &str) -> Link {
         let mut keys: Vec<_> = self.toggled.iter().map(String::as_str).filter(|other| *other != key).collect();
         keys.extend((!self.toggled.contains(key)).then_some(key));
         self.cx.here.clone().maybe("open", (!keys.is_empty()).then(|| keys.join("-")))
@@ -362,31 +380,36 @@ impl Timeline<'_> {
                 return html! { tr.note.(tone).{ "under-" (class) } { td colspan="3" { p { (text) } } } };
             }
         };
-        let (cx, (symbol, tone, word), notes) = (self.cx, line.look, line.notes.join(" · "));
+
+        let cx = self.cx;
+        let (symbol, tone, word) = line.look;
+        let notes = line.notes.join(" · ");
         let is_chosen = line.key.is_some() && line.key.as_deref() == cx.query.get("row");
         html! {
             tr.(class).chosen[is_chosen].forgotten[line.is_dimmed] {
                 th scope="row" { div {
                     (mark(symbol, tone, word))
                     span.label title={ (line.name) " " (notes) } {
-                        @match (&line.key, &line.hinge) {
+                        @match (&line.key, &line.toggle) {
                             (Some(key), _) => a href={ (cx.here.clone().with("row", key)) "#panel" }
                                 data-soft data-choose aria-current=[is_chosen.then_some("true")]
                                 aria-label=[(line.stem > 0).then_some(&line.name)] { (line.name[line.stem..]) },
-                            (None, Some((key, _))) => a href=(self.turning(key)) data-soft { (line.name) },
+                            (None, Some((key, _))) => a href=(self.toggle_link(key)) data-soft { (line.name) },
                             (None, None) => (line.name),
                         }
                         @if !notes.is_empty() { small { (notes) } }
                     }
+
                     @if let Some(id) = line.child_id {
                         a.tool.extra href=(cx.links.execution(id)) aria-label={ "Page of " (line.name) }
                             title="Open this execution" {
                             (icon("external"))
                         }
                     }
-                    @if let Some((key, is_open)) = &line.hinge {
+                    @if let Some((key, is_open)) = &line.toggle {
                         @let verb = if *is_open { "Collapse" } else { "Expand" };
-                        a.tool href=(self.turning(key)) data-soft aria-label={ (verb) " " (line.name) } title=(verb) {
+                        a.tool href=(self.toggle_link(key)) data-soft aria-label={ (verb) " " (line.name) }
+                            title=(verb) {
                             (icon(if *is_open { "down" } else { "right" }))
                         }
                     }

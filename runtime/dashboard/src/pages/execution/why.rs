@@ -12,8 +12,8 @@ use leasehold_core::envelope::readable;
 use leasehold_core::explain::Cause;
 use leasehold_core::state::{AttemptLifecycle, PublicState};
 
-/// The causes that the engine's states `delayed` and `waiting_children` misname.
-const PARKS: [&str; 8] = [
+/// The causes for which `delayed` or `waiting_children` would be a misleading label.
+const MISLABELLED_CAUSES: [&str; 8] = [
     "waits_for_children",
     "waits_for_message",
     "step_backoff",
@@ -56,8 +56,10 @@ impl<'a> Reason<'a> {
         let explanation = subject.explanation.as_deref().ok();
         let blockers = explanation.map_or(&[][..], |explanation| &explanation.blockers);
         let approval = explanation.and_then(|explanation| explanation.approval.as_ref());
-        let (state, status) = (subject.state(), &subject.status);
+        let state = subject.state();
+        let status = &subject.status;
         let (words, tone) = blockers.first().map_or((look(state).2, look(state).1), |first| heading(first, state));
+
         let steps = history.own.journal.steps.iter();
         let children = steps.filter(|it| it.kind == Kind::Child && it.outcome.is_none() && !it.is_forgotten).count();
         let headline = match (blockers.first().map(|first| first.cause.as_str()), approval) {
@@ -88,15 +90,17 @@ impl<'a> Reason<'a> {
             }
             _ => words.to_owned(),
         };
+
         let warnings = explanation.map_or(&[][..], |explanation| &explanation.warnings);
         let last_error = if subject.has_ended() { None } else { last_error(history) };
         Self { headline, tone, blockers, warnings, approval, last_error }
     }
 
-    /// Shows the state, or the reason of a park in its place.
+    /// Renders the state, or the headline if the state would be misleading.
     pub fn pill(&self, subject: &Subject) -> Markup {
-        let park = self.blockers.first().map(|first| first.cause.as_str()).filter(|cause| PARKS.contains(cause));
-        match park.filter(|_| matches!(subject.state(), PublicState::Delayed | PublicState::WaitingChildren)) {
+        let cause =
+            self.blockers.first().map(|first| first.cause.as_str()).filter(|cause| MISLABELLED_CAUSES.contains(cause));
+        match cause.filter(|_| matches!(subject.state(), PublicState::Delayed | PublicState::WaitingChildren)) {
             Some(cause) => {
                 let name = if cause == "waits_for_children" { "waiting_children" } else { "delayed" };
                 html! { span.pill.(self.tone) { (mark(name, self.tone, "")) (self.headline) } }
@@ -105,19 +109,23 @@ impl<'a> Reason<'a> {
         }
     }
 
-    /// Draws the card. Where the side panel goes below, a voter finds the payload before the buttons.
+    /// Renders the card. For an approval it repeats the payload, so that on a narrow screen voters see it before the
+    /// buttons.
     pub fn card(&self, cx: &Cx, subject: &Subject, payload: Option<&[u8]>) -> Markup {
-        let (first, status) = (self.blockers.first(), &subject.status);
+        let first = self.blockers.first();
+        let status = &subject.status;
         let deadline = subject.explanation.as_ref().ok().and_then(|explanation| explanation.deadline_at);
-        // The causes of an ended execution share one remedy, and it is shown once.
+        // Several blockers can suggest the same command, which is shown only once.
         let is_new = |blocker: &Blocker| first.is_none_or(|first| first.command != blocker.command);
         let line = match self.approval {
             Some(approval) if !approval.needs_review => approvals::command_line(cx, approval),
             _ => first.and_then(|first| first.command.clone()),
         };
+
         let error = status.failure_reason.as_ref().or(status.cancellation_reason.as_ref());
         let error =
             error.filter(|text| !text.is_empty() && first.is_some_and(|it| it.cause == subject.state().as_str()));
+
         html! {
             section #why .card.why.(self.tone) aria-label="Why" {
                 div {
@@ -140,6 +148,7 @@ impl<'a> Reason<'a> {
                             @if let Some(at) = deadline { " It expires " (cx.ago(at.0)) "." }
                         }
                     }
+
                     @if let Some(approval) = self.approval { (approvals::subject(approval)) }
                     @if let Some(bytes) = payload.filter(|bytes| self.approval.is_some() && !bytes.is_empty()) {
                         div.asked { (json::value(bytes, None)) }
@@ -154,9 +163,11 @@ impl<'a> Reason<'a> {
                         }
                     }
                 }
+
                 @if let Err(error) = &subject.explanation { (failed(error)) }
                 @if let Some(approval) = self.approval { (approvals::votes(cx, approval)) }
                 @if let Some(line) = line { (shell(&line)) }
+
                 @if self.blockers.len() > 1 || !self.warnings.is_empty() {
                     ul.also { @for blocker in self.blockers.iter().skip(1).chain(self.warnings) {
                         @let own = heading(blocker, subject.state()).1.max(Tone::Late);
@@ -208,7 +219,9 @@ fn progress(cx: &Cx, subject: &Subject) -> Markup {
 /// Returns the button or the link that does what the blocker's command does.
 fn remedy(cx: &Cx, subject: &Subject, blocker: &Blocker, is_main: bool) -> Markup {
     let words: Vec<_> = blocker.command.iter().flat_map(|line| line.split(' ').skip(1)).collect();
-    let (lane, flow) = (&subject.status.info.lane_id, subject.status.info.flow_id.map(|id| cx.links.flow(id)));
+    let lane = &subject.status.info.lane_id;
+    let flow = subject.status.info.flow_id.map(|id| cx.links.flow(id));
+
     let asks =
         |text: &str, to: Link| html! { a.button.main[is_main] href=(to.back_to(&cx.here)) data-dialog { (text) "…" } };
     let shows = |text: &str, to: Link| html! { a.link href=(to) { (text) } };
@@ -217,6 +230,7 @@ fn remedy(cx: &Cx, subject: &Subject, blocker: &Blocker, is_main: bool) -> Marku
             @if action.is_offered(cx, subject) { (asks(action.label(), action.link(cx, subject))) }
         }
     };
+
     match (&words[..], flow) {
         (["promote", ..], _) => offers(Action::Promote),
         (["resume", ..], _) => offers(Action::Resume),
@@ -230,6 +244,7 @@ fn remedy(cx: &Cx, subject: &Subject, blocker: &Blocker, is_main: bool) -> Marku
         },
         (["replay", ..], _) => offers(Action::Replay),
         (["send", ..], _) => offers(Action::Send),
+
         (["flow", "replay", ..], Some(flow)) if cx.may(Scope::Operate) => asks("Replay the flow", flow.at("replay")),
         (["flow", ..], Some(flow)) => shows("Show the flow", flow),
         (["explain" | "cancel", id], _) => {
@@ -238,11 +253,14 @@ fn remedy(cx: &Cx, subject: &Subject, blocker: &Blocker, is_main: bool) -> Marku
                 if blocker.cause.starts_with("dependency_") { "Show that member" } else { "Show that execution" };
             shows(if is_parent { "Show its parent" } else { other }, cx.links.executions().at(id))
         }
+
         (["actor", ..], _) => html! { @if let Some((_, to)) = subject.mailbox(cx) { (shows("Show the mailbox", to)) } },
         (["tasks", ..], _) => shows("Show the tasks", cx.links.tasks()),
         (["workers", ..], _) => shows("Show the workers", cx.links.workers()),
         (["budget", _, id, ..], _) => shows("Show the budget", cx.links.budget(id)),
         (["quota", "key", _, id, ..] | ["quota", _, id, ..], _) => shows("Show the quota", cx.links.quota(id)),
+
+        // The remaining commands concern the lane, whose page a confined caller may not be allowed to open.
         _ if !cx.caller.owns_lane(lane) => html! {},
         (["lane", ..], _) if cx.may(Scope::Operate) => {
             asks("Resume the lane", cx.links.lane_state(lane.as_str(), "active"))

@@ -1,9 +1,9 @@
 //! Cancels, replays or reprioritises all matches of a filter, after a preview that counts them.
 //!
-//! The form carries the preview's times, its count and the job's id. So the job reaches nothing newer than the
-//! preview and no more than it has named, and a second click starts no second job.
+//! The form includes the preview's time range, its count and the job's id. So the job changes nothing newer than the
+//! preview and no more executions than were counted, and a second click does not start a second job.
 
-use super::filter::{Filter, OF_JOBS, shown_error};
+use super::filter::{BULK_PARAMETERS, Filter, shown_error};
 use super::search::has_time;
 use crate::fields::refused;
 use crate::prelude::*;
@@ -37,7 +37,7 @@ pub(super) const fn words(action: BulkAction) -> (&'static str, &'static str) {
     }
 }
 
-/// Returns the question and the button of a change to so many.
+/// Returns the heading and the button's text for a change to `number` executions.
 pub(super) fn counted(verb: &str, number: u64) -> (String, Option<String>) {
     match number {
         0 => (format!("Nothing to {}", verb.to_lowercase()), None),
@@ -52,11 +52,11 @@ pub(super) fn fields(action: BulkAction) -> Markup {
     html! { label.field { span { "Priority" } input type="number" name="priority" min="0" required autofocus; } }
 }
 
-fn order(cx: &Cx) -> EngineResult<StartBulk> {
+fn request(cx: &Cx) -> EngineResult<StartBulk> {
     let action = action(cx)?;
-    // A condition that is dropped would widen the change.
+    // Ignoring an unsupported filter would change more executions than the viewer intended.
     if let Some((word, _)) =
-        cx.query.pairs().iter().find(|(word, _)| word != "back" && !OF_JOBS.contains(&word.as_str()))
+        cx.query.pairs().iter().find(|(word, _)| word != "back" && !BULK_PARAMETERS.contains(&word.as_str()))
     {
         return Err(refused(&leasehold_input::shown(word), &"bulk jobs do not support this filter; remove it"));
     }
@@ -66,24 +66,30 @@ fn order(cx: &Cx) -> EngineResult<StartBulk> {
 }
 
 pub(super) async fn preview(cx: &Cx) -> Answer {
-    let mut order = order(cx)?;
+    let mut request = request(cx)?;
     let soon = cx.now.plus(1);
-    order.filter.until = Some(Rfc3339(order.filter.until.map_or(soon, |until| until.0.min(soon))));
-    (order.dry_run, order.priority) = (true, (order.action == BulkAction::Priority).then_some(0));
+    request.filter.until = Some(Rfc3339(request.filter.until.map_or(soon, |until| until.0.min(soon))));
+    request.dry_run = true;
+    request.priority = (request.action == BulkAction::Priority).then_some(0);
+
     let began = Instant::now();
-    let mut report = cx.engine.start_bulk(order.clone()).await?;
-    let (mut matched, mut incomplete) = (report.matched, report.incomplete_flows);
+    let mut report = cx.engine.start_bulk(request.clone()).await?;
+    let mut matched = report.matched;
+    let mut incomplete = report.incomplete_flows;
     while report.next.is_some() && has_time(began).await {
-        order.filter.cursor = report.next;
-        report = cx.engine.start_bulk(order.clone()).await?;
-        (matched, incomplete) = (matched + report.matched, incomplete + report.incomplete_flows);
+        request.filter.cursor = report.next;
+        report = cx.engine.start_bulk(request.clone()).await?;
+        matched += report.matched;
+        incomplete += report.incomplete_flows;
     }
-    let (verb, effect) = words(order.action);
+
+    let (verb, effect) = words(request.action);
     let is_counted = report.next.is_none();
     let is_none = is_counted && matched == 0;
     let filter = &report.filter;
     let has_list = Filter::read(cx)?.has_list();
     let group = group(cx, filter).await;
+
     let body = html! {
         @if !is_none { p.soft { (effect) } }
         (group)
@@ -102,31 +108,34 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
             (notice(Tone::Late, html! { "In " (plural(incomplete, "flow")) " other members stay failed or skipped." }))
         }
         @if !is_none {
-            (fields(order.action))
+            (fields(request.action))
             input type="hidden" name="job" value=(report.bulk_id);
             input type="hidden" name="since" value=[filter.since];
             input type="hidden" name="until" value=[filter.until];
             @if is_counted { input type="hidden" name="most" value=(matched); }
         }
     };
+
     let (question, button) = if is_counted {
         counted(verb, matched)
     } else {
         (format!("{verb} at least {}?", plural(matched, "execution")), Some(format!("{verb} all")))
     };
-    let (destroys, command) =
-        (order.action == BulkAction::Cancel, Some(command_line(order.action, filter)).filter(|_| !is_none));
+    let destroys = request.action == BulkAction::Cancel;
+    let command = Some(command_line(request.action, filter)).filter(|_| !is_none);
     let back = cx.links.executions().with_all(cx.query.pairs()).without("back");
     Confirm { question, body, button, destroys, command, back }.reply(cx, Section::Executions)
 }
 
-/// Shows the pattern of the group of errors that a filter names, while the nodes remember it.
+/// Renders the pattern of the error group in the filter, if the nodes still know that group.
 async fn group(cx: &Cx, filter: &SearchExecutions) -> Markup {
     if !filter.error.as_ref().is_some_and(|error| error.starts_with(IN_GROUP)) {
         return html! {};
     }
     let mut args = ListErrors::default();
-    (args.namespace, args.window_ms, args.limit) = (filter.namespace.clone(), Some(86_400_000), Some(1000));
+    args.namespace = filter.namespace.clone();
+    args.window_ms = Some(86_400_000);
+    args.limit = Some(1000);
     match cx
         .engine
         .list_errors(args)
@@ -138,7 +147,7 @@ async fn group(cx: &Cx, filter: &SearchExecutions) -> Markup {
     }
 }
 
-/// Returns the conditions by their flags in the command line.
+/// Returns the filter as the names and values of CLI options.
 fn flags(filter: &SearchExecutions) -> Vec<(&'static str, String)> {
     let states = |list: &str| leasehold_core::search::Filter::parse_states(list).ok();
     let short = |list: &String| {
@@ -194,14 +203,14 @@ fn command_line(action: BulkAction, filter: &SearchExecutions) -> String {
 }
 
 pub(super) async fn start(cx: &Cx) -> Answer {
-    let mut order = order(cx)?;
+    let mut request = request(cx)?;
     let time = |name| cx.form.get(name).map(|text| leasehold_input::instant(text).map(Rfc3339)).transpose();
-    order.filter.since = time("since")?.or(order.filter.since);
-    order.filter.until = time("until")?.or(order.filter.until);
-    order.filter.limit = cx.form.parse("most")?;
-    order.bulk_id = Some(cx.form.need("job")?);
-    order.reason = cx.form.get("reason").map(str::to_owned);
-    order.priority = if order.action == BulkAction::Priority { Some(cx.form.need("priority")?) } else { None };
-    let report = cx.engine.start_bulk(order).await?;
+    request.filter.since = time("since")?.or(request.filter.since);
+    request.filter.until = time("until")?.or(request.filter.until);
+    request.filter.limit = cx.form.parse("most")?;
+    request.bulk_id = Some(cx.form.need("job")?);
+    request.reason = cx.form.get("reason").map(str::to_owned);
+    request.priority = if request.action == BulkAction::Priority { Some(cx.form.need("priority")?) } else { None };
+    let report = cx.engine.start_bulk(request).await?;
     Reply::done(cx.links.bulk(report.bulk_id), "The job has started. It continues if you leave this page.")
 }

@@ -1,4 +1,4 @@
-//! Cancels, replays or reprioritises the rows that somebody has chosen in a list.
+//! Cancels, replays or reprioritises the rows that the viewer has selected in a list.
 //!
 //! The question names each execution to which the change applies, and its form carries only those.
 
@@ -24,7 +24,7 @@ pub(super) fn applies(action: BulkAction, state: PublicState) -> bool {
     }
 }
 
-/// Draws the cell that chooses a row.
+/// Renders the checkbox that selects a row.
 pub(super) fn cell(row: &FoundExecution) -> Markup {
     html! {
         td.box { label {
@@ -34,7 +34,7 @@ pub(super) fn cell(row: &FoundExecution) -> Markup {
     }
 }
 
-/// Draws the bar that the style sheet shows while a row is chosen.
+/// Renders the action bar. The style sheet shows it only while a row is selected.
 pub(super) fn bar(cx: &Cx, rows: &[FoundExecution]) -> Markup {
     let offers =
         [(BulkAction::Priority, "Set priority…"), (BulkAction::Replay, "Replay…"), (BulkAction::Cancel, "Cancel…")];
@@ -53,7 +53,8 @@ pub(super) fn bar(cx: &Cx, rows: &[FoundExecution]) -> Markup {
 }
 
 fn chosen(fields: &Fields) -> EngineResult<Vec<ExecutionId>> {
-    let (given, mut ids) = (fields.all("row"), Vec::new());
+    let given = fields.all("row");
+    let mut ids = Vec::new();
     if !(1..=ROWS_MAX).contains(&given.len()) {
         return Err(EngineError::invalid_input(format!("select 1 to {ROWS_MAX} rows in the list, then try again")));
     }
@@ -66,7 +67,7 @@ fn chosen(fields: &Fields) -> EngineResult<Vec<ExecutionId>> {
     Ok(ids)
 }
 
-/// Reads an execution unless the change leaves it out. As a bulk job does, it replays no child and cancels no undo.
+/// Returns the execution if the action applies to it. Like a bulk job, it does not replay a child or cancel an undo.
 async fn taken(cx: &Cx, action: BulkAction, id: ExecutionId) -> EngineResult<Option<ExecutionInfo>> {
     let info = cx.engine.read_execution_info(id).await?;
     let Some(info) = info.filter(|info| applies(action, info.public_state)) else { return Ok(None) };
@@ -80,10 +81,13 @@ async fn taken(cx: &Cx, action: BulkAction, id: ExecutionId) -> EngineResult<Opt
 }
 
 pub(super) async fn question(cx: &Cx) -> Answer {
-    let (action, ids) = (action(cx)?, chosen(&cx.query)?);
+    let action = action(cx)?;
+    let ids = chosen(&cx.query)?;
     let read = try_join_all(ids.iter().map(|id| Box::pin(taken(cx, action, *id)))).await?;
     let taken: Vec<_> = read.into_iter().flatten().collect();
-    let ((verb, effect), number) = (words(action), taken.len() as u64);
+    let (verb, effect) = words(action);
+    let number = taken.len() as u64;
+
     let body = html! {
         @if number > 0 {
             p.soft { (effect) }
@@ -103,8 +107,10 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         }
         @if number > 0 { (fields(action)) }
     };
+
     let (question, button) = super::change::counted(verb, number);
-    let (destroys, back) = (action == BulkAction::Cancel, cx.links.executions());
+    let destroys = action == BulkAction::Cancel;
+    let back = cx.links.executions();
     Confirm { question, body, button, destroys, command: None, back }.reply(cx, Section::Executions)
 }
 
@@ -112,8 +118,9 @@ async fn change_one(cx: &Cx, action: BulkAction, execution_id: ExecutionId) -> E
     let reason = cx.form.parse::<String>("reason")?;
     match action {
         BulkAction::Cancel => {
-            let (reason, source, fence) =
-                (reason.unwrap_or_default(), CommandSource::OperatorOverride, FenceTriple::NONE);
+            let reason = reason.unwrap_or_default();
+            let source = CommandSource::OperatorOverride;
+            let fence = FenceTriple::NONE;
             cx.engine.cancel_execution(CancelExecution { execution_id, reason, source, fence }).await.map(drop)
         }
         BulkAction::Replay => {
@@ -129,11 +136,13 @@ async fn change_one(cx: &Cx, action: BulkAction, execution_id: ExecutionId) -> E
 }
 
 pub(super) async fn change(cx: &Cx) -> Answer {
-    let (action, ids) = (action(cx)?, chosen(&cx.form)?);
+    let action = action(cx)?;
+    let ids = chosen(&cx.form)?;
     let outcomes = join_all(ids.iter().map(|id| Box::pin(change_one(cx, action, *id)))).await;
     let mut failures: Vec<_> =
         ids.iter().zip(outcomes).filter_map(|(id, outcome)| Some((*id, outcome.err()?))).collect();
-    let (changed, back) = ((ids.len() - failures.len()) as u64, cx.back(cx.links.executions()));
+    let changed = (ids.len() - failures.len()) as u64;
+    let back = cx.back(cx.links.executions());
     let done = format!("{} {}", crate::pages::bulk::words(action).1, plural(changed, "execution"));
     if failures.is_empty() {
         return Reply::done(back, done + ".");

@@ -8,7 +8,7 @@ use leasehold_core::ids::{BudgetId, LaneId, QuotaPolicyId};
 use leasehold_core::search::{IGNORE_CASE, IN_GROUP};
 use leasehold_core::time::{Rfc3339, TimestampMs};
 
-/// Each term with its word in the query, and what it selects.
+/// For each filter term: the name that people type, its URL parameter, and a hint.
 pub(super) const TERMS: [(&str, &str, &str); 16] = [
     ("state", "state", "One or more states"),
     ("lane", "lane", "One or more lanes"),
@@ -28,13 +28,13 @@ pub(super) const TERMS: [(&str, &str, &str); 16] = [
     ("held", "held", "true: held by an operator"),
 ];
 
-/// The words of the query that a bulk job takes.
-pub(super) const OF_JOBS: [&str; 10] =
+/// The URL parameters that a bulk job supports.
+pub(super) const BULK_PARAMETERS: [&str; 10] =
     ["state", "lane", "kind", "tag", "error", "since", "until", "namespace", "in", "flow_id"];
 
 /// The conditions of a list.
 pub(super) struct Filter {
-    /// Those that the engine checks.
+    /// The conditions that the engine checks.
     pub search: FindExecutions,
     /// Parts of the payload and of the id, in lower case. The page checks these itself.
     pub payload: Option<String>,
@@ -42,7 +42,7 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    /// Returns true if it names several lanes or kinds. A bulk job would read them as one name.
+    /// Returns true if the filter has several lanes or kinds. A bulk job would treat such a list as one name.
     pub fn has_list(&self) -> bool {
         let names = [self.search.lane.as_ref().map(LaneId::as_str), self.search.kind.as_deref()];
         names.into_iter().flatten().any(|name| name.contains(','))
@@ -55,7 +55,8 @@ impl Filter {
                 return Err(repeated(word, pair[0], pair[1]));
             }
         }
-        // Space at the ends of a user's name is part of it.
+
+        // Leading and trailing spaces can be part of a kind, a tag or an error, so these are not trimmed.
         let exact = |name| query.raw(name).filter(|part| !part.trim().is_empty()).map(str::to_owned);
         let text = |name| query.get(name).map(str::to_owned);
         let time = |name| query.get(name).map(|text| instant(cx, name, text).map(Rfc3339)).transpose();
@@ -73,18 +74,20 @@ impl Filter {
             limit: None,
         };
         search.filter()?;
+
         let mut search = FindExecutions::from(search);
-        (search.budget, search.quota) =
-            (query.read("budget", BudgetId::resolve)?, query.read("quota", QuotaPolicyId::resolve)?);
-        (search.slot_of, search.held) =
-            (query.read("slot_of", QuotaPolicyId::resolve)?, query.parse("held")?.unwrap_or(false));
+        search.budget = query.read("budget", BudgetId::resolve)?;
+        search.quota = query.read("quota", QuotaPolicyId::resolve)?;
+        search.slot_of = query.read("slot_of", QuotaPolicyId::resolve)?;
+        search.held = query.parse("held")?.unwrap_or(false);
         search.waits_for = text("waits_for");
+
         let lower = |name| query.get(name).map(str::to_lowercase);
         Ok(Self { search, payload: lower("payload"), id: lower("id") })
     }
 }
 
-/// Refuses a term with two values. Dropping either would widen the list, and each change to all its matches.
+/// Returns the error for a term with two values. Dropping either would widen the list, and any bulk change to it.
 pub(super) fn repeated(word: &str, first: &str, second: &str) -> EngineError {
     let name = TERMS.iter().find(|term| term.1 == word).map_or(word, |term| term.0);
     let [first, second] = [first, second].map(|value| leasehold_input::shown(value.trim_start_matches(IGNORE_CASE)));
@@ -101,15 +104,18 @@ pub(in crate::pages) fn shown_error(value: &str) -> String {
     value.strip_prefix(IN_GROUP).map_or_else(text, |id| format!("group {id}"))
 }
 
-/// Reads a time before now, an instant, or a date or a time of day in the viewer's zone.
+/// Parses an age such as `2h`, an instant, or a date or time of day in the viewer's time zone.
 pub(in crate::pages) fn instant(cx: &Cx, name: &str, text: &str) -> EngineResult<TimestampMs> {
     if let Ok(ago) = leasehold_input::duration(text) {
         return Ok(cx.now.minus(ago.as_millis() as u64));
     }
+
+    // A number with fewer than ten digits is more likely an age without its unit than a Unix time.
     let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
     if let (Ok(at), true) = (leasehold_input::instant(text), !is_number || text.len() > 9) {
         return Ok(at);
     }
+
     let local = |civil: DateTime| Some(TimestampMs(cx.zones.shown.to_timestamp(civil).ok()?.as_millisecond()));
     let of_day = || {
         let time: Time = format!("{text:0>5}").parse().ok()?;
@@ -121,7 +127,7 @@ pub(in crate::pages) fn instant(cx: &Cx, name: &str, text: &str) -> EngineResult
     read.ok_or_else(|| refused(name, &format!("`{}` is not a time; {remedy}", leasehold_input::shown(text))))
 }
 
-/// A typed filter: its terms by their words in the query, and the remaining text.
+/// A filter as typed: its terms with their URL parameters, and the remaining text.
 pub(super) struct Typed {
     pub terms: Vec<(&'static str, String)>,
     pub rest: String,
@@ -129,7 +135,9 @@ pub(super) struct Typed {
 
 /// Splits `lane:mail error:"no route" refused`. A word before a colon that names no term is text.
 pub(super) fn split(text: &str) -> Typed {
-    let (mut words, mut word, mut is_quoted) = (Vec::new(), String::new(), false);
+    let mut words = Vec::new();
+    let mut word = String::new();
+    let mut is_quoted = false;
     for sign in text.chars().filter(|sign| *sign != '\u{feff}').chain([' ']) {
         match sign {
             '"' | '“' | '”' => is_quoted = !is_quoted,
@@ -138,8 +146,10 @@ pub(super) fn split(text: &str) -> Typed {
         }
     }
     words.push(word.trim_end().to_owned());
+
     let mut words = words.into_iter().filter(|word| !word.is_empty());
-    let (mut terms, mut rest) = (Vec::new(), Vec::new());
+    let mut terms = Vec::new();
+    let mut rest = Vec::new();
     while let Some(word) = words.next() {
         let known = |name: &str| TERMS.iter().find(|term| term.0.eq_ignore_ascii_case(name) || term.1 == name);
         match word.split_once(':').and_then(|(name, value)| Some((known(name)?.1, value))) {

@@ -8,14 +8,14 @@ use leasehold_core::search::{ANY_KEY, IGNORE_CASE};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The names that a filter may take. The kinds are those of workers, recent work and errors.
+/// The lanes and kinds to suggest in a filter. The kinds come from workers, recent work and errors.
 #[derive(Default)]
 pub(super) struct Names {
     pub lanes: BTreeSet<String>,
     pub kinds: BTreeSet<String>,
 }
 
-/// Names only improve suggestions, so a failed read leaves its own out.
+/// The names are only suggestions, so a failed read is ignored.
 pub(super) async fn names(cx: &Cx) -> Arc<Names> {
     let read = async {
         let mut names = Names::default();
@@ -40,17 +40,18 @@ pub(super) async fn names(cx: &Cx) -> Arc<Names> {
     cx.cached("", SHARED_MS, read).await.unwrap_or_default()
 }
 
-/// Leads to the one thing that the text names, or else adds its terms to the list's filter.
+/// Redirects to the execution or flow that the text identifies, or else adds the text to the list's filter.
 pub(super) async fn go(cx: &Cx) -> Answer {
     let typed = split(cx.query.get("q").unwrap_or_default());
     let mut list = cx.links.executions().with_all(cx.query.pairs()).without("q").without("cursor");
-    // A typed state leaves the tab.
+    // A typed state replaces the selected tab.
     if typed.terms.iter().any(|(word, _)| *word == "state") {
         list = list.without("state");
     }
     for (word, value) in &typed.terms {
         list = narrowed(list, word, value)?;
     }
+
     let text = typed.rest.as_str();
     if text.is_empty() {
         return Reply::go(list);
@@ -58,6 +59,7 @@ pub(super) async fn go(cx: &Cx) -> Answer {
     if let Some(page) = named(cx, text).await? {
         return Reply::go(page);
     }
+
     let names = names(cx).await;
     let is_hex = text.len() >= 8 && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
     let is_tag = text.split_once('=').is_some_and(|(key, _)| leasehold_core::tags::validate_tag_key(key).is_ok());
@@ -81,10 +83,12 @@ fn narrowed(list: Link, word: &str, value: &str) -> EngineResult<Link> {
     }
 }
 
-/// Returns true if one page of a search finds a tag. The list of errors offers to look further.
+/// Returns true if the first page of a search finds the tag. If not, the empty list offers a longer search of the tags.
 async fn has_tag(cx: &Cx, tag: &str) -> EngineResult<bool> {
     let mut args = FindExecutions::default();
-    (args.namespace, args.tag, args.limit) = (cx.namespace.clone(), Some(tag.to_owned()), Some(1));
+    args.namespace = cx.namespace.clone();
+    args.tag = Some(tag.to_owned());
+    args.limit = Some(1);
     match cx.engine.find_executions(args).await {
         // The text cannot be a tag's value, or an older server needs the key.
         Err(error) if matches!(error.root(), EngineError::Validation { .. }) => Ok(false),
@@ -106,7 +110,7 @@ async fn named(cx: &Cx, text: &str) -> EngineResult<Option<Link>> {
     match cx.engine.find_execution(by_key).await {
         Ok(found) => Ok(Some(cx.links.execution(found.execution_id))),
         Err(error) if error.is_retryable() => Err(error),
-        // The text is no key, or cannot be one.
+        // No execution has this idempotency key, or the text is not a valid key.
         Err(_) => Ok(None),
     }
 }

@@ -1,6 +1,6 @@
-//! Draws the list of executions: its tabs, its filter with chips and suggestions, and its rows.
+//! Renders the list of executions: its tabs, its filter with chips and suggestions, and its rows.
 
-use super::filter::{Filter, OF_JOBS, TERMS, shown_error};
+use super::filter::{BULK_PARAMETERS, Filter, TERMS, shown_error};
 use super::find::{Names, names};
 use super::previews::Previews;
 use super::search::{self, Found};
@@ -14,10 +14,10 @@ use leasehold_core::state::PublicState;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A search that reads more is not repeated every two seconds.
+/// A list is not refreshed automatically if its search examined more executions than this.
 const LIVE_READS_MAX: u64 = 2000;
 
-/// The most values that are suggested for one term.
+/// The maximum number of values that are suggested for one term.
 const SUGGESTED_MAX: usize = 100;
 
 pub(super) async fn show(cx: &Cx) -> Answer {
@@ -61,7 +61,7 @@ async fn searched(cx: &Cx) -> EngineResult<(Filter, Arc<Found>)> {
     Ok((filter, found))
 }
 
-/// Returns the terms of the query by their names and their words. The state of a tab is none.
+/// Returns the name, URL parameter and value of each filter term. A state that has its own tab is left out.
 fn terms(cx: &Cx) -> Vec<(&'static str, &'static str, &str)> {
     let given = TERMS.iter().filter_map(|(name, word, _)| Some((*name, *word, cx.query.get(word)?)));
     given.filter(|(name, ..)| *name != "state" || Tab::current(cx).is_none()).collect()
@@ -87,6 +87,7 @@ fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>)
         ("until", times.to_vec()),
         ("held", vec!["true".to_owned()]),
     ];
+
     html! {
         form #sieve .terms role="search" aria-label="Executions" action=(cx.links.bare("/find")) {
             (icon("filter"))
@@ -99,11 +100,13 @@ fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>)
                     span.unseen { "Remove " } span { span.faint { (name) ":" } (value) } (icon("close"))
                 }
             }
+
             (hidden(first))
             input #filter name="q" aria-label="Filter" list="suggested" autocomplete="off" autocapitalize="none"
                 spellcheck="false" hx-morph-skip
                 placeholder=(if terms(cx).is_empty() { "Filter, e.g. lane:mail since:2h" } else { "Add a filter" });
             ul #choices role="listbox" aria-label="Suggestions" hidden hx-morph-skip {}
+
             datalist #suggested {
                 @for (name, _, hint) in TERMS {
                     @if name != "payload" || cx.has(Scope::Payloads) { option value={ (name) ":" } label=(hint) {} }
@@ -129,6 +132,7 @@ fn matches(
 ) -> Markup {
     let is_all = found.next.is_none() && filter.search.cursor.is_none();
     let reached = found.next.as_ref().and_then(|next| next.parse::<SearchCursor>().ok()).filter(|_| !found.is_full());
+
     html! {
         @if found.rows.is_empty() {
             (nothing(cx, first, filter, is_all))
@@ -141,6 +145,7 @@ fn matches(
             (row::all(cx, first, &found.rows, previews))
             @if cx.may(Scope::Operate) { (choice::bar(cx, &found.rows)) }
         }
+
         @if !is_all || !is_live {
             div.foot {
                 p.soft {
@@ -173,9 +178,12 @@ fn nothing(cx: &Cx, first: &Link, filter: &Filter, is_all: bool) -> Markup {
         (None, Some(tab)) if terms.is_empty() => tab.if_empty.to_owned(),
         (None, _) => "Nothing matches.".to_owned(),
     };
+
+    // Free text is searched for in errors, but the viewer may have meant the value of a tag.
     let guessed = filter.search.error.as_deref().and_then(|error| error.strip_prefix(IGNORE_CASE));
     let as_tag = guessed.filter(|_| !is_all && filter.search.tag.is_none());
     let as_tag = as_tag.map(|text| first.clone().without("error").with("tag", format!("{ANY_KEY}={text}")));
+
     let (step, to) = match terms.last() {
         _ if filter.search.since.is_some() => ("Remove the time filter".to_owned(), first.clone().without("since")),
         Some((name, word, _)) => (format!("Remove the {name} filter"), first.clone().without(word)),
@@ -191,13 +199,13 @@ fn nothing(cx: &Cx, first: &Link, filter: &Filter, is_all: bool) -> Markup {
     )
 }
 
-/// Offers the changes that may apply to a match, if a bulk job can take the filter.
+/// Renders the bulk actions that may apply to the matches, if a bulk job supports the filter.
 fn changes(cx: &Cx, first: &Link, filter: &Filter, found: &Found) -> Markup {
     use PublicState::{Expired, Failed};
     if !cx.may(Scope::Operate) {
         return html! {};
     }
-    if let Some((name, ..)) = terms(cx).iter().find(|(_, word, _)| !OF_JOBS.contains(word)) {
+    if let Some((name, ..)) = terms(cx).iter().find(|(_, word, _)| !BULK_PARAMETERS.contains(word)) {
         return html! { small { "Bulk jobs cannot filter by " (name) } };
     }
     if filter.has_list() {

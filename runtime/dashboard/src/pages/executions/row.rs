@@ -1,4 +1,4 @@
-//! Draws the rows of the list of executions.
+//! Renders the rows of the list of executions.
 
 use super::choice;
 use super::previews::Previews;
@@ -12,14 +12,14 @@ use leasehold_core::state::PublicState;
 const HEADINGS: [&str; 8] = ["_Select", "Execution", "~State", "~Details", "~Lane", "~>Attempts", "~>Took", ">Age"];
 const TAGS_MAX: usize = 3;
 
-/// Draws the table. `list` is the address to which a tag, a lane or a namespace adds its term.
+/// Renders the table. Clicking a tag, a lane or a namespace adds that filter to the URL `list`.
 pub(super) fn all(cx: &Cx, list: &Link, rows: &[FoundExecution], previews: Option<&Previews>) -> Markup {
     let headings = &HEADINGS[usize::from(!cx.may(Scope::Operate))..];
     let rows = html! { @for row in rows { (one(cx, list, row, previews)) } };
     html! { div.executions { (table("Executions", headings, rows)) } }
 }
 
-/// Names the wait where the state would not tell it, and the time at which it ends by itself.
+/// Says what the execution is waiting for, if that is more specific than its state, and when the wait ends.
 fn standing(cx: &Cx, row: &FoundExecution) -> Markup {
     let cause =
         row.waits_for.as_deref().and_then(Cause::parse).filter(|it| !matches!(it, Cause::Queued | Cause::Delayed));
@@ -35,8 +35,10 @@ fn one(cx: &Cx, list: &Link, row: &FoundExecution, previews: Option<&Previews>) 
         state if is_end(state) => Tone::Idle,
         _ => Tone::Late,
     };
-    let (error, standing) = (row.error.as_deref().and_then(|error| error.lines().next()), standing(cx, row));
+    let error = row.error.as_deref().and_then(|error| error.lines().next());
+    let standing = standing(cx, row);
     let preview = previews.map(|previews| previews.show(row)).filter(|preview| !preview.0.is_empty());
+
     html! {
         tr id={ "row-" (row.id) } {
             @if cx.may(Scope::Operate) { (choice::cell(row)) }
@@ -51,6 +53,7 @@ fn one(cx: &Cx, list: &Link, row: &FoundExecution, previews: Option<&Previews>) 
                 @if let Some(error) = error { small.below.cause.(tone) { (error) } }
                 @if let Some(preview) = &preview { small.below { (preview) } }
             }
+
             td.standing.soft.extra { (standing) }
             td.clip.extra {
                 @if let Some(error) = error { div.cause.(tone) title=[&row.error] { (error) } }
@@ -63,6 +66,7 @@ fn one(cx: &Cx, list: &Link, row: &FoundExecution, previews: Option<&Previews>) 
                     @if row.tags.len() > TAGS_MAX { small { "and " (row.tags.len() - TAGS_MAX) " more" } }
                 }
             }
+
             td.extra {
                 a.name.soft href=(list.clone().with("lane", &row.lane_id)) { (row.lane_id) }
                 @if cx.namespace.is_none() && row.namespace.as_str() != "default" {
@@ -71,6 +75,7 @@ fn one(cx: &Cx, list: &Link, row: &FoundExecution, previews: Option<&Previews>) 
                     }
                 }
             }
+
             td.num.extra { (count(row.attempts.into())) }
             td.took.num.extra {
                 @match (row.started_at, row.ended_at) {

@@ -1,4 +1,5 @@
-//! Follows the pages of a search until a list is full or its time is over. Nothing indexes errors or payloads.
+//! Reads pages of a search until the list is full or the time is up. Errors and payloads are not indexed, so such a
+//! search can be slow.
 
 use super::filter::Filter;
 use crate::prelude::*;
@@ -11,17 +12,17 @@ use tokio::time::Instant;
 
 pub(super) const ROWS_MAX: usize = 50;
 
-/// No further page is asked for after this time.
+/// A search requests no further page after this time.
 const TIME_MAX: Duration = Duration::from_secs(2);
 
-/// The most payloads that one request reads, and the most that it reads at once.
+/// The maximum number of payloads that one request reads, in total and concurrently.
 const PAYLOADS_MAX: usize = 500;
 const READERS: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Found {
     pub rows: Vec<FoundExecution>,
-    /// The cursor of the older rest.
+    /// The cursor from which to continue with older executions.
     pub next: Option<String>,
     pub examined: u64,
     pub payloads_read: usize,
@@ -37,15 +38,19 @@ pub(super) async fn run(cx: &Cx, filter: &Filter) -> EngineResult<Found> {
     let began = Instant::now();
     let mut found = Found { next: filter.search.cursor.clone(), ..Found::default() };
     loop {
+        // The engine cannot filter by id or payload, so those filters need larger pages, which are filtered here.
         let limit = match (&filter.id, &filter.payload) {
             (Some(_), _) => 1000,
             (None, Some(_)) => (PAYLOADS_MAX - found.payloads_read).min(100),
             (None, None) => ROWS_MAX - found.rows.len(),
         };
         let mut args = filter.search.clone();
-        (args.cursor, args.limit) = (found.next.take(), Some(limit as u32));
+        args.cursor = found.next.take();
+        args.limit = Some(limit as u32);
         let mut page = cx.engine.find_executions(args).await?;
-        (found.next, found.examined) = (page.next, found.examined + u64::from(page.examined));
+        found.next = page.next;
+        found.examined += u64::from(page.examined);
+
         page.items.retain(|item| filter.id.as_ref().is_none_or(|part| item.id.contains(part)));
         let ids: Vec<_> = page.items.iter().map(|item| item.execution_id).collect();
         let mut checks = stream::iter(ids).map(|id| has_payload(cx, id, filter.payload.as_deref())).buffered(READERS);
@@ -58,13 +63,14 @@ pub(super) async fn run(cx: &Cx, filter: &Filter) -> EngineResult<Found> {
                 return Ok(Found { next: Some(place.to_string()), ..found });
             }
         }
+
         if found.next.is_none() || found.is_full() || found.payloads_read >= PAYLOADS_MAX || !has_time(began).await {
             return Ok(found);
         }
     }
 }
 
-/// Returns true if a search may read another page. Other requests run first, because a store in memory never waits.
+/// Returns true if a search may read another page. It yields first, because reads from the memory store never do.
 pub(super) async fn has_time(began: Instant) -> bool {
     tokio::task::yield_now().await;
     began.elapsed() < TIME_MAX

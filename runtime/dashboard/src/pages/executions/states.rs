@@ -83,7 +83,8 @@ pub(super) async fn show(cx: &Cx, list: &Link) -> Markup {
             nav #states .tabs aria-label="States" {
                 @for tab in &TABS {
                     @let is_current = tab.states == cx.query.get("state");
-                    a href=(list.clone().maybe("state", tab.states)) aria-current=[is_current.then_some("true")] data-soft {
+                    a href=(list.clone().maybe("state", tab.states)) data-soft
+                        aria-current=[is_current.then_some("true")] {
                         (tab.name)
                         @if let Some(stats) = stats { " " b { (grouped(tab.count(&stats.total))) } }
                     }
@@ -91,7 +92,9 @@ pub(super) async fn show(cx: &Cx, list: &Link) -> Markup {
             }
             @if let Some(stats) = stats {
                 @if !stats.exact { small { "Still counting. The numbers may be too low." } }
-                @if let Some(name) = whole_namespace { small { "The counts cover only the private lanes of " (name) "." } }
+                @if let Some(name) = whole_namespace {
+                    small { "The counts cover only the private lanes of " (name) "." }
+                }
             }
         }
     }

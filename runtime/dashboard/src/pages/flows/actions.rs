@@ -1,4 +1,4 @@
-//! Asks before the replay or the cancel of a flow, and makes it.
+//! Confirms and performs the replay or cancellation of a flow.
 
 use super::members::name;
 use super::read::{Flow, id};
@@ -13,7 +13,7 @@ fn reason_field() -> Markup {
     field("Reason", "reason", "", "Optional. Stored with the members.")
 }
 
-/// Counts the members that follow from one.
+/// Counts the members that depend on a member, directly or indirectly.
 fn followers(flow: &Flow, from: usize) -> u64 {
     let mut downstreams = HashMap::<_, Vec<_>>::new();
     for member in flow.graph.members.iter().map(|status| &status.member) {
@@ -21,7 +21,8 @@ fn followers(flow: &Flow, from: usize) -> u64 {
             downstreams.entry(edge.upstream_execution_id).or_default().push(member.execution_id);
         }
     }
-    let (mut open, mut seen) = (vec![flow.graph.members[from].member.execution_id], HashSet::new());
+    let mut open = vec![flow.graph.members[from].member.execution_id];
+    let mut seen = HashSet::new();
     while let Some(id) = open.pop() {
         open.extend(downstreams.remove(&id).into_iter().flatten().filter(|next| seen.insert(*next)));
     }
@@ -30,8 +31,10 @@ fn followers(flow: &Flow, from: usize) -> u64 {
 
 pub(super) async fn ask_replay(cx: &Cx) -> Answer {
     let flow = Flow::read(cx).await?;
-    let (header, id) = (&flow.header, flow.header.flow_id.to_string());
+    let header = &flow.header;
+    let id = flow.header.flow_id.to_string();
     let called = format!("{} {id}", header.flow_kind);
+
     let (question, text, line) = match (cx.query.get("member"), flow.member(cx, "member")) {
         (Some(_), None) => return Err(refused("member", &"the flow has no such member")),
         (_, Some(at)) => {
@@ -54,12 +57,15 @@ pub(super) async fn ask_replay(cx: &Cx) -> Answer {
             (format!("Replay {called}?"), text, command(&["flow", "replay", &id]))
         }
     };
+
     let body = html! { p { (text) } (reason_field()) };
     Confirm::new(question, "Replay", cx.links.flow(header.flow_id), body).command(line).reply(cx, Section::Flows)
 }
 
 pub(super) async fn replay(cx: &Cx) -> Answer {
-    let (flow_id, from, reason) = (id(cx)?, cx.query.parse("member")?, cx.form.parse("reason")?);
+    let flow_id = id(cx)?;
+    let from = cx.query.parse("member")?;
+    let reason = cx.form.parse("reason")?;
     let requested_by = Some(cx.caller.name().to_owned());
     let done = match cx.engine.replay_flow(ReplayFlow { flow_id, from, requested_by, reason }).await?.len() {
         0 => "No member had to run again.".to_owned(),
@@ -70,7 +76,8 @@ pub(super) async fn replay(cx: &Cx) -> Answer {
 
 pub(super) async fn ask_cancel(cx: &Cx) -> Answer {
     let flow = Flow::read(cx).await?;
-    let (header, counts) = (&flow.header, &flow.header.counts);
+    let header = &flow.header;
+    let counts = &flow.header.counts;
     let open = u64::from(counts.total() - counts.ended());
     let begun = u64::from(counts.of(PublicState::Active) + counts.of(PublicState::Suspended));
     let body = html! {
@@ -88,7 +95,8 @@ pub(super) async fn ask_cancel(cx: &Cx) -> Answer {
 }
 
 pub(super) async fn cancel(cx: &Cx) -> Answer {
-    let (flow_id, reason) = (id(cx)?, cx.form.parse("reason")?.unwrap_or_default());
+    let flow_id = id(cx)?;
+    let reason = cx.form.parse("reason")?.unwrap_or_default();
     let spares = cx.form.get("spare").is_some();
     let cancellation_policy = if spares { CancellationPolicy::CancelPending } else { CancellationPolicy::CancelAll };
     cx.engine.cancel_flow(CancelFlow { flow_id, reason, cancellation_policy }, CancelWait::NoWait).await?;

@@ -8,15 +8,15 @@ use leasehold_core::flow::{GroupState, SlotState, StateCounts};
 use leasehold_core::state::PublicState;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
-/// The most boxes of a page.
+/// The maximum number of boxes of a page.
 pub(super) const BOXES_MAX: usize = 300;
 
-/// The fewest members of a stack. Fewer keep their own boxes, and so their names.
+/// The minimum number of similar members that are stacked into one box.
 const STACK_MIN: usize = 4;
 
 /// One member, or a stack of members of one kind with equal upstreams.
 pub(super) struct Node {
-    /// Places in [`Graph::members`], ascending.
+    /// Indexes into [`Graph::members`], ascending.
     pub members: Vec<usize>,
     /// The length of the longest path that leads here.
     pub depth: usize,
@@ -29,10 +29,10 @@ impl Node {
     }
 }
 
-/// The state of the dependencies between two boxes. The greatest stands for all.
+/// The state of the dependencies between two boxes. An arrow shows the greatest state among them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Arrow {
-    /// The join has fired without it.
+    /// The downstream member no longer needs this dependency.
     Spare,
     Met,
     Open,
@@ -46,7 +46,7 @@ pub(super) struct Graph {
     pub nodes: Vec<Node>,
     /// The node of each member.
     pub node_of: Vec<usize>,
-    /// By upstream and downstream node.
+    /// Keyed by the indexes of the upstream and the downstream node.
     pub arrows: BTreeMap<(usize, usize), Arrow>,
 }
 
@@ -57,16 +57,21 @@ impl Graph {
             let edges = members[at].member.inbound.iter();
             edges.filter_map(|edge| Some((*places.get(&edge.upstream_execution_id)?, edge.state)))
         };
-        let (mut lacks, mut downstreams) = (vec![0_usize; members.len()], vec![Vec::new(); members.len()]);
-        for (at, lack) in lacks.iter_mut().enumerate() {
+
+        // This is a topological sort, one depth at a time. A member is ready once all its upstreams have a node.
+        let (mut unplaced_upstreams, mut downstreams) = (vec![0_usize; members.len()], vec![Vec::new(); members.len()]);
+        for (at, unplaced) in unplaced_upstreams.iter_mut().enumerate() {
             for (upstream, _) in inbound(at) {
-                *lack += 1;
+                *unplaced += 1;
                 downstreams[upstream].push(at);
             }
         }
+
         let (mut nodes, mut node_of, mut arrows) = (Vec::new(), vec![0; members.len()], BTreeMap::new());
-        let (mut level, mut depth) = ((0..members.len()).filter(|at| lacks[*at] == 0).collect::<Vec<_>>(), 0);
+        let mut level = (0..members.len()).filter(|at| unplaced_upstreams[*at] == 0).collect::<Vec<_>>();
+        let mut depth = 0;
         while !level.is_empty() {
+            // Stack the members that have the same kind, join policy and upstream nodes.
             let mut equals = HashMap::<_, Vec<usize>>::new();
             for &at in &level {
                 let member = &members[at].member;
@@ -80,6 +85,7 @@ impl Graph {
             };
             let mut boxes: Vec<_> = equals.into_values().flat_map(split).collect();
             boxes.sort_unstable();
+
             level.clear();
             for own in boxes {
                 let mut counts = StateCounts::default();
@@ -91,8 +97,8 @@ impl Graph {
                         *arrow = (*arrow).max(Arrow::of(state, has_fired(&members[at].member)));
                     }
                     for &next in &downstreams[at] {
-                        lacks[next] -= 1;
-                        level.extend((lacks[next] == 0).then_some(next));
+                        unplaced_upstreams[next] -= 1;
+                        level.extend((unplaced_upstreams[next] == 0).then_some(next));
                     }
                 }
                 nodes.push(Node { members: own, depth, counts });
@@ -100,6 +106,7 @@ impl Graph {
             level.sort_unstable();
             depth += 1;
         }
+
         Self { members, nodes, node_of, arrows }
     }
 
@@ -115,16 +122,20 @@ impl Graph {
         if all.len() <= BOXES_MAX {
             return all.collect();
         }
+
         let mut neighbours = vec![Vec::new(); all.len()];
         for &(upstream, downstream) in self.arrows.keys() {
             neighbours[upstream].push(downstream);
             neighbours[downstream].push(upstream);
         }
+
+        // Search breadth-first from the selected node, or else from the failures.
         let failed = all.clone().filter(|at| self.nodes[*at].has_failed()).take(BOXES_MAX / 10).chain(self.culprit());
         let mut queue: VecDeque<_> = chosen.map_or_else(|| failed.collect(), |chosen| [chosen].into());
-        // Rounding keeps the picture still while the work advances.
+        // Rounding down to a hundred keeps the picture from shifting each time a member finishes.
         let open = self.nodes.iter().position(|node| node.counts.ended() < node.counts.total()).unwrap_or(0);
         let mut others = (open / 100 * 100..all.len()).chain(all);
+
         let mut shown = BTreeSet::new();
         while shown.len() < BOXES_MAX
             && let Some(at) = queue.pop_front().or_else(|| others.next())

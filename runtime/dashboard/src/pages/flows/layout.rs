@@ -11,10 +11,11 @@ const MARGIN: f64 = 24.0;
 const COLUMN_GAP: f64 = 64.0;
 const ROW_GAP: f64 = 20.0;
 
-/// The units of work after which `dugong` is stopped. A plain grid then takes its place.
+/// The maximum work for `dugong`, in its own units. A layout that needs more falls back to a plain grid.
 const WORK_MAX: usize = 20_000_000;
 
-/// The most columns that all arrows together may cross. `dugong` allocates for each before it counts its work.
+/// The maximum number of columns that all arrows together may cross. `dugong` allocates memory for each crossing before
+/// it checks `WORK_MAX`.
 const CROSSINGS_MAX: usize = 4000;
 
 /// All that a layout depends on.
@@ -22,7 +23,7 @@ const CROSSINGS_MAX: usize = 4000;
 pub(super) struct Shape {
     /// The depth of each box, ascending.
     pub depths: Vec<usize>,
-    /// Places in `depths`: upstream and downstream.
+    /// The indexes in `depths` of each arrow's upstream and downstream box.
     pub arrows: Vec<(usize, usize)>,
 }
 
@@ -35,16 +36,16 @@ pub(super) struct Layout {
     pub passes: Vec<Vec<(f64, f64)>>,
 }
 
-struct Allowance(usize);
+struct WorkLimit(usize);
 
-impl WorkControl for Allowance {
+impl WorkControl for WorkLimit {
     fn charge(&mut self, units: usize) -> Result<(), WorkError> {
         self.0.checked_sub(units).map(|left| self.0 = left).ok_or(WorkError::Interrupted)
     }
 }
 
 impl Shape {
-    /// Computes the layout. This may take a processor for a second, so no async thread may call it.
+    /// Computes the layout. This can take a second of CPU time, so call it on a blocking thread.
     pub fn lay_out(&self) -> Layout {
         self.layered().unwrap_or_else(|| self.grid())
     }
@@ -53,6 +54,7 @@ impl Shape {
         if self.arrows.iter().map(|(from, to)| self.depths[*to] - self.depths[*from]).sum::<usize>() > CROSSINGS_MAX {
             return None;
         }
+
         let mut graph = Graph::<NodeLabel, EdgeLabel, GraphLabel>::new(GraphOptions::default());
         graph.set_graph(GraphLabel {
             rankdir: RankDir::LR,
@@ -68,9 +70,11 @@ impl Shape {
             let label = EdgeLabel { weight: 1.0, ..EdgeLabel::default() };
             graph.set_edge_with_label(from.to_string(), to.to_string(), label);
         }
-        dugong::layout_controlled(&mut graph, &mut Allowance(WORK_MAX))
+
+        dugong::layout_controlled(&mut graph, &mut WorkLimit(WORK_MAX))
             .inspect_err(|error| tracing::debug!(%error, "could not lay out a flow's graph; drawing a grid instead"))
             .ok()?;
+
         let corner = |at: usize| {
             let node = graph.node(&at.to_string())?;
             Some((node.x? - WIDTH / 2.0, node.y? - HEIGHT / 2.0))
@@ -99,7 +103,8 @@ impl Layout {
         let all = corners.iter().chain(passes.iter().flatten());
         let (left, top) = all.fold((f64::MAX, f64::MAX), |(left, top), (x, y)| (left.min(*x), top.min(*y)));
         for (x, y) in corners.iter_mut().chain(passes.iter_mut().flatten()) {
-            (*x, *y) = (*x - left + MARGIN, *y - top + MARGIN);
+            *x = *x - left + MARGIN;
+            *y = *y - top + MARGIN;
         }
         let ends = corners.iter().map(|(x, y)| (x + WIDTH, y + HEIGHT)).chain(passes.iter().flatten().copied());
         let (right, bottom) = ends.fold((0.0_f64, 0.0_f64), |(right, bottom), (x, y)| (right.max(x), bottom.max(y)));
@@ -143,7 +148,8 @@ mod tests {
     fn a_long_arrow_passes_beside_the_box_between_its_ends() {
         let layout = Shape { depths: vec![0, 1, 2], arrows: vec![(0, 1), (1, 2), (0, 2)] }.lay_out();
         assert_eq!(layout.passes.iter().map(Vec::len).collect::<Vec<_>>(), [0, 0, 1]);
-        let ((x, y), (left, top)) = (layout.passes[2][0], layout.corners[1]);
+        let (x, y) = layout.passes[2][0];
+        let (left, top) = layout.corners[1];
         assert!((left..left + WIDTH).contains(&x) && !(top..top + HEIGHT).contains(&y));
     }
 }

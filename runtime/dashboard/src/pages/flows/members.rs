@@ -26,7 +26,7 @@ pub(super) fn rank(status: &MemberStatus) -> u8 {
     }
 }
 
-/// Says what a member needs of its upstreams, unless that is the success of a single one.
+/// Describes a member's join policy. Returns `None` if it simply needs its only upstream to succeed.
 pub(super) fn join(member: &FlowMember) -> Option<String> {
     let join = member.edge_group.as_ref()?;
     let total = grouped(join.total_deps.into());
@@ -47,6 +47,7 @@ pub(super) fn list(cx: &Cx, flow: &Flow) -> Markup {
         Some(node) => node.members.iter().map(|at| &graph.members[*at]).collect(),
         None => graph.members.iter().collect(),
     };
+
     // A short list keeps its order, so that its rows stay in place while the flow runs.
     let is_long = listed.len() > PAGE;
     if is_long {
@@ -54,6 +55,7 @@ pub(super) fn list(cx: &Cx, flow: &Flow) -> Markup {
     }
     let pages = listed.len().div_ceil(PAGE).max(1);
     let number = cx.query.parse::<usize>("page").ok().flatten().unwrap_or(1).clamp(1, pages);
+
     let rows = html! {
         @for status in listed.iter().skip((number - 1) * PAGE).take(PAGE) {
             @let member = &status.member;
@@ -73,6 +75,7 @@ pub(super) fn list(cx: &Cx, flow: &Flow) -> Markup {
             }
         }
     };
+
     let beside = html! {
         small {
             (grouped(listed.len() as u64)) @if stack.is_some() { " in the selected stack" }
@@ -96,12 +99,15 @@ pub(super) fn list(cx: &Cx, flow: &Flow) -> Markup {
             }
         }
     };
+
     card("Members", beside, body)
 }
 
 pub(super) fn chosen(cx: &Cx, flow: &Flow) -> Markup {
     let Some(status) = flow.member(cx, "member").map(|at| &flow.graph.members[at]) else { return html! {} };
-    let (member, id) = (&status.member, status.member.execution_id);
+    let member = &status.member;
+    let id = status.member.execution_id;
+
     html! {
         section #chosen .card aria-label="The selected member" {
             header {
@@ -114,6 +120,7 @@ pub(super) fn chosen(cx: &Cx, flow: &Flow) -> Markup {
                     }
                 }
             }
+
             dl.facts {
                 dt { "State" } dd { (look(member.public_state).2) }
                 dt { "Kind" } dd.wrap { (member.execution_kind) }

@@ -8,7 +8,7 @@ mod one;
 mod picture;
 mod read;
 
-use crate::parts::sieve::{self, SIFTED_MAX, Sieve};
+use crate::parts::sieve::{self, FILTERED_MAX, WordFilter};
 use crate::prelude::*;
 use leasehold_core::flow::PublicFlowState;
 use leasehold_core::ids::FlowId;
@@ -47,13 +47,14 @@ pub(super) const fn flow_look(state: PublicFlowState) -> (&'static str, Tone, &'
 
 async fn list(cx: &Cx) -> Answer {
     let cursor = cx.query.parse::<FlowId>("after")?;
-    let sieve = Sieve::read(cx);
-    let limit = if sieve.is_set() { SIFTED_MAX as usize } else { PAGE };
+    let sieve = WordFilter::read(cx);
+    let limit = if sieve.is_set() { FILTERED_MAX as usize } else { PAGE };
     let read = match &cx.namespace {
         Some(namespace) => cx.engine.list_recent_flows_of(namespace, cursor, limit),
         None => cx.engine.list_recent_flows(cursor, limit),
     };
     let page = cx.cached(&format!("{cursor:?} {limit}"), SHARED_MS, read).await?;
+
     let mut kept = page.flows.iter().filter(|flow| {
         let state = flow_look(flow.public_flow_state).2;
         // People paste the whole id, or type the last eight digits, which the list shows.
@@ -63,6 +64,7 @@ async fn list(cx: &Cx) -> Answer {
     let flows: Vec<_> = kept.by_ref().take(PAGE).collect();
     let next = kept.next().and(flows.last()).map(|last| last.flow_id).or(page.next_cursor);
     let first = cx.here.clone().without("after");
+
     let rows = html! {
         @for flow in &flows {
             @let (symbol, tone, word) = flow_look(flow.public_flow_state);
@@ -78,6 +80,7 @@ async fn list(cx: &Cx) -> Answer {
             }
         }
     };
+
     let has_pages = cursor.is_some() || next.is_some();
     let content = html! {
         @if flows.is_empty() && sieve.is_set() {
@@ -95,12 +98,14 @@ async fn list(cx: &Cx) -> Answer {
             } }
         }
     };
+
     let body = html! {
         (title("Flows", html! {}, html! { "Executions that depend on one another." }))
         (sieve::field(cx, &cx.links.flows(), "kind, state or namespace"))
         (card("Recent flows", html! { small { "newest first" } }, content))
     };
-    // A filter reads too many flows to be repeated unasked.
+
+    // A filter reads up to 1,000 flows, which is too expensive to refresh automatically.
     let page = Page::new(Section::Flows, "Flows", body);
     if sieve.is_set() { page } else { page.every(5000) }.reply()
 }

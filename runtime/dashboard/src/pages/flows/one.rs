@@ -1,4 +1,4 @@
-//! Shows one flow: its verdict, its graph and its members.
+//! Shows one flow: its status, its graph and its members.
 
 use super::read::{Flow, tally};
 use super::{flow_look, members, picture};
@@ -17,9 +17,13 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         Err(error) if matches!(error.root(), EngineError::NotFound { .. }) => return unknown(cx),
         flow => flow?,
     };
-    let (header, page) = (&flow.header, cx.links.flow(flow.header.flow_id));
-    let ((symbol, tone, word), id) = (flow_look(header.public_flow_state), header.flow_id.to_string());
+
+    let header = &flow.header;
+    let page = cx.links.flow(flow.header.flow_id);
+    let (symbol, tone, word) = flow_look(header.public_flow_state);
+    let id = header.flow_id.to_string();
     let is_open = header.counts.ended() < header.counts.total();
+
     let body = html! {
         div.title {
             h1.wrap { (header.flow_kind) }
@@ -38,17 +42,21 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             div.stack #panel { (members::chosen(cx, &flow)) (details(cx, header)) }
         }
     };
+
     let pace = if is_open && header.node_count <= QUICK_MEMBERS_MAX { 2000 } else { 10_000 };
     Page::new(Section::Flows, &header.flow_kind, body).every(pace).reply()
 }
 
 fn verdict(cx: &Cx, flow: &Flow) -> Markup {
-    let (header, counts, id) = (&flow.header, &flow.header.counts, flow.header.flow_id.to_string());
+    let header = &flow.header;
+    let counts = &flow.header.counts;
+    let id = flow.header.flow_id.to_string();
     let failures = u64::from(counts.of(PublicState::Failed) + counts.of(PublicState::Expired));
     let culprits = flow.graph.culprit().into_iter().flat_map(|at| &flow.graph.nodes[at].members);
     let first = culprits.map(|at| &flow.graph.members[*at]).find(|status| members::rank(status) == 0);
     let is_replayable =
         header.cancelled.is_none() && header.public_flow_state != PublicFlowState::Completed && flow.lost() > 0;
+
     let (_, tone, word) = flow_look(header.public_flow_state);
     let (headline, tone) = match header.public_flow_state {
         PublicFlowState::Cancelled => (word.to_owned(), tone),
@@ -62,6 +70,7 @@ fn verdict(cx: &Cx, flow: &Flow) -> Markup {
             tone,
         ),
     };
+
     html! {
         section #why .card.why.(tone) aria-label="Status" {
             div {

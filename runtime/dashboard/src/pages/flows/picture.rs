@@ -1,15 +1,15 @@
-//! Draws the graph of a flow.
+//! Renders the graph of a flow.
 
 use super::graph::{Arrow, Node};
 use super::layout::{HEIGHT, Layout, Shape, WIDTH};
 use super::members::{join, name, rank};
-use super::read::{Flow, aside, shares, tally};
+use super::read::{Flow, on_blocking_thread, shares, tally};
 use crate::prelude::*;
 use leasehold_core::state::PublicState;
 use std::fmt::Write;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// The most arrows of a page.
+/// The maximum number of arrows of a page.
 const ARROWS_MAX: usize = 2000;
 
 const LAYOUT_KEPT_MS: u64 = 3_600_000;
@@ -19,23 +19,28 @@ pub(super) async fn show(cx: &Cx, flow: &Flow) -> Markup {
     if graph.nodes.is_empty() {
         return html! {};
     }
+
     let chosen = flow.member(cx, "member").or_else(|| flow.member(cx, "stack")).map(|at| graph.node_of[at]);
     let shown = graph.shown(chosen);
     let place = |node: usize| shown.binary_search(&node).ok();
     let between = graph.arrows.iter().filter_map(|((from, to), state)| Some((place(*from).zip(place(*to))?, *state)));
     let (arrows, states): (Vec<_>, Vec<_>) = between.take(ARROWS_MAX).unzip();
-    // States are no part of a shape, so a flow that fits the page is laid out once for each revision.
+
+    // A shape does not include states, so a flow that fits the page is laid out only once for each revision.
     let shape = Shape { depths: shown.iter().map(|at| graph.nodes[*at].depth).collect(), arrows: arrows.clone() };
     let mut hasher = DefaultHasher::new();
     shape.hash(&mut hasher);
     let key = format!("{} {} {}", flow.header.flow_id, flow.header.graph_revision, hasher.finish());
-    let layout = match cx.cached(&key, LAYOUT_KEPT_MS, aside(move || shape.lay_out())).await {
+    let layout = match cx.cached(&key, LAYOUT_KEPT_MS, on_blocking_thread(move || shape.lay_out())).await {
         Ok(layout) => layout,
         Err(error) => return card("Graph", html! {}, failed(&error)),
     };
+
     let failure = graph.culprit();
+    // Draw broken arrows last, so that they are on top.
     let mut order: Vec<_> = (0..arrows.len()).collect();
     order.sort_by_key(|at| states[*at]);
+
     let body = html! {
         @if shown.len() < graph.nodes.len() {
             (notice(Tone::Idle, html! {
@@ -50,6 +55,7 @@ pub(super) async fn show(cx: &Cx, flow: &Flow) -> Markup {
         @if arrows.len() == ARROWS_MAX {
             (notice(Tone::Idle, html! { "Only the first " (grouped(ARROWS_MAX as u64)) " arrows are drawn." }))
         }
+
         div #graph .graph role="group" aria-label="Graph of the flow" tabindex="0" {
             svg width=(layout.width.ceil()) height=(layout.height.ceil()) {
                 @for at in order {
@@ -66,6 +72,7 @@ pub(super) async fn show(cx: &Cx, flow: &Flow) -> Markup {
             }
         }
     };
+
     let stacks = graph.nodes.iter().filter(|node| node.members.len() > 1).count() as u64;
     let beside = html! {
         small { (plural(graph.members.len() as u64, "member")) @if stacks > 0 { " · similar members are stacked" } }
@@ -73,16 +80,18 @@ pub(super) async fn show(cx: &Cx, flow: &Flow) -> Markup {
     card("Graph", beside, body)
 }
 
-/// Returns a path with its head. It bends only between columns, where no box lies.
+/// Returns the SVG path of an arrow, including its head. It bends only between columns, where there are no boxes.
 fn route(layout: &Layout, (from, to): (usize, usize), passes: &[(f64, f64)]) -> String {
-    let (mut x, mut y) = (layout.corners[from].0 + WIDTH, layout.corners[from].1 + HEIGHT / 2.0);
+    let mut x = layout.corners[from].0 + WIDTH;
+    let mut y = layout.corners[from].1 + HEIGHT / 2.0;
     let end = (layout.corners[to].0 - 8.0, layout.corners[to].1 + HEIGHT / 2.0, 6.0);
     let mut path = format!("M{x:.0} {y:.0}");
     for (left, next, straight) in passes.iter().map(|(x, y)| (x - WIDTH / 2.0, *y, WIDTH)).chain([end]) {
         let bend = f64::midpoint(x, left);
         write!(path, "C{bend:.0} {y:.0} {bend:.0} {next:.0} {left:.0} {next:.0}h{straight}")
             .expect("a string takes all");
-        (x, y) = (left + straight, next);
+        x = left + straight;
+        y = next;
     }
     path + "m-4 -4l4 4l-4 4"
 }
@@ -100,7 +109,9 @@ fn node(cx: &Cx, flow: &Flow, node: &Node, (x, y): (f64, f64), is_chosen: bool, 
     let statuses = || node.members.iter().map(|at| &flow.graph.members[*at]);
     let first = &flow.graph.members[node.members[0]].member;
     let state = statuses().min_by_key(|status| rank(status)).map_or(first.public_state, |it| it.member.public_state);
-    let ((name_of_symbol, tone, word), is_stack) = (look(state), node.members.len() > 1);
+    let (name_of_symbol, tone, word) = look(state);
+    let is_stack = node.members.len() > 1;
+
     let page = cx.links.flow(flow.header.flow_id);
     let (heading, times, note, link) = if is_stack {
         let times = format!(" ×{}", grouped(node.members.len() as u64));
@@ -114,12 +125,15 @@ fn node(cx: &Cx, flow: &Flow, node: &Node, (x, y): (f64, f64), is_chosen: bool, 
         (name(first), String::new(), note, page.with("member", first.execution_id.plain()))
     };
     let label = format!("{heading}{times}: {note}");
+
+    // The bar at the bottom of a stack has a margin of 12 pixels on each side, and each part is at least 3 wide.
     let mut left = 12.0;
     let parts = shares(&node.counts).into_iter().map(|(count, _, tone)| {
         let width = (WIDTH - 24.0) * f64::from(count) / node.members.len() as f64;
         left += width;
         ((left - width).min(WIDTH - 15.0), width.max(3.0), tone)
     });
+
     html! {
         a.box.(tone).chosen[is_chosen].skipped[state == PublicState::Skipped] href=(link) data-soft
             data-choose data-centre[is_centre] transform=(format!("translate({x:.0} {y:.0})")) {
@@ -127,7 +141,7 @@ fn node(cx: &Cx, flow: &Flow, node: &Node, (x, y): (f64, f64), is_chosen: bool, 
             @if is_stack { rect.sheet x="6" y="5" width=(WIDTH - 12.0) height=(HEIGHT) rx="8" {} }
             rect.sheet width=(WIDTH) height=(HEIGHT) rx="8" {}
             @if let Some(rule) = join(first) { text.rule-of x="2" y="-4" { (rule) } }
-            // The inner picture clips wide letters.
+            // The nested `svg` clips text that is wider than estimated.
             svg width=(WIDTH - 6.0) height=(HEIGHT) {
                 g.mark { use href=(symbol(name_of_symbol)) x="12" y="10" width="16" height="16" {} }
                 text.heading x="36" y="22.5" { (fitted(heading, 23 - times.chars().count())) tspan { (times) } }

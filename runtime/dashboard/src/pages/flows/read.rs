@@ -13,8 +13,10 @@ pub(super) struct Flow {
     pub graph: Arc<Graph>,
 }
 
-/// Computes beside the async threads.
-pub(super) async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> EngineResult<T> {
+/// Runs CPU-heavy work on a blocking thread.
+pub(super) async fn on_blocking_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> EngineResult<T> {
     let stopped = |error| {
         tracing::error!(%error, "a flow could not be drawn");
         EngineError::Unavailable { op: "draw_flow" }
@@ -31,7 +33,7 @@ pub(super) fn id(cx: &Cx) -> EngineResult<FlowId> {
 }
 
 impl Flow {
-    /// Reads the members again only if one has moved.
+    /// Reads the flow. The members are cached until the flow's revision or counts change.
     pub async fn read(cx: &Cx) -> EngineResult<Self> {
         let id = id(cx)?;
         let describe = async {
@@ -40,13 +42,14 @@ impl Flow {
         };
         let header = cx.cached(&id.to_string(), 1000, describe).await?;
         let read = async {
-            let (mut members, mut cursor) = (Vec::new(), None);
+            let mut members = Vec::new();
+            let mut cursor = None;
             loop {
                 let page = cx.engine.list_member_statuses(id, cursor, 1000).await?;
                 members.extend(page.members);
                 cursor = page.next_cursor;
                 if cursor.is_none() {
-                    return aside(|| Graph::new(members)).await;
+                    return on_blocking_thread(|| Graph::new(members)).await;
                 }
             }
         };
@@ -54,7 +57,7 @@ impl Flow {
         Ok(Self { graph: cx.cached(&key, 30_000, read).await?, header })
     }
 
-    /// Returns the place of the member that a parameter of the query names.
+    /// Returns the index of the member that a query parameter identifies.
     pub fn member(&self, cx: &Cx, parameter: &str) -> Option<usize> {
         let id = cx.query.parse::<ExecutionId>(parameter).ok()??;
         self.graph.members.iter().position(|status| status.member.execution_id == id)
@@ -85,7 +88,7 @@ pub(super) fn shares(counts: &StateCounts) -> Vec<(u32, &'static str, Tone)> {
     shares
 }
 
-/// Writes the shares: `470 done, 8 running, 2 failed`.
+/// Formats the shares: `470 done, 8 running, 2 failed`.
 pub(super) fn tally(counts: &StateCounts) -> String {
     let words = shares(counts).into_iter().map(|(count, word, _)| format!("{} {word}", grouped(count.into())));
     words.collect::<Vec<_>>().join(", ")

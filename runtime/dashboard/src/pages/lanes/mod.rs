@@ -20,12 +20,13 @@ pub(super) const ROUTES: &[Route] = &[
     Route::action("/lane/state", Scope::Operate, |cx| Box::pin(state::question(cx)), |cx| Box::pin(state::change(cx))),
 ];
 
-/// The state of each row costs a read of every partition.
+/// The page is short, because reading one lane's state reads every partition.
 const ROWS: usize = 20;
 
 async fn list(cx: &Cx) -> Answer {
     let mut facts = Box::pin(Facts::read(cx)).await?;
     let mut lanes = std::mem::take(&mut facts.lanes);
+
     // A lane without work has no counts, but may be paused.
     let named = cx.cached("", SHARED_MS, async { cx.engine.list_lanes(None, LANES_READ as usize).await }).await?;
     let counted: BTreeSet<_> = lanes.iter().map(|lane| lane.id.clone()).collect();
@@ -36,6 +37,7 @@ async fn list(cx: &Cx) -> Answer {
         stats.lane_id = Some(id.clone());
         lanes.extend(facts::lane(stats, facts.workers.as_deref().ok(), &[]));
     }
+
     let (shown, foot) = by_number(cx, lanes.len(), ROWS)?;
     let lead = html! {
         "A lane is a queue with its own workers. "
@@ -46,6 +48,7 @@ async fn list(cx: &Cx) -> Answer {
     if facts.stats.exact {
         join_all(lanes.iter_mut().map(|lane| Box::pin(facts::read_state(cx, lane)))).await;
     }
+
     let headings = [
         "Lane",
         "~>Oldest",
@@ -59,9 +62,10 @@ async fn list(cx: &Cx) -> Answer {
         "~>Failed",
         "~_Actions",
     ];
+
     let body = html! {
         (title("Lanes", html! {}, lead))
-        (doubts(&facts.stats))
+        (count_warnings(&facts.stats))
         @if let Err(error) = &facts.workers { (failed(error)) }
         section.card.lanes {
             @if lanes.is_empty() {
@@ -79,11 +83,12 @@ async fn list(cx: &Cx) -> Answer {
             }
         }
     };
+
     Page::new(Section::Lanes, "Lanes", body).live().reply()
 }
 
 /// Says why the counts may be too low.
-fn doubts(stats: &EngineStats) -> Markup {
+fn count_warnings(stats: &EngineStats) -> Markup {
     html! {
         @if !stats.missing_nodes.is_empty() {
             (notice(Tone::Late, html! {
@@ -105,7 +110,7 @@ const fn unusual(state: LaneState) -> Option<(Tone, &'static str)> {
     }
 }
 
-/// Draws the button that pauses an active lane, or resumes any other.
+/// Renders the button that pauses an active lane, or resumes any other.
 fn switch(cx: &Cx, lane: &LaneId, state: LaneState) -> Markup {
     let (text, to) = if state == LaneState::Active { ("Pause", "paused") } else { ("Resume", "active") };
     html! { @if cx.may(Scope::Operate) { (ask(text, &cx.links.lane_state(lane.as_str(), to).back_to(&cx.here))) } }
@@ -119,6 +124,7 @@ fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
         Trouble::Behind => (Tone::Late, "Behind"),
     });
     let state = lane.state.map_or(Some((Tone::Idle, "State unknown")), unusual);
+
     let trend = facts.series.iter().find_map(|all| {
         let minutes = &all.items.iter().find(|item| item.lane_id == lane.id)?.minutes;
         // The present minute has only begun, and would look like a drop.
@@ -129,10 +135,12 @@ fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
             .map(|part| part.iter().map(|minute| minute.completed).sum());
         Some(sums.collect::<Vec<u64>>()).filter(|sums| sums.len() > 1)
     });
+
     let list = |state| cx.links.executions().with("state", state).with("lane", &lane.id);
     let busy = in_states(stats, &[Active]);
     let stopped = [(in_states(stats, &[RateLimited]), Tone::Late, "at a limit"), (stats.held, Tone::Idle, "held")];
     let is_late = matches!(lane.trouble, Some(Trouble::NoWorker | Trouble::Behind));
+
     html! {
         tr id={ "lane-" (lane.id) } {
             th scope="row" {
@@ -143,6 +151,7 @@ fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
                     @if number > 0 { " " (pill(tone, &format!("{} {text}", grouped(number)))) }
                 }
             }
+
             td.num.extra {
                 @match stats.oldest_runnable_ms {
                     Some(ms) => span.toned[is_late].late[is_late] { (rough(ms)) },
@@ -163,6 +172,7 @@ fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
                     _ => (count(busy)),
                 }
             }
+
             td.num.extra { a href=(list("delayed")) { (count(in_states(stats, &[Delayed]))) } }
             td.num.extra { a href=(list("suspended")) { (count(in_states(stats, &[Suspended]))) } }
             td.extra {

@@ -1,6 +1,6 @@
 //! Shows one lane: its work, its throughput, its workers and its state.
 
-use super::{doubts, switch, unusual};
+use super::{count_warnings, switch, unusual};
 use crate::pages::overview::facts::{self, Trouble, in_states};
 use crate::pages::overview::throughput;
 use crate::pages::{errors, workers};
@@ -11,7 +11,7 @@ use leasehold_core::ids::LaneId;
 use leasehold_core::state::LaneState;
 use leasehold_core::state::PublicState::{Active, Delayed, RateLimited, Suspended, WaitingChildren};
 
-/// The most ready executions whose capabilities are read.
+/// The maximum number of ready executions whose capabilities are read.
 const READY_MAX: u32 = 200;
 const WORKERS_MAX: usize = 10;
 
@@ -19,7 +19,8 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let lane: LaneId = cx.query.need("name")?;
     let stats = cx.engine.read_stats(ReadStats { lane_id: Some(lane.clone()), ..ReadStats::default() }).await?;
     let mut minutes = ReadThroughput::default();
-    (minutes.lane_id, minutes.limit) = (Some(lane.clone()), Some(0));
+    minutes.lane_id = Some(lane.clone());
+    minutes.limit = Some(0);
     let args = DescribeLane { lane_id: lane.clone(), limit: Some(READY_MAX) };
     let (series, about, listed) = futures::join!(
         cx.engine.read_throughput(minutes),
@@ -27,10 +28,13 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         Box::pin(cx.workers_of(None)),
     );
     let failures = failures(cx, &lane).await;
-    let (about, total) = (about?, &stats.total);
+    let about = about?;
+    let total = &stats.total;
+
     let found = facts::findings(cx, &stats).await?;
     let trouble =
         found.items.iter().filter(|found| found.lane_id.as_ref() == Some(&lane)).filter_map(Trouble::of).min();
+
     let cell = |label, number, state, note: Markup| {
         (
             label,
@@ -58,6 +62,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             html! { "by an operator" },
         ),
     ];
+
     let further = |text, state: LaneState| {
         html! {
             @if about.state != state {
@@ -71,6 +76,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             (menu("More", html! { (further("Drain", LaneState::Draining)) (further("Disable", LaneState::Disabled)) }))
         }
     };
+
     let serving = match &listed {
         Err(error) => failed(error),
         Ok(page) => {
@@ -86,6 +92,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             }
         }
     };
+
     let body = html! {
         div.title {
             h1 { (lane) }
@@ -101,7 +108,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                 }
             }
         }
-        (doubts(&stats))
+        (count_warnings(&stats))
         (figures(&cells))
         div.split {
             div.stack {
@@ -111,13 +118,16 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             div.stack { (details(cx, &lane, &about)) (failures) }
         }
     };
+
     Page::new(Section::Lanes, lane.as_str(), body).live().reply()
 }
 
-/// Draws the largest groups of errors of the last hour.
+/// Renders the largest groups of errors of the last hour.
 async fn failures(cx: &Cx, lane: &LaneId) -> Markup {
     let mut args = ListErrors::default();
-    (args.namespace, args.lane_id, args.limit) = (cx.namespace.clone(), Some(lane.clone()), Some(3));
+    args.namespace = cx.namespace.clone();
+    args.lane_id = Some(lane.clone());
+    args.limit = Some(3);
     let all = cx.links.errors().with("lane", lane);
     let body = match cx.engine.list_errors(args).await {
         Err(error) => failed(&error),
@@ -143,6 +153,7 @@ async fn failures(cx: &Cx, lane: &LaneId) -> Markup {
 
 fn details(cx: &Cx, lane: &LaneId, about: &LaneDescription) -> Markup {
     let weights: Vec<_> = about.weights.iter().map(|(key, weight)| format!("{key} ×{weight}")).collect();
+
     html! {
         section.card {
             header {
@@ -157,11 +168,13 @@ fn details(cx: &Cx, lane: &LaneId, about: &LaneDescription) -> Markup {
                 }
                 @if let Some(at) = about.state_set_at { dt { "Since" } dd { (cx.exact(at.0)) } }
                 @if let Some(reason) = &about.reason { dt { "Reason" } dd { (reason) } }
+
                 dt { "Order" }
                 dd { @if about.fair { "By priority, then fair keys take turns" } @else { "By priority, then by age" } }
                 @if about.fair && !weights.is_empty() {
                     dt { "Weights" } dd { (tags(&weights, 20)) " " small { "Other keys have weight 1." } }
                 }
+
                 dt { "Open" }
                 dd { @match about.open { Some(open) => (plural(open, "execution")), None => "Still counting", } }
                 @if about.groups.iter().any(|group| !group.requires.is_empty()) {

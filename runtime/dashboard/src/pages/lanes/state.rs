@@ -15,7 +15,7 @@ pub(super) const fn meaning(state: LaneState) -> &'static str {
     }
 }
 
-/// Returns the verb of a change, and its past.
+/// Returns the verb for a change, and its past tense.
 const fn verbs(state: LaneState) -> (&'static str, &'static str) {
     match state {
         LaneState::Active => ("Resume", "Resumed"),
@@ -25,7 +25,7 @@ const fn verbs(state: LaneState) -> (&'static str, &'static str) {
     }
 }
 
-fn order(cx: &Cx) -> EngineResult<SetLaneState> {
+fn request(cx: &Cx) -> EngineResult<SetLaneState> {
     let word = cx.query.get("to").unwrap_or_default();
     let known = ["active", "paused", "draining", "disabled"];
     let state = LaneState::parse(word).ok_or_else(|| leasehold_input::unknown("state", word, &known))?;
@@ -33,11 +33,13 @@ fn order(cx: &Cx) -> EngineResult<SetLaneState> {
 }
 
 pub(super) async fn question(cx: &Cx) -> Answer {
-    let SetLaneState { lane_id, state, .. } = order(cx)?;
+    let SetLaneState { lane_id, state, .. } = request(cx)?;
     let stats = cx.engine.read_stats(ReadStats { lane_id: Some(lane_id.clone()), ..ReadStats::default() }).await?;
-    let (total, verb) = (&stats.total, verbs(state).0);
+    let total = &stats.total;
+    let verb = verbs(state).0;
     let waiting =
         format!("{}{}", if stats.exact { "" } else { "at least " }, plural(total.runnable, "waiting execution"));
+
     let body = html! {
         p {
             @if state.hands_out() {
@@ -63,6 +65,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             (field("Reason", "reason", "", "Optional. Shown on the lane's page."))
         }
     };
+
     let question = Confirm::new(format!("{verb} the lane {lane_id}?"), verb, cx.links.lane(lane_id.as_str()), body);
     let destroys = matches!(state, LaneState::Draining | LaneState::Disabled);
     Confirm { destroys, ..question }
@@ -71,9 +74,10 @@ pub(super) async fn question(cx: &Cx) -> Answer {
 }
 
 pub(super) async fn change(cx: &Cx) -> Answer {
-    let order = order(cx)?;
-    let (lane, state) = (order.lane_id.clone(), order.state);
-    let change = cx.engine.set_lane_state(order).await?;
+    let request = request(cx)?;
+    let lane = request.lane_id.clone();
+    let state = request.state;
+    let change = cx.engine.set_lane_state(request).await?;
     let done = if change.state == state {
         format!("{} the lane {lane}.", verbs(state).1)
     } else {

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const ACTIONS: [&str; 4] = ["update", "reset", "stop", "resume"];
 
-/// The most dimensions in a row of the list.
+/// The maximum number of dimensions in a row of the list.
 const DIMENSIONS_SHOWN: usize = 3;
 
 fn name(budget: &BudgetStatus) -> String {
@@ -70,6 +70,7 @@ pub(super) fn rows(cx: &Cx, budgets: &[BudgetStatus]) -> Markup {
                         @if !budget.scope_id.is_empty() { " " (clipped(&budget.budget_id.to_string())) }
                     }
                 }
+
                 td.two.wrap {
                     @for dimension in all.iter().take(DIMENSIONS_SHOWN) {
                         div { (usage(budget, dimension)) " " span.soft { (dimension) } }
@@ -85,6 +86,7 @@ pub(super) fn rows(cx: &Cx, budgets: &[BudgetStatus]) -> Markup {
             }
         }
     };
+
     table("Budgets", &["Budget", "Used", "~Next reset", ">Waiting", "~_Actions"], rows)
 }
 
@@ -94,7 +96,9 @@ async fn read(cx: &Cx) -> EngineResult<BudgetStatus> {
 
 pub(super) async fn show(cx: &Cx) -> Answer {
     let budget = cx.cached(cx.path.get("id").unwrap_or_default(), 2000, read(cx)).await?;
-    let (id, name) = (budget.budget_id.to_string(), name(&budget));
+    let id = budget.budget_id.to_string();
+    let name = name(&budget);
+
     let rows = html! {
         @for dimension in dimensions(&budget) {
             tr {
@@ -111,6 +115,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     } else {
         table("Usage", &["Dimension", "Used", "~>Warns above", "~>Reserved", "~>Over the limit"], rows)
     };
+
     let body = html! {
         div.title {
             h1 { "Budget " (name) }
@@ -131,6 +136,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                 " Work that uses it waits until you raise the limit or the budget resets."
             }))
         }
+
         div.split {
             (card("Usage", html! { small { "since the last reset" } }, amounts))
             section.card.panel {
@@ -150,6 +156,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                     @if let Some(at) = budget.next_reset_at {
                         dt { "Next reset" } dd { (cx.minute(at.0)) span.faint { " · " (cx.ago(at.0)) } }
                     }
+
                     dt { "When exceeded" }
                     dd { @match budget.stop_work {
                         StopWork::None => "The handler decides",
@@ -167,14 +174,17 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             }
         }
     };
+
     Page::new(Section::Limits, format!("Budget {name}"), body).live().reply()
 }
 
 pub(super) async fn question(cx: &Cx) -> Answer {
     let action = action(cx, &ACTIONS)?;
     let budget = read(cx).await?;
-    let (name, back) = (format!("the budget {}", name(&budget)), cx.links.budget(budget.budget_id));
+    let name = format!("the budget {}", name(&budget));
+    let back = cx.links.budget(budget.budget_id);
     let line = command(&["budget", action, &budget.budget_id.to_string()]);
+
     let question = match action {
         "update" => {
             let body = html! {
@@ -206,6 +216,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         }
         _ => ask_switch(&name, action, budget.waiting, back).command(line),
     };
+
     question.reply(cx, Section::Limits)
 }
 

@@ -3,7 +3,7 @@
 use crate::prelude::*;
 use leasehold_contract::{ListQuotaKeys, QuotaStatus};
 
-/// The most keys of one policy that are read.
+/// The maximum number of keys of one policy that are read.
 const KEYS_MAX: u32 = 1000;
 
 #[derive(Clone, Default)]
@@ -13,7 +13,7 @@ pub(super) struct Load {
     pub waiting: u64,
     /// The number of keys that add to the sums.
     keys: u64,
-    /// The cause for which the sums may be too low.
+    /// The reason why the sums may be too low.
     gap: Option<String>,
 }
 
@@ -49,12 +49,12 @@ impl Load {
         }
     }
 
-    /// Returns true if no key has a part in the sums, so that the policy's limits bound them.
+    /// Returns true if no quota key contributes to the sums, so that they can be compared with the policy's limits.
     pub const fn is_keyless(&self) -> bool {
         self.keys == 0 && self.gap.is_none()
     }
 
-    /// Shows one of the sums, and claims no more than was read.
+    /// Renders one of the sums, as "at least" if some keys were not counted.
     pub fn show(&self, sum: u64) -> Markup {
         html! {
             @match &self.gap {

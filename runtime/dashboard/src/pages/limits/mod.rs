@@ -48,7 +48,7 @@ fn action<'a>(cx: &'a Cx, known: &[&str]) -> EngineResult<&'a str> {
     }
 }
 
-/// Shows an amount against its limit. The limit 0 is none.
+/// Renders an amount and its limit, with a warning colour from 90 %. A limit of 0 means no limit.
 fn share(used: u64, limit: u64, is_bad: bool) -> Markup {
     let tone = match u128::from(used) * 10 {
         _ if is_bad => Tone::Bad,
@@ -61,8 +61,8 @@ fn share(used: u64, limit: u64, is_bad: bool) -> Markup {
     }
 }
 
-/// Reads a whole number of the form, whose digits may be grouped. Returns it only if it differs from the one that the
-/// question has shown, so that an old form undoes nobody's change of another number.
+/// Parses a number from the form, allowing thousands separators. Returns `None` if the viewer did not change it, so
+/// that an outdated form does not undo someone else's change to that number.
 fn changed(cx: &Cx, name: &str) -> EngineResult<Option<u64>> {
     let Some(text) = cx.form.get(name) else { return Ok(None) };
     let mut groups = text.split([',', '_', ' ', '\u{a0}', '\u{202f}']);
@@ -73,7 +73,7 @@ fn changed(cx: &Cx, name: &str) -> EngineResult<Option<u64>> {
     Ok(Some(number).filter(|number: &u64| cx.form.get(&format!("was {name}")) != Some(&number.to_string())))
 }
 
-/// Draws the field that [`changed`] reads.
+/// Renders the field that [`changed`] reads.
 fn amount(label: &str, name: &str, value: u64, hint: &str) -> Markup {
     html! {
         label.field {
@@ -109,11 +109,13 @@ fn said(done: &str, warnings: &[String]) -> String {
 async fn list(cx: &Cx) -> Answer {
     let budgets = ListBudgets { cursor: cx.query.parse("budgets")?, limit: Some(ROWS) };
     let quotas = ListQuotaPolicies { cursor: cx.query.parse("quotas")?, limit: Some(ROWS) };
-    let (of_budgets, of_quotas) = (format!("{:?}", budgets.cursor), format!("{:?}", quotas.cursor));
+    let of_budgets = format!("{:?}", budgets.cursor);
+    let of_quotas = format!("{:?}", quotas.cursor);
     let (budgets, quotas) = futures::join!(
         Box::pin(cx.cached(&of_budgets, SHARED_MS, async { cx.engine.list_budgets(budgets).await })),
         Box::pin(cx.cached(&of_quotas, SHARED_MS, async { cx.engine.list_quota_policies(quotas).await })),
     );
+
     let none = |thing: &str, word: &str, has_next: bool, what: &str| {
         if has_next || cx.query.get(word).is_some() {
             empty(&format!("No {thing}s on this page."), html! {})
@@ -126,6 +128,7 @@ async fn list(cx: &Cx) -> Answer {
             )
         }
     };
+
     let budgets = match &budgets {
         Err(error) => failed(error),
         Ok(page) => html! {
@@ -136,6 +139,7 @@ async fn list(cx: &Cx) -> Answer {
             (by_cursor(cx, "budgets", page.next.as_ref().map(|next| next as &dyn Display)))
         },
     };
+
     let policies = quotas.as_ref().map_or(&[][..], |page| &page.items[..]).iter();
     let loads = join_all(policies.map(|quota| Box::pin(Load::read(cx, quota))).collect::<Vec<_>>()).await;
     let quotas = match &quotas {
@@ -148,6 +152,7 @@ async fn list(cx: &Cx) -> Answer {
             (by_cursor(cx, "quotas", page.next.as_ref().map(|next| next as &dyn Display)))
         },
     };
+
     let lead = html! {
         "Work that reaches a limit waits until there is capacity. "
         @if cx.namespace.is_some() && !cx.is_confined() { "Limits are shared across namespaces, so all are listed." }

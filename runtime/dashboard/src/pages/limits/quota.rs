@@ -68,6 +68,7 @@ pub(super) fn rows(cx: &Cx, quotas: &[QuotaStatus], loads: &[Load]) -> Markup {
                     a.name href=(cx.links.quota(id)) { (name(quota)) }
                     @if quota.stopped { " " (pill(Tone::Late, "Stopped")) }
                 }
+
                 td.two.wrap {
                     @match quota.total.as_ref().filter(|total| total.max_concurrent > 0) {
                         Some(total) => {
@@ -90,6 +91,7 @@ pub(super) fn rows(cx: &Cx, quotas: &[QuotaStatus], loads: &[Load]) -> Markup {
             }
         }
     };
+
     table("Quotas", &["Quota", "Running", "~Started", ">Waiting", "~_Actions"], rows)
 }
 
@@ -102,9 +104,11 @@ async fn read(cx: &Cx) -> EngineResult<QuotaStatus> {
 pub(super) async fn show(cx: &Cx) -> Answer {
     let quota = cx.cached(cx.path.get("id").unwrap_or_default(), 2000, read(cx)).await?;
     let id = quota.quota_policy_id;
+
     let mut args = ListQuotaKeys::new(id);
-    (args.cursor, args.limit) = (cx.query.raw("cursor").map(str::to_owned), Some(ROWS));
-    // The keys name other customers, so a confined caller sees none.
+    args.cursor = cx.query.raw("cursor").map(str::to_owned);
+    args.limit = Some(ROWS);
+    // Quota keys can identify other customers, so a confined caller sees none.
     let listed = if cx.is_confined() {
         None
     } else {
@@ -113,6 +117,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                 .await,
         )
     };
+
     let load = Load::read(cx, &quota).await;
     let within = if load.is_keyless() && quota.total.is_none() { "of at most " } else { "each key up to " };
     let unbound = if quota.total.is_some() { "no limit for each key" } else { "without a limit" };
@@ -131,6 +136,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         ),
         ("Waiting", waiting(cx, &quota, &load), html! { "for the concurrency or rate limit" }),
     ];
+
     let name = format!("Quota {}", name(&quota));
     let body = html! {
         div.title {
@@ -157,6 +163,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             }, listed.as_deref().map_or_else(failed, |page| keys(cx, page))))
         }
     };
+
     Page::new(Section::Limits, name, body).live().reply()
 }
 
@@ -180,6 +187,7 @@ fn keys(cx: &Cx, page: &QuotaKeyPage) -> Markup {
             }
         }
     };
+
     html! {
         @if !page.items.is_empty() {
             (table("Keys", &["Key", "Running", "~Started", "~>Waiting", "_Actions"], rows))
@@ -225,8 +233,10 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let action = action(cx, &ACTIONS)?;
     let quota = read(cx).await?;
     let id = quota.quota_policy_id;
-    let (name, back) = (format!("the quota {}", name(&quota)), cx.links.quota(id));
+    let name = format!("the quota {}", name(&quota));
+    let back = cx.links.quota(id);
     let own = terms(quota.max_concurrent, quota.max_requests_per_window, quota.window_seconds);
+
     let question = match (action, cx.query.raw("key")) {
         ("update", _) => {
             let body = html! {
@@ -248,7 +258,8 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             Confirm::new(format!("Change the limits of the key {key}"), "Save", back, body)
         }
         ("unset-key", _) => {
-            let (key, body) = (key(cx)?, html! { p { "The key will use the limits of " (name) "." } });
+            let key = key(cx)?;
+            let body = html! { p { "The key will use the limits of " (name) "." } };
             let line = command(&["quota", "key", "unset", &id.to_string(), key]);
             Confirm::new(format!("Remove the custom limits of the key {key}?"), "Remove custom limits", back, body)
                 .command(line)
@@ -259,6 +270,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             &id.to_string(),
         ])),
     };
+
     question.reply(cx, Section::Limits)
 }
 
@@ -271,6 +283,7 @@ pub(super) async fn change(cx: &Cx) -> Answer {
         changed(cx, "total_max_requests_per_window")?,
         changed(cx, "total_window_seconds")?,
     );
+
     let (done, warnings) = match action(cx, &ACTIONS)? {
         "update" | "set-key" if [given, total] == [(None, None, None); 2] => ("No limit was changed.", Vec::new()),
         "update" => {
@@ -291,5 +304,6 @@ pub(super) async fn change(cx: &Cx) -> Answer {
         "stop" => ("Stopped the quota.", cx.engine.stop_quota_policy(StopQuotaPolicy::new(id)).await?.warnings),
         _ => ("Resumed the quota.", cx.engine.resume_quota_policy(ResumeQuotaPolicy::new(id)).await?.warnings),
     };
+
     Reply::done(cx.back(cx.links.quota(id)), said(done, &warnings))
 }

@@ -1,4 +1,4 @@
-//! Draws the counts, the lanes, the errors, the approvals and the next runs of the overview.
+//! Renders the counts, the lanes, the errors, the approvals and the next runs of the overview.
 
 use super::facts::{Facts, LANES_SHOWN, Lane, Trouble, in_states};
 use crate::prelude::*;
@@ -14,7 +14,8 @@ const ROWS_MAX: usize = 3;
 /// A deadline nearer than this is urgent.
 const SOON_MS: u64 = 3_600_000;
 
-/// Returns the time that the counts of ended work cover: as words, and as a term of the list.
+/// Returns the period that the counts of finished work cover, as text and as a `since` filter. From 59 minutes on it is
+/// called an hour.
 fn window(facts: &Facts) -> (String, String) {
     match facts.stats.window_ms {
         3_540_000.. => ("the last hour".to_owned(), "1h".to_owned()),
@@ -22,7 +23,7 @@ fn window(facts: &Facts) -> (String, String) {
     }
 }
 
-/// Says why a count of zero would mean "unknown".
+/// Returns the reason if a count of zero could be wrong.
 fn doubt(cx: &Cx, facts: &Facts) -> Option<&'static str> {
     let is_uncounted = |id: &LaneId| facts.lanes.iter().all(|lane| lane.id != *id);
     let failing =
@@ -38,6 +39,8 @@ pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
     let total = &facts.stats.total;
     let (window, since) = window(facts);
     let list = |state| cx.links.executions().with("state", state);
+
+    // The notes below the numbers.
     let oldest = match (total.oldest_runnable_ms, in_states(total, &[RateLimited, WaitingChildren])) {
         (Some(ms), _) => format!("oldest for {}", rough(ms)),
         (None, 0) if total.held == 0 => "none ready to run".to_owned(),
@@ -61,7 +64,9 @@ pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
         Ok(number) => format!("{} need approval", grouped(number)),
         Err(_) => "for a signal or a person".to_owned(),
     };
-    let (hour, doubt) = (total.last_hour, doubt(cx, facts));
+
+    let hour = total.last_hour;
+    let doubt = doubt(cx, facts);
     let cells = [
         (
             Waiting,
@@ -80,6 +85,7 @@ pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
             list("failed,expired").with("since", &since),
         ),
     ];
+
     html! {
         div #counts .card.counts {
             @for (state, number, note, to) in cells {
@@ -128,10 +134,12 @@ fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
         (None, _) if in_states(stats, &[RateLimited]) > 0 => Some((Tone::Late, "Limited")),
         (None, _) => None,
     };
+
     let series =
         facts.series.iter().find_map(|all| Some((all, all.items.iter().find(|item| item.lane_id == lane.id)?)));
     let trend: Option<Vec<u64>> = series.map(|(all, item)| {
-        // The present minute has only begun, and would look like a drop.
+        // Leave out the current minute, which is incomplete and would look like a drop. Merge the rest into at most 20
+        // points.
         let known = item.minutes.get(all.unknown_minutes()..item.minutes.len().saturating_sub(1)).unwrap_or_default();
         known
             .rchunks_exact(known.len() / 20 + 1)
@@ -139,10 +147,13 @@ fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
             .map(|minutes| minutes.iter().map(|minute| minute.completed).sum())
             .collect()
     });
+
     let list = |state| cx.links.executions().with("state", state).with("lane", &lane.id);
     let since = window(facts).1;
-    let (busy, failed) = (in_states(stats, &[Active]), stats.last_hour.failed);
+    let busy = in_states(stats, &[Active]);
+    let failed = stats.last_hour.failed;
     let is_late = matches!(lane.trouble, Some(Trouble::NoWorker | Trouble::Behind));
+
     html! {
         tr id={ "lane-" (lane.id) } {
             th scope="row" {
@@ -158,6 +169,7 @@ fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
                 }
             }
             td.num { a href=(list("waiting,resumable")) { (count(stats.runnable)) } }
+
             td.extra {
                 (gauge(busy, lane.slots.map_or(busy, |slots| slots.all), Tone::Run))
                 @match lane.slots {
@@ -184,6 +196,7 @@ fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
 pub(super) fn errors(cx: &Cx, facts: &Facts) -> Markup {
     let late_start =
         facts.errors.as_ref().ok().map(|page| page.known_since_at.0).filter(|at| cx.now.since(*at) < 3_600_000);
+
     let body = match &facts.errors {
         Err(error) => failed(error),
         Ok(page) if page.items.is_empty() => {
@@ -213,6 +226,7 @@ pub(super) fn errors(cx: &Cx, facts: &Facts) -> Markup {
             }
         },
     };
+
     let beside = html! {
         small { @if let Some(at) = late_start { "since " (cx.minute(at)) } @else { "last hour" } }
         (more("All errors", &cx.links.errors()))

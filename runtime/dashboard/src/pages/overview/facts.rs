@@ -12,13 +12,13 @@ use leasehold_core::state::{LaneState, PublicState};
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-/// The most lanes that the overview shows, and whose state it reads.
+/// The maximum number of lanes that the overview shows, and whose state it reads.
 pub(crate) const LANES_SHOWN: usize = 8;
 
-/// The most lanes that it counts.
+/// The maximum number of lanes that the overview counts.
 pub(crate) const LANES_READ: u32 = 1000;
 
-/// The time for which viewers share the findings.
+/// How long the findings are cached.
 const FINDINGS_MS: u64 = 5000;
 
 /// The troubles of a lane, worst first.
@@ -46,7 +46,7 @@ pub(crate) struct Lane {
     /// Known only for the lanes that are shown.
     pub state: Option<LaneState>,
     pub is_fair: bool,
-    /// The sums over its listed workers. `None` without any.
+    /// The total slots of the lane's workers, or `None` if it has no registered worker.
     pub slots: Option<Slots>,
     pub trouble: Option<Trouble>,
 }
@@ -54,7 +54,7 @@ pub(crate) struct Lane {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Slots {
     pub all: u64,
-    /// False if a worker has not told its slots.
+    /// False if a worker did not report its number of slots.
     pub is_known: bool,
 }
 
@@ -63,7 +63,7 @@ impl Lane {
         matches!(self.state, Some(LaneState::Paused | LaneState::Disabled))
     }
 
-    /// Returns true if it has no open work, and has had none in the last hour.
+    /// Returns true if the lane has no unfinished work, and had none in the last hour.
     pub fn is_idle(&self) -> bool {
         let is_open = self.stats.states.iter().any(|(state, count)| *count > 0 && !is_end(*state));
         !is_open && self.stats.last_hour == Throughput::default()
@@ -104,7 +104,7 @@ impl Facts {
         let judged = |stats| lane(stats, workers.as_deref().ok(), found);
         let mut lanes: Vec<_> = std::mem::take(&mut stats.items).into_iter().filter_map(judged).collect();
         sort(&mut lanes);
-        // While partitions are counted, a lane's description waits for them.
+        // `describe_lane` would block until the partitions have been counted.
         if stats.exact {
             join_all(lanes.iter_mut().take(LANES_SHOWN).map(|lane| Box::pin(read_state(cx, lane)))).await;
             let shown = lanes.len().min(LANES_SHOWN);
@@ -137,10 +137,11 @@ impl Facts {
     }
 }
 
-/// Counts know no namespaces. With a chosen one, this keeps its private lanes and sums them anew.
+/// Reads the counts. They are kept by lane, not by namespace, so for a selected namespace this sums its private lanes.
+/// For a confined caller the guard has already done that.
 pub(crate) async fn stats(cx: &Cx) -> EngineResult<EngineStats> {
     let prefix = cx.namespace.as_ref().filter(|_| !cx.is_confined()).map(|name| format!("{name}:"));
-    // A cursor excludes its own lane, and the sign 9 sorts just before the colon.
+    // Start just before the first lane with the prefix `NAME:`. `9` is the character before `:`, and `~` sorts last.
     let cursor = prefix.as_ref().and_then(|prefix| format!("{}9~", prefix.trim_end_matches(':')).parse().ok());
     let mut stats = cx.engine.read_stats(ReadStats { cursor, limit: Some(LANES_READ), ..ReadStats::default() }).await?;
     let Some(prefix) = prefix else { return Ok(stats) };
@@ -165,23 +166,27 @@ pub(crate) async fn stats(cx: &Cx) -> EngineResult<EngineStats> {
 
 async fn series(cx: &Cx) -> EngineResult<ThroughputSeries> {
     let mut args = ReadThroughput::default();
-    (args.namespace, args.limit) = (cx.namespace.clone(), Some(200));
+    args.namespace = cx.namespace.clone();
+    args.limit = Some(200);
     cx.engine.read_throughput(args).await
 }
 
 async fn errors(cx: &Cx) -> EngineResult<ErrorPage> {
     let mut args = ListErrors::default();
-    (args.namespace, args.limit) = (cx.namespace.clone(), Some(1000));
+    args.namespace = cx.namespace.clone();
+    args.limit = Some(1000);
     cx.engine.list_errors(args).await
 }
 
 async fn schedules(cx: &Cx) -> EngineResult<Arc<SchedulePage>> {
     let mut args = ListSchedules::default();
-    (args.namespace, args.limit) = (cx.namespace.clone(), Some(200));
+    args.namespace = cx.namespace.clone();
+    args.limit = Some(200);
     cx.cached("overview", SHARED_MS, async { cx.engine.list_schedules(args).await }).await
 }
 
-/// Shares the findings between viewers, until a count changes that rarely does and that they must agree with.
+/// Reads the findings through the cache. The cache key includes the slowly changing counts that the findings must agree
+/// with.
 pub(crate) async fn findings(cx: &Cx, stats: &EngineStats) -> EngineResult<Arc<FindingPage>> {
     let mut args = ListFindings::default();
     args.namespace.clone_from(&cx.namespace);
@@ -208,10 +213,11 @@ pub(crate) async fn read_state(cx: &Cx, lane: &mut Lane) {
     let args = DescribeLane { lane_id: lane.id.clone(), limit: Some(1) };
     let read = async { cx.engine.describe_lane(args).await.map(|about| (about.state, about.fair)) };
     let about = cx.cached(lane.id.as_str(), SHARED_MS, read).await.ok().map(|about| *about);
-    (lane.state, lane.is_fair) = (about.map(|(state, _)| state), matches!(about, Some((_, true))));
+    lane.state = about.map(|(state, _)| state);
+    lane.is_fair = matches!(about, Some((_, true)));
 }
 
-/// Orders by trouble, then by the size of the backlog and of the traffic. Small changes leave the order alone.
+/// Sorts the lanes, worst first. Traffic is compared by its logarithm, so that small changes do not reorder the rows.
 fn sort(lanes: &mut [Lane]) {
     lanes.sort_by_key(|lane| {
         let waits = lane.stats.oldest_runnable_ms.is_some_and(|ms| ms >= SHARED_MS);

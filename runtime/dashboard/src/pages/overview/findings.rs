@@ -10,11 +10,12 @@ use leasehold_core::state::PublicState;
 use leasehold_core::steps::UNDO_TAG;
 use std::collections::BTreeSet;
 
-/// The most findings of one code, so that a flood of one hides no other.
+/// The maximum number of findings with the same code, so that many of one kind cannot hide the others.
 const ALIKE_MAX: usize = 5;
 
 pub(super) fn show(cx: &Cx, facts: &Facts) -> Markup {
-    let (mut shown, shows_all) = (Vec::<&Finding>::new(), cx.query.get("findings").is_some());
+    let mut shown = Vec::<&Finding>::new();
+    let shows_all = cx.query.get("findings").is_some();
     for found in facts.found() {
         if shows_all || shown.iter().filter(|other| other.code == found.code).count() < ALIKE_MAX {
             shown.push(found);
@@ -63,7 +64,7 @@ fn row(cx: &Cx, facts: &Facts, found: &Finding) -> Markup {
     }
 }
 
-/// Draws a summary. The engine puts the name of a lane between backticks.
+/// Renders a summary. The engine puts the name of a lane between backticks.
 fn summary(found: &Finding) -> Markup {
     let lane = found.lane_id.as_ref();
     match lane.and_then(|lane| Some((lane, found.summary.split_once(&format!("`{lane}`"))?))) {
@@ -74,11 +75,14 @@ fn summary(found: &Finding) -> Markup {
 
 /// Returns the page that helps, if the viewer may open it.
 fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
-    let (links, subject, lane) = (&cx.links, found.subject.as_deref(), found.lane_id.as_ref());
+    let links = &cx.links;
+    let subject = found.subject.as_deref();
+    let lane = found.lane_id.as_ref();
     let list = || links.executions().maybe("lane", lane).maybe("kind", found.kind.as_ref());
     let undos = |states| links.executions().with("tag", format!("{}={}", UNDO_TAG.0, UNDO_TAG.1)).with("state", states);
     let is_own_lane =
         lane.is_some_and(|lane| !cx.is_confined() || lane_owner(lane) == cx.namespace.as_ref().map(Namespace::as_str));
+
     Some(match found.code.as_str() {
         "store_failing" | "store_slow" | "store_filling" | "node_missing" | "executions_stuck" | "restarts_repeat"
         | "commits_lost" | "replica_lagging"
@@ -87,6 +91,7 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
             ("Open system", links.system())
         }
         "key_expiring" if !cx.is_confined() && cx.has(Scope::Admin) => ("Show the API keys", links.access()),
+
         "no_worker" | "lane_behind" | "work_stalled" if is_own_lane => {
             ("Explain the oldest", links.to("/oldest").with("lane", lane?))
         }
@@ -94,6 +99,7 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
         "budget_spent" if !cx.is_confined() => ("Open the budget", links.budget(subject?)),
         "budget_spent" | "limit_stopped" => ("Open limits", links.to("/limits")),
         "approval_missing" => ("Open the approvals", links.approvals()),
+
         "undo_failed" => ("Show the failed undos", undos("failed,expired,cancelled")),
         "undo_late" => ("Show the open undos", undos("open")),
         "work_stranded" => ("Open the execution", links.execution(found.execution_id?)),
@@ -101,6 +107,7 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
         "undo_error" => ("Open the undo", links.execution(found.execution_id?)),
         "period_lost" | "step_refused" | "create_refused" => ("Open the latest", links.execution(found.execution_id?)),
         "kind_failing" => ("Show the error", links.errors().with("group", subject?)),
+
         code if code.starts_with("schedule_") => {
             ("Open the schedule", links.schedule(found.namespace.as_ref()?, subject?))
         }
@@ -112,6 +119,7 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
                 ("Open the mailbox", links.actor(found.namespace.as_ref()?, name, key))
             }
         }
+
         "handler_missing" | "step_misused" | "codec_failing" => {
             ("Show the work", list().with("waits_for", &found.code))
         }
@@ -143,7 +151,7 @@ fn spelled(number: usize) -> String {
     WORDS.get(number).map_or_else(|| grouped(number as u64), |word| (*word).to_owned())
 }
 
-/// Writes `One lane needs attention`, with the form of the verb that fits the number.
+/// Returns a sentence such as `One lane needs attention`, with the form of the verb that fits the number.
 fn counted(number: usize, thing: &str, one: &str, several: &str) -> String {
     if number == 1 { format!("One {thing} {one}") } else { format!("{} {thing}s {several}", spelled(number)) }
 }
@@ -162,11 +170,14 @@ pub(super) fn verdict(cx: &Cx, facts: &Facts) -> (String, String) {
         (_, Some(lanes)) => counted(lanes.len(), "lane", "needs attention", "need attention"),
         (_, None) => counted(total(facts), "thing", "needs attention", "need attention"),
     };
+
     let mut sentences = match &facts.findings {
         Ok(page) => page.unchecked.clone(),
         Err(error) => vec![format!("Could not check for problems. {}", sentence(error))],
     };
-    // A fault that names no lane, such as a spent budget or a lost store, may hold up any.
+
+    // A problem without a lane, such as a spent budget or a store outage, can block any lane. So no lane is then called
+    // healthy.
     if facts.is_whole() && faults.iter().all(|found| found.lane_id.is_some()) {
         let keeps_up = |lane: &&Lane| {
             let is_named = facts.found().iter().any(|found| found.lane_id.as_ref() == Some(&lane.id));
@@ -180,6 +191,7 @@ pub(super) fn verdict(cx: &Cx, facts: &Facts) -> (String, String) {
             sentences.push("Nothing is stuck.".to_owned());
         }
     }
+
     if let stopped @ 1.. = facts.lanes.iter().filter(|lane| lane.is_stopped()).count() {
         sentences.push(counted(stopped, "lane", "is paused.", "are paused."));
     }
@@ -191,5 +203,6 @@ pub(super) fn verdict(cx: &Cx, facts: &Facts) -> (String, String) {
             "Counts cover the private lanes of {name}, such as {name}:mail. Warnings cover all work in the namespace."
         ));
     }
+
     (heading, sentences.join(" "))
 }

@@ -1,4 +1,4 @@
-//! Shows a new store how to submit work and run it, in each language.
+//! The overview of an empty store, which shows how to submit and run work in each language.
 
 use super::facts::Facts;
 use crate::prelude::*;
@@ -48,6 +48,7 @@ const LANGUAGES: [Language; 4] = [
 pub(super) fn show(cx: &Cx, facts: &Facts) -> Markup {
     let chosen = LANGUAGES.iter().find(|language| Some(language.0) == cx.query.get("tab")).unwrap_or(&LANGUAGES[0]);
     let choices = LANGUAGES.map(|(word, name, _)| (name, cx.links.overview().with("tab", word), word == chosen.0));
+
     let needs_key = cx.caller.kind() != leasehold_access::CallerKind::Anybody;
     let exports = format!(
         "export LEASEHOLD_URL={}{}",
@@ -55,6 +56,7 @@ pub(super) fn show(cx: &Cx, facts: &Facts) -> Markup {
         if needs_key { "\nexport LEASEHOLD_TOKEN=...  # an API key with the role worker" } else { "" }
     );
     let bearer = if needs_key { " -H \"Authorization: Bearer $LEASEHOLD_TOKEN\"" } else { "" };
+
     let workers = facts.workers.as_ref().map_or(0, |page| page.items.len() as u64);
     let buttons = html! { @if cx.may(Scope::Submit) { (button("Submit from here", &cx.links.submit())) } };
     let steps = html! {
@@ -74,6 +76,7 @@ pub(super) fn show(cx: &Cx, facts: &Facts) -> Markup {
             @else { "Registered so far: " (plural(workers, "worker")) "." }
         }
     };
+
     html! {
         div.first-steps {
             (title("No work yet", buttons, html! {

@@ -35,14 +35,16 @@ async fn show(cx: &Cx) -> Answer {
     Page::new(Section::Overview, "Overview", body).live().reply()
 }
 
-/// Leads to the execution that has waited longest in a lane, whose page says why.
+/// Redirects to the execution that has waited longest in a lane. Its page explains why it is waiting.
 async fn oldest(cx: &Cx) -> Answer {
     let lane_id: LaneId = cx.query.need("lane")?;
     let mut waiting = FindExecutions::default();
-    (waiting.state, waiting.lane) = (Some("waiting,resumable".to_owned()), Some(lane_id.clone()));
+    waiting.state = Some("waiting,resumable".to_owned());
+    waiting.lane = Some(lane_id.clone());
     let list = cx.links.search(&waiting);
     let lane = cx.engine.describe_lane(DescribeLane { lane_id, limit: None }).await?;
-    (waiting.until, waiting.limit) = (lane.oldest_ready_at.map(|at| Rfc3339(at.0.plus(1))), Some(1));
+    waiting.until = lane.oldest_ready_at.map(|at| Rfc3339(at.0.plus(1)));
+    waiting.limit = Some(1);
     let found = cx.engine.find_executions(waiting).await?;
     Reply::go(found.items.first().map_or(list, |found| cx.links.execution(found.execution_id)))
 }

@@ -1,11 +1,12 @@
-//! Draws the executions that came and went in each minute of the last hour.
+//! Renders a chart of the executions created and finished in each minute of the last hour.
 //!
-//! The bars stretch with the card. The labels are placed by shares, so that their letters keep their size.
+//! The bars stretch with the card. The labels are outside that `viewBox` and are positioned in percent, so their text
+//! is not stretched.
 
 use crate::prelude::*;
 use leasehold_contract::ThroughputSeries;
 
-/// The height of the bars' area in pixels, and the width of one minute in its units.
+/// The height of the chart in pixels, and the width of one minute in `viewBox` units.
 const HEIGHT: f64 = 138.0;
 const STEP: usize = 12;
 
@@ -21,7 +22,7 @@ pub(crate) fn show(cx: &Cx, series: &EngineResult<ThroughputSeries>) -> Markup {
     card("Throughput", beside, chart(cx, series))
 }
 
-/// Returns the distance of three rules that cover a value: a round number.
+/// Returns the smallest round distance between grid lines for which three of them reach `most`.
 fn rule_step(most: u64) -> u64 {
     let sizes =
         (0..16).flat_map(|power| [10, 15, 20, 25, 30, 40, 50, 60, 80].map(|tenths| tenths * 10_u64.pow(power) / 10));
@@ -29,14 +30,15 @@ fn rule_step(most: u64) -> u64 {
 }
 
 fn chart(cx: &Cx, series: &ThroughputSeries) -> Markup {
-    let (minutes, unknown) = (&series.total, series.unknown_minutes());
+    let minutes = &series.total;
+    let unknown = series.unknown_minutes();
     let step =
         rule_step(minutes.iter().map(|minute| minute.created.max(minute.completed + minute.failed)).max().unwrap_or(0));
     let height = |count: u64| if count == 0 { 0.0 } else { (count as f64 * HEIGHT / (step * 3) as f64).max(1.5) };
     let pixels = |value: f64| format!("{value:.1}");
     let share = |index: f64| format!("{:.2}%", index * 100.0 / minutes.len() as f64);
     let start = |index: usize| series.start_at.0.plus(index as u64 * 60_000);
-    // The present minute has only begun, and would look like a drop. It gets a dash apart from the line.
+    // The current minute is incomplete and would look like a drop, so it is drawn as a separate dash.
     let line = (unknown..minutes.len().saturating_sub(1))
         .map(|index| format!("{},{:.1}", index * STEP + STEP / 2, HEIGHT - height(minutes[index].created)));
     let line: Vec<_> = line.collect();
@@ -106,7 +108,7 @@ fn chart(cx: &Cx, series: &ThroughputSeries) -> Markup {
     }
 }
 
-/// Writes a label of the axis in at most five signs.
+/// Formats an axis label in at most five characters.
 fn short(number: u64) -> String {
     match number {
         0..10_000 => grouped(number),

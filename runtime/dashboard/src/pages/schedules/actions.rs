@@ -122,11 +122,12 @@ pub(super) async fn ask_trigger(cx: &Cx) -> Answer {
     question.command(line(&schedule, "trigger", &[])).reply(cx, Section::Schedules)
 }
 
-/// The form carries a key, so a second click creates no second run.
+/// The form includes an idempotency key, so a second click does not create a second run.
 pub(super) async fn trigger(cx: &Cx) -> Answer {
     let (namespace, name) = named(cx)?;
     let mut args = TriggerSchedule::new(name);
-    (args.namespace, args.idempotency_key) = (namespace, Some(cx.form.need("key")?));
+    args.namespace = namespace;
+    args.idempotency_key = Some(cx.form.need("key")?);
     let run = cx.engine.trigger_schedule(args).await?;
     found(run.outcome)?;
     let to = run.execution_id.map(|id| cx.links.execution(id)).or_else(|| run.flow_id.map(|id| cx.links.flow(id)));
@@ -149,7 +150,8 @@ pub(super) async fn ask_backfill(cx: &Cx) -> Answer {
         .reply(cx, Section::Schedules)
 }
 
-/// Counts the times of a range, and asks again. Only the answer to that second question creates runs.
+/// Handles both steps of a backfill. The first `POST` counts the scheduled times and asks again. The second, which has
+/// the field `counted`, creates the runs.
 pub(super) async fn backfill(cx: &Cx) -> Answer {
     let (schedule, _) = read(cx).await?;
     let from = instant(cx, "from", &cx.form.need::<String>("from")?)?;
@@ -157,6 +159,7 @@ pub(super) async fn backfill(cx: &Cx) -> Answer {
     if from >= until {
         return Err(refused("from", &"enter a time in the past, before the end of the range"));
     }
+
     let range = ["--from", &Rfc3339(from).to_string(), "--until", &Rfc3339(until).to_string()].map(str::to_owned);
     let line = line(&schedule, "backfill", &range.each_ref().map(String::as_str));
     let times = count_times(&schedule, from, until)?;
@@ -166,6 +169,7 @@ pub(super) async fn backfill(cx: &Cx) -> Answer {
             &format!("the range has more than 1,000 scheduled times; shorten it, or run `{line}`"),
         ));
     }
+
     if cx.form.get("counted").is_none() {
         let body = html! {
             p.soft {
@@ -190,10 +194,12 @@ pub(super) async fn backfill(cx: &Cx) -> Answer {
         };
         return question.reply(cx, Section::Schedules);
     }
+
     let mut args = BackfillSchedule::new(&schedule.name, from, until);
     args.namespace = Some(schedule.namespace.clone());
     let done = cx.engine.backfill_schedule(args).await?;
     found(done.outcome)?;
+
     let rest = done.next.map_or(String::new(), |at| format!(" Backfill again for the remaining runs from {at}."));
     let said = format!(
         "Created {}. {} already had a run.{rest}",

@@ -6,7 +6,7 @@ pub(super) mod words;
 
 use super::flows::flow_look;
 use crate::parts::paging::{by_cursor, by_number};
-use crate::parts::sieve::{self, SIFTED_MAX, Sieve};
+use crate::parts::sieve::{self, FILTERED_MAX, WordFilter};
 use crate::prelude::*;
 use futures::future::try_join_all;
 use leasehold_contract::{ListSchedules, ScheduleRun, ScheduleState, ScheduleView};
@@ -101,9 +101,10 @@ struct Listed {
     next: Option<String>,
 }
 
-async fn read(cx: &Cx, sieve: &Sieve) -> EngineResult<Listed> {
+async fn read(cx: &Cx, sieve: &WordFilter) -> EngineResult<Listed> {
     let mut args = ListSchedules::default();
-    (args.namespace, args.limit) = (cx.namespace.clone(), Some(if sieve.is_set() { SIFTED_MAX } else { ROWS }));
+    args.namespace = cx.namespace.clone();
+    args.limit = Some(if sieve.is_set() { FILTERED_MAX } else { ROWS });
     args.cursor = cx.query.raw("cursor").map(str::to_owned);
     let mut page = cx.engine.list_schedules(args).await?;
     page.items
@@ -116,10 +117,11 @@ async fn read(cx: &Cx, sieve: &Sieve) -> EngineResult<Listed> {
 
 async fn list(cx: &Cx) -> Answer {
     let cursor = cx.query.raw("cursor");
-    let sieve = Sieve::read(cx);
+    let sieve = WordFilter::read(cx);
     let key = format!("{cursor:?} {sieve:?} {:?}", cx.query.get("page"));
     let page = cx.cached(&key, SHARED_MS, read(cx, &sieve)).await?;
     let (shown, numbers) = by_number(cx, page.kept, ROWS as usize)?;
+
     let rows = html! { @for (schedule, outcome) in &page.rows { (row(cx, schedule, *outcome)) } };
     let foot = by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display));
     let body = html! {
@@ -146,6 +148,7 @@ async fn list(cx: &Cx) -> Answer {
             @if shown.end == page.kept { (foot) }
         }
     };
+
     Page::new(Section::Schedules, "Schedules", body).every(5000).reply()
 }
 
@@ -161,6 +164,7 @@ fn row(cx: &Cx, schedule: &ScheduleView, outcome: Outcome) -> Markup {
                 small.narrow.wrap { (timing(schedule)) @if let Some(zone) = zone(schedule) { ", " (zone) } }
             }
             td.two.clip.part.extra { (timing(schedule)) @if let Some(zone) = zone(schedule) { small { (zone) } } }
+
             td.two {
                 @match schedule.next_at {
                     Some(at) => { (cx.ago(at.0.max(cx.now))) small { (cx.minute(at.0)) } },
@@ -173,6 +177,7 @@ fn row(cx: &Cx, schedule: &ScheduleView, outcome: Outcome) -> Markup {
                     None => span.faint { "None yet" },
                 }
             }
+
             td.num.extra { (count(schedule.counts.skipped)) }
             td.num.extra { (count(schedule.counts.missed)) }
             td.num.extra { div.buttons { (actions::buttons(cx, schedule)) } }

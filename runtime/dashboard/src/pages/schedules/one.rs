@@ -18,6 +18,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let key = format!("{:?} {:?}", cx.query.raw("in"), cx.query.raw("name"));
     let kept = cx.cached::<(ScheduleView, ScheduleAnswer, Vec<Outcome>)>(&key, 2000, read).await?;
     let (schedule, answer, outcomes) = &*kept;
+
     let counts = schedule.counts;
     let cells = [
         ("Started", count(counts.started), html! { "runs were created" }),
@@ -25,6 +26,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         ("Missed", count(counts.missed), html! { "too late, or the timing changed" }),
         ("Rejected", count(counts.refused), html! { "the run could not be created" }),
     ];
+
     let body = html! {
         div.title {
             h1 { (schedule.name) }
@@ -32,7 +34,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             @if cx.may(Scope::Submit) {
                 div.row.end {
                     (ask("Backfill", &actions::link(cx, schedule, "backfill"))) (actions::buttons(cx, schedule))
-                    // The engine keeps a schedule that its owner still declares.
+                    // The engine does not delete a schedule that its owner still declares.
                     @if schedule.owner.is_none() || schedule.state == ScheduleState::Retired {
                         (ask("Delete", &actions::link(cx, schedule, "delete")))
                     }
@@ -40,6 +42,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             }
             p { (timing(schedule)) @if let Some(zone) = zone(schedule) { ", in the time zone " (zone) } "." }
         }
+
         @if let Some(cause) = &schedule.refusal {
             (notice(Tone::Bad, html! { b { "The last run could not be created." } " " (cause) }))
         }
@@ -52,17 +55,19 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                 "The clock moved backwards. The schedule will not run until " (cx.minute(at.0)) "."
             }))
         }
+
         (figures(&cells))
         div.split {
             div.stack { (upcoming(cx, schedule, &answer.upcoming)) (runs(cx, schedule, outcomes)) }
             div.stack { (details(cx, schedule)) (target(cx, answer)) }
         }
     };
+
     Page::new(Section::Schedules, &schedule.name, body).live().reply()
 }
 
 fn upcoming(cx: &Cx, schedule: &ScheduleView, times: &[Rfc3339]) -> Markup {
-    // A build without the rules of the zones shows the viewer's zone, and says so.
+    // If the schedule's time zone is unknown here, show the times in the viewer's zone and name that zone.
     let own = zone(schedule).and_then(|name| Some((name, jiff::tz::TimeZone::get(name).ok()?)));
     let has_seconds = times.iter().any(|at| at.0.0 % 60_000 != 0);
     let write = |at: &Rfc3339, format: &str| match (&own, Timestamp::from_millisecond(at.0.0)) {
@@ -70,6 +75,7 @@ fn upcoming(cx: &Cx, schedule: &ScheduleView, times: &[Rfc3339]) -> Markup {
         _ => cx.format(at.0, format),
     };
     let place = own.as_ref().map_or_else(|| cx.format(cx.now, "%Z"), |(name, _)| (*name).to_owned());
+
     let body = html! {
         @if times.is_empty() {
             (empty("No upcoming runs.", html! {
@@ -91,6 +97,7 @@ fn upcoming(cx: &Cx, schedule: &ScheduleView, times: &[Rfc3339]) -> Markup {
             }
         }
     };
+
     let beside = html! {
         @if !times.is_empty() {
             small {
@@ -138,6 +145,7 @@ fn details(cx: &Cx, schedule: &ScheduleView) -> Markup {
                 dt { "Owner" } dd { (owner) span.faint { " · change it in the code that declares it" } }
             }
             @if let Some(text) = &schedule.cron { dt { "Cron expression" } dd { code { (text) } } }
+
             dt { "Overlap" }
             dd { @match schedule.overlap {
                 Overlap::Allow => "Runs may overlap",
@@ -152,6 +160,7 @@ fn details(cx: &Cx, schedule: &ScheduleView) -> Markup {
                 @else { "Starts only the latest missed run" }
                 @if let Some(ms) = schedule.catch_up_window_ms { " from the last " (duration(ms)) }
             }
+
             @if let Some(at) = schedule.starts_at { dt { "Starts" } dd { (cx.minute(at.0)) } }
             @if let Some(at) = schedule.ends_at { dt { "Ends" } dd { (cx.minute(at.0)) } }
             dt { "Changed" } dd { (cx.exact(schedule.updated_at.0)) }

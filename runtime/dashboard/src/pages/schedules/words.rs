@@ -1,4 +1,4 @@
-//! Says a cron text in words. A text that has no short and exact wording gets none.
+//! Describes cron expressions in English. An expression that has no short and exact description gets none.
 
 use crate::parts::figures::listed;
 use crate::parts::number::duration;
@@ -19,10 +19,10 @@ const MONTHS: [&str; 12] = [
     "December",
 ];
 
-/// The most times of a day that are spelled out.
+/// The maximum number of times of day that are listed.
 const TIMES_MAX: usize = 4;
 
-/// Says an interval.
+/// Describes an interval.
 pub(crate) fn every(ms: u64) -> String {
     match ms {
         60_000 => "Every minute".to_owned(),
@@ -32,7 +32,7 @@ pub(crate) fn every(ms: u64) -> String {
     }
 }
 
-/// Says a cron text in the spelling that the engine stores: `At 02:30 on Monday to Friday`.
+/// Describes a cron expression in the form that the engine stores: `At 02:30 on Monday to Friday`.
 pub(crate) fn cron(text: &str) -> Option<String> {
     let text = match text {
         "@yearly" | "@annually" => "0 0 1 1 *",
@@ -42,12 +42,14 @@ pub(crate) fn cron(text: &str) -> Option<String> {
         "@hourly" => "0 * * * *",
         text => text,
     };
+
     let mut fields: Vec<_> =
         text.split(' ').map(|field| if ["?", "*/1"].contains(&field) { "*" } else { field }).collect();
     if fields.len() == 5 {
         fields.insert(0, "0");
     }
     let [second, minute, hour, day, month, weekday] = fields[..] else { return None };
+
     let time = time(second, minute, hour)?;
     let days = match (day, weekday) {
         ("*", "*") if time.starts_with("At") => " every day".to_owned(),
@@ -64,7 +66,7 @@ fn numbers(field: &str) -> Option<Vec<u8>> {
     field.split(',').map(|number| number.parse().ok()).collect()
 }
 
-/// Says a step that divides its period. Any other starts anew with each period, and so is no interval.
+/// Describes `*/N` if N divides the period. Any other step restarts with each period, so it is not a regular interval.
 fn step(field: &str, period: u8, unit: &str) -> Option<String> {
     if field == "*" {
         return Some(format!("Every {unit}"));
@@ -77,6 +79,7 @@ fn time(second: &str, minute: &str, hour: &str) -> Option<String> {
     if second != "0" {
         return step(second, 60, "second").filter(|_| (minute, hour) == ("*", "*"));
     }
+
     let range = hour.split_once('-').and_then(|(from, to)| Some((from.parse::<u8>().ok()?, to.parse::<u8>().ok()?)));
     let Some(minutes) = numbers(minute) else {
         let pace = step(minute, 60, "minute")?;
@@ -87,11 +90,13 @@ fn time(second: &str, minute: &str, hour: &str) -> Option<String> {
             hours.map(|(from, to)| format!("{pace} from {from:02}:00 to {to:02}:59"))
         };
     };
+
     if let Some(hours) = numbers(hour) {
         let times = hours.iter().flat_map(|hour| minutes.iter().map(move |minute| format!("{hour:02}:{minute:02}")));
         let times: Vec<_> = times.take(TIMES_MAX + 1).collect();
         return (times.len() <= TIMES_MAX).then(|| format!("At {}", listed(&times, "and")));
     }
+
     match (range, &minutes[..]) {
         (Some((from, to)), [minute]) => Some(format!("Every hour from {from:02}:{minute:02} to {to:02}:{minute:02}")),
         (None, [0]) => step(hour, 24, "hour"),
@@ -123,7 +128,7 @@ fn weekdays(field: &str) -> Option<String> {
     }
 }
 
-/// Returns the name of a number or of its three letters. `first` is the number of the first name.
+/// Returns the full name for a number or a three-letter abbreviation. `first` is the number of the first name.
 fn name(word: &str, names: &[&'static str], first: usize) -> Option<&'static str> {
     match word.parse::<usize>() {
         Ok(number) => names.get(number.checked_sub(first)?).copied(),
@@ -134,7 +139,8 @@ fn name(word: &str, names: &[&'static str], first: usize) -> Option<&'static str
 fn spans(field: &str, names: &[&'static str], first: usize) -> Option<String> {
     let span = |part: &str| match part.split_once('-') {
         Some((from, to)) => {
-            let (from, to) = (name(from, names, first)?, name(to, names, first)?);
+            let from = name(from, names, first)?;
+            let to = name(to, names, first)?;
             (from != to).then(|| format!("{from} to {to}"))
         }
         None => name(part, names, first).map(str::to_owned),

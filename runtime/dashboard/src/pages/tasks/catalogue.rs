@@ -1,4 +1,4 @@
-//! Reads the catalogue of tasks, and finds the methods of an actor and the rivals of a declaration in it.
+//! Reads the task catalogue, and looks up an actor's methods and other declarations of the same kind.
 
 use crate::prelude::*;
 use leasehold_contract::{ListTasks, MailboxView, TaskEntry, TaskPage};
@@ -6,7 +6,7 @@ use leasehold_core::access::lane_owner;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-/// The most pages of the catalogue that are read.
+/// The maximum number of pages of the catalogue that are read.
 const PAGES_MAX: usize = 8;
 
 async fn read(cx: &Cx) -> EngineResult<TaskPage> {
@@ -34,11 +34,11 @@ pub(crate) async fn methods(cx: &Cx, mailbox: &MailboxView) -> EngineResult<Vec<
     let all = catalogue(cx).await?;
     let prefix = format!("{}.", mailbox.name);
     let owner = mailbox.name.split_once(':').map(|(tenant, _)| tenant);
-    // A tenant's declaration says nothing about an actor of others.
+    // Ignore declarations in the private lanes of other tenants.
     let counts = |task: &&TaskEntry| lane_owner(&task.lane_id).is_none_or(|tenant| Some(tenant) == owner);
     let mut found: Vec<_> =
         all.items.iter().filter(counts).filter(|task| task.execution_kind.starts_with(&prefix)).collect();
-    // Workers before 0.4.0 name no actor, so then the kind must do.
+    // Workers before 0.4.0 do not name the actor. If no declaration does, rely on the kind's prefix.
     let is_said = |task: &&TaskEntry| task.actor.as_ref().is_some_and(|actor| actor.name == mailbox.name);
     let has_said = found.iter().any(is_said);
     found.retain(|task| if has_said { is_said(task) } else { task.actor.is_none() });
@@ -48,7 +48,7 @@ pub(crate) async fn methods(cx: &Cx, mailbox: &MailboxView) -> EngineResult<Vec<
 }
 
 /// Warns above the form of a task that other namespaces declare its kind too, and links to their forms.
-pub(crate) async fn rivals(cx: &Cx, task: &TaskEntry) -> Markup {
+pub(crate) async fn other_declarations(cx: &Cx, task: &TaskEntry) -> Markup {
     const SHOWN_MAX: usize = 5;
     let all = match catalogue(cx).await {
         Ok(all) => all,

@@ -7,14 +7,15 @@ use crate::prelude::*;
 use leasehold_contract::{JsonText, ListTasks, TaskEntry};
 use serde_json::Value;
 
-/// The most parts of a schema that a sample follows. A schema may refer to itself.
+/// The maximum number of schema nodes that a sample visits, because a schema can be recursive.
 const PARTS_MAX: u32 = 100;
 
 /// Returns the task that the query names, if it names one.
 pub(crate) async fn declared(cx: &Cx) -> EngineResult<Option<TaskEntry>> {
     let Some(kind) = cx.query.raw("task") else { return Ok(None) };
     let mut args = ListTasks::default();
-    (args.namespace, args.lane_id) = (Some(cx.query.need("of")?), Some(cx.query.need("lane")?));
+    args.namespace = Some(cx.query.need("of")?);
+    args.lane_id = Some(cx.query.need("lane")?);
     args.execution_kind = Some(kind.to_owned());
     loop {
         let mut page = cx.engine.list_tasks(args.clone()).await?;
@@ -27,13 +28,14 @@ pub(crate) async fn declared(cx: &Cx) -> EngineResult<Option<TaskEntry>> {
 
 /// Returns the values with which the form begins: the task's options, and a payload in the shape of its schema.
 pub(crate) fn draft(cx: &Cx, task: &TaskEntry) -> Fields {
-    // JSON that is nested too deeply to be read stands in the form as it is.
+    // JSON that is nested too deeply to parse is put into the form unchanged.
     let read = |text: &JsonText| {
         serde_json::from_slice::<Value>(text.bytes()).map_err(|_| String::from_utf8_lossy(text.bytes()).into_owned())
     };
     let policy =
         task.policy.as_ref().map(|text| read(text).map_or_else(|text| text, |it| format!("{:#}", tidied(&it))));
-    let (schema, mut room) = (task.payload_schema.as_ref().and_then(|text| read(text).ok()), PARTS_MAX);
+    let schema = task.payload_schema.as_ref().and_then(|text| read(text).ok());
+    let mut room = PARTS_MAX;
     let fields = [
         ("kind", task.execution_kind.clone()),
         ("lane", task.lane_id.to_string()),
@@ -45,7 +47,7 @@ pub(crate) fn draft(cx: &Cx, task: &TaskEntry) -> Fields {
     Vec::from(fields.map(|(name, value)| (name.to_owned(), value))).into()
 }
 
-/// Draws the schema of a task below its form.
+/// Renders the schema of a task below its form.
 pub(crate) fn about(task: &TaskEntry) -> Markup {
     html! {
         @if let Some(schema) = &task.payload_schema {

@@ -3,11 +3,11 @@
 mod catalogue;
 mod draft;
 
-pub(super) use catalogue::{methods, rivals};
+pub(super) use catalogue::{methods, other_declarations};
 pub(super) use draft::{about, declared, draft};
 
 use crate::parts::paging::by_number;
-use crate::parts::sieve::{self, Sieve};
+use crate::parts::sieve::{self, WordFilter};
 use crate::prelude::*;
 use leasehold_contract::{KindPage, KindStats, ListKinds, TaskEntry};
 use leasehold_core::ids::{LaneId, Namespace};
@@ -36,7 +36,7 @@ struct Row<'a> {
     task: Option<&'a TaskEntry>,
 }
 
-/// Joins both lists. A task of another namespace than the chosen one only describes work that is counted.
+/// Joins the declared tasks with the counts by kind. A task from outside the selected namespace gets no row of its own.
 fn joined<'a>(chosen: Option<&Namespace>, tasks: &'a [TaskEntry], kinds: &'a [KindStats]) -> Vec<Row<'a>> {
     let mut rows = BTreeMap::<(&str, &LaneId), Row>::new();
     for stats in kinds {
@@ -58,7 +58,9 @@ async fn list(cx: &Cx) -> Answer {
     let mut args = ListKinds::default();
     args.namespace.clone_from(&cx.namespace);
     let (tasks, kinds) = futures::join!(Box::pin(catalogue::catalogue(cx)), cx.engine.list_kinds(args));
-    let (sieve, counted) = (Sieve::read(cx), kinds.as_ref().ok());
+
+    let sieve = WordFilter::read(cx);
+    let counted = kinds.as_ref().ok();
     let declared = tasks.as_ref().map_or(&[][..], |page| &page.items);
     let mut rows = joined(cx.namespace.as_ref(), declared, counted.map_or(&[][..], |page| &page.items));
     rows.retain(|Row { stats, task }| {
@@ -66,6 +68,7 @@ async fn list(cx: &Cx) -> Answer {
         sieve.keeps(&[&stats.kind, stats.lane_id.as_str(), description.unwrap_or_default()])
     });
     let (shown, foot) = by_number(cx, rows.len(), ROWS)?;
+
     let buttons = html! { @if cx.may(Scope::Submit) { (button("Submit any kind", &cx.links.submit())) } };
     let body = html! {
         (title("Tasks", buttons, html! { "Tasks that workers declare, and any other tasks with recent executions." }))
@@ -78,6 +81,7 @@ async fn list(cx: &Cx) -> Answer {
         @if tasks.as_ref().is_ok_and(|page| page.next.is_some()) {
             (notice(Tone::Late, html! { "Only the first " (plural(declared.len() as u64, "task")) " were loaded." }))
         }
+
         (sieve::field(cx, &cx.links.tasks(), "kind, lane or description"))
         section.card {
             @if !rows.is_empty() {
@@ -96,12 +100,13 @@ async fn list(cx: &Cx) -> Answer {
             }
         }
     };
+
     Page::new(Section::Tasks, "Tasks", body).every(5000).reply()
 }
 
-/// Writes a rate in the smallest unit of time that has one: `2.5/s`, `12/min`, `3/h`.
+/// Formats a rate in the smallest unit of time in which it is at least 1: `2.5/s`, `12/min`, `3/h`.
 fn rate(number: u64, window_ms: u64) -> String {
-    // The first seconds after a start would make one execution look like a flood.
+    // Use at least one minute, or a single execution just after a start would give a huge rate.
     let hourly = number as f64 * 3_600_000.0 / window_ms.max(60_000) as f64;
     let units = [(hourly / 3600.0, "s"), (hourly / 60.0, "min")];
     match units.into_iter().find(|(rate, _)| *rate >= 1.0).unwrap_or((hourly, "h")) {
@@ -111,16 +116,20 @@ fn rate(number: u64, window_ms: u64) -> String {
 }
 
 fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup {
-    let (kind, lane, counts) = (&stats.kind, &stats.lane_id, stats.counts);
+    let kind = &stats.kind;
+    let lane = &stats.lane_id;
+    let counts = stats.counts;
     let all = cx.links.executions().with("kind", kind).with("lane", lane);
     let ended = |state| all.clone().with("state", state).with("since", "1h");
     let form = match task {
         Some(task) => cx.links.submit().with("task", kind).with("of", &task.namespace),
         None => cx.links.submit().with("kind", kind).with("in", &stats.namespace),
     };
+
     // A method needs the key of an actor, which the form does not ask for. Workers before 0.4.0 name no actor.
     let guessed = kind.rsplit_once('.').filter(|_| lane.as_str().ends_with("leasehold.actors")).map(|(name, _)| name);
     let actor = task.and_then(|task| task.actor.as_ref()).map(|actor| actor.name.as_str()).or(guessed);
+
     let known = |shown: Markup| if counted.is_some() { shown } else { dash() };
     let time = |ms: Option<u64>| ms.map_or_else(dash, |ms| html! { (duration(ms)) });
     html! {
@@ -138,6 +147,7 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup
                     None => (known(count(0))),
                 }
             }
+
             td.num.extra { (known(html! { a href=(ended("completed")) { (count(counts.completed)) } })) }
             td.num {
                 @if counts.failed > 0 {
@@ -148,6 +158,7 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup
             td.num.extra { (known(count(stats.retried))) }
             td.num.extra { (time(stats.run_mean_ms())) }
             td.num.extra { (time((stats.runs > 0).then_some(stats.run_max_ms))) }
+
             td.num.two {
                 @if let Some(name) = actor { (button("Actors", &cx.links.actors().with("q", format!("{name}/")))) }
                 @else if cx.may(Scope::Submit) { (button("Submit", &form.with("lane", lane))) }
