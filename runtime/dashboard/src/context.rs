@@ -14,7 +14,7 @@ use leasehold_core::time::TimestampMs;
 use std::any::{Any, TypeId};
 use std::sync::Arc;
 
-/// How long the result of a read that scans all partitions is cached.
+/// The cache lifetime for a read that scans all partitions.
 pub(crate) const SHARED_MS: u64 = 10_000;
 
 /// Slightly less than the two seconds between polls, so that a single viewer gets new data from each poll.

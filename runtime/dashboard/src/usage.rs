@@ -13,7 +13,7 @@ use std::time::Duration;
 const OPTIONAL: [Section; 6] =
     [Section::Flows, Section::Actors, Section::Schedules, Section::Approvals, Section::Limits, Section::Bulk];
 
-/// How long the list of used sections is kept. It also keeps Approvals in place after the last vote.
+/// The cache lifetime for the list of used sections. It also keeps Approvals in place after the last vote.
 const USED_MS: u64 = 3_600_000;
 
 /// The interval between checks that scan every partition.

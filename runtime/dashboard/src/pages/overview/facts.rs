@@ -18,7 +18,7 @@ pub(crate) const LANES_SHOWN: usize = 8;
 /// The maximum number of lanes that the overview counts.
 pub(crate) const LANES_READ: u32 = 1000;
 
-/// How long the findings are cached.
+/// The cache lifetime for the findings.
 const FINDINGS_MS: u64 = 5000;
 
 /// The troubles of a lane, worst first.

@@ -1,4 +1,6 @@
 //! Fills the form that submits a declared task.
+//!
+//! The schema only provides a sample. The payload is not validated until a worker receives it.
 
 use crate::fields::Fields;
 use crate::parts::json::tidied;
