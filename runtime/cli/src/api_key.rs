@@ -48,6 +48,8 @@ enum Verb {
     /// Show an API key, without its secret.
     Show(Named),
     /// Change an API key's lanes, limits, groups or expiry. The secret stays the same.
+    ///
+    /// The command replaces only the restrictions that you name.
     Update {
         #[command(flatten)]
         terms: Terms,
@@ -241,6 +243,7 @@ fn show_issued(issued: &ApiKeyIssued, as_json: bool) {
     if as_json {
         return render::show(issued, true);
     }
+
     output::data(secret.reveal());
     let note = |line: String| output::note(&output::printable(&line));
     if output::is_closed() {
@@ -249,10 +252,12 @@ fn show_issued(issued: &ApiKeyIssued, as_json: bool) {
             quoted(&key.name)
         ));
     }
+
     let place = key.namespace.as_ref().map_or_else(|| "all namespaces".to_owned(), |name| format!("namespace {name}"));
     let end = key.expires_at.map(|at| format!(", until {at}")).unwrap_or_default();
     note(format!("{} has {} in {place}{end}", key.name, key.scopes));
     note("save the secret now; it is not shown again".to_owned());
+
     if key.scopes.contains(Scope::Approve) && !key.personal {
         note("this API key may vote under any name; use --personal for a key that belongs to one person".to_owned());
     }
@@ -309,10 +314,12 @@ pub(crate) async fn audit(server: Server, fields: Value, as_json: bool) -> Resul
     args.target = args.target.map(|target| target.trim().parse::<ExecutionId>().map_or(target, |id| id.plain()));
     let names_operation = args.operation.is_some();
     let page = server.ask(server.engine.list_audit(args)).await?;
+
     if as_json {
         render::show(&page, true);
         return Ok(());
     }
+
     let mut table = Table::new(["AT", "CALLER", "FROM", "OPERATION", "TARGET", "OUTCOME", "CHANGE"]);
     for entry in &page.items {
         table.row([
@@ -325,8 +332,9 @@ pub(crate) async fn audit(server: Server, fields: Value, as_json: bool) -> Resul
             entry.detail.as_deref().unwrap_or_default(),
         ]);
     }
+
     if page.items.is_empty() {
-        let names = "; --operation expects a name from docs/operations.md, such as cancel_execution";
+        let names = "; --operation expects an operationId from docs/openapi.json, such as cancel_execution";
         output::note(&format!("no entry matches{}", if names_operation { names } else { "" }));
     } else {
         output::data(&table.to_string());

@@ -48,6 +48,7 @@ impl ApproveArgs {
                 open[pick(&keys, named.as_deref())?].waitpoint_id.to_string()
             }
         };
+
         let by = match server.ask(Box::pin(server.engine.whoami())).await {
             Ok(caller) if caller.groups.is_some() => caller.name,
             // A server from before API keys lacks the route.
@@ -56,6 +57,7 @@ impl ApproveArgs {
             }
             _ => self.by.clone(),
         };
+
         let request = DeliverApprovalSignalRequest {
             waitpoint_id,
             signal_name: signal_name.to_owned(),
@@ -64,6 +66,7 @@ impl ApproveArgs {
             ..DeliverApprovalSignalRequest::default()
         };
         let answer = server.ask(server.routes().deliver_approval_signal(&id, &request)).await?;
+
         // Scripts read the signal's id and effect. A person needs only the sentence.
         if self.connection.json || !std::io::stdout().is_terminal() {
             output::delivered(&answer, self.connection.json);

@@ -139,11 +139,13 @@ impl Change {
         let reason = self.reason.clone();
         let mut order = StartBulk { action, filter, priority, reason, dry_run: false, bulk_id: None };
         let preview = preview(server, order.clone()).await?;
+
         // Work that arrives while the operator reads the preview stays out.
         let seen_until = preview.created_at.0.plus(1);
         order.filter.until = Some(Rfc3339(preview.filter.until.map_or(seen_until, |at| at.0.min(seen_until))));
         order.filter.state.clone_from(&preview.filter.state);
         order.bulk_id = Some(preview.bulk_id);
+
         if !as_json {
             if preview.matched > 0 && (self.dry_run || !self.yes) {
                 let sample = SearchExecutions { limit: Some(preview.matched.min(5) as u32), ..order.filter.clone() };
@@ -151,6 +153,7 @@ impl Change {
             }
             output::data(&format!("matches for {action}: {}", preview.matched));
         }
+
         if self.dry_run || preview.matched == 0 {
             if as_json {
                 render::show(&preview, true);
@@ -160,6 +163,7 @@ impl Change {
         if !self.yes && (as_json || !output::is_confirmed("Change them all?")) {
             return Err(CliError::Failed(format!("nothing was changed; pass --yes to change all {}", preview.matched)));
         }
+
         let id = preview.bulk_id;
         if !as_json {
             output::note(&format!("the job keeps running if you exit; to stop it, run `leasehold bulk stop {id}`"));

@@ -22,6 +22,7 @@ impl WhoamiArgs {
             render::show(&caller, true);
             return Ok(());
         }
+
         let name = match caller.kind.as_str() {
             "root" => "root (using the server's token)".to_owned(),
             "anonymous" => "anonymous (the server does not require a token)".to_owned(),
@@ -42,6 +43,7 @@ impl WhoamiArgs {
             ("expires", caller.expires_at.map(|at| at.to_string()).unwrap_or_default()),
             ("read-only", if caller.read_only { "the server rejects all changes" } else { "" }.to_owned()),
         ];
+
         let mut table = Table::of_pairs();
         for (name, value) in facts.iter().filter(|(_, value)| !value.is_empty()) {
             table.row([*name, value]);

@@ -26,7 +26,7 @@ impl CancelArgs {
         let (reason, source) = (self.reason.clone(), CommandSource::OperatorOverride);
         let args = CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE };
         let done = server.ask(server.engine.cancel_execution(args)).await?;
-        output::outcome(&json!(done), &[&done.execution_id, &done.public_state], self.connection.json);
+        output::outcome(&json!(done), &[&done.execution_id.plain(), &done.public_state], self.connection.json);
         Ok(())
     }
 }

@@ -35,6 +35,8 @@ pub enum ClusterCommand {
     /// Explain why the cluster is not balanced or not fully connected.
     Why,
     /// Move all partitions off a node. The node keeps forwarding requests, and stays drained until it restarts.
+    ///
+    /// With --wait, the command exits with code 3 if no partition moves for 30 s.
     Drain {
         /// The node's label, its address, or the start of its id.
         node: String,

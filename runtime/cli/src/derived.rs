@@ -97,6 +97,18 @@ const KEYS: &[(&Operation, &str)] = &[
     (named("settle_budget_with_warnings"), "key"),
 ];
 
+/// The sentences that the help of a command adds to the doc comment of its operation.
+const REMARKS: &[(&str, &str)] = &[
+    ("explain", "If a suggested command casts a vote, add your name with --by NAME."),
+    ("quota show", "The counts cover only executions without a quota key. Only `total` covers all keys."),
+    (
+        "hold",
+        "A held execution keeps the state `waiting`, and `search --held` lists it. A hold does not change its delay or \
+         retry backoff, and still applies after a replay. You can hold a flow member before its dependencies finish.",
+    ),
+    ("describe-lane", "The command reads every partition's index, so do not call it in a tight loop."),
+];
+
 /// Returns true for an option that a handle makes needless.
 fn is_of_lease(argument: &Arg) -> bool {
     !argument.is_positional() && ["execution_id", "lease_epoch", "fence"].contains(&argument.get_id().as_str())
@@ -123,7 +135,10 @@ impl Row {
     }
 
     fn command(&self, word: &'static str) -> Command {
-        let help: Vec<_> = self.help.iter().map(|line| line.trim()).collect();
+        let mut help: Vec<_> = self.help.iter().map(|line| line.trim()).collect();
+        help.extend(
+            REMARKS.iter().filter(|(words, _)| self.operation.cli == Some(words)).flat_map(|(_, text)| ["", text]),
+        );
         let yes = self.asks().then(retention::yes);
         let command = Connection::augment_args(Command::new(word).args(self.arguments()).args(yes));
         command.about(help.first().map_or("", |line| line.trim_end_matches('.'))).long_about(help.join("\n"))
@@ -196,9 +211,11 @@ impl DerivedCommand {
         if self.asks && !as_json {
             retention::confirm(&server, &fields).await?;
         }
+
         if let Some(run) = self.row.follow.or_else(|| layout((self.row.outcome)())) {
             return run(server, fields, as_json).await;
         }
+
         let call = server.engine.call::<Box<RawValue>>(Call::with_arguments(self.row.operation, &fields));
         let answer = server.ask(Box::pin(call)).await.inspect_err(|error| {
             let is_missing = error.refusal().is_some_and(|refusal| refusal.code() == "execution_not_found");
@@ -214,10 +231,12 @@ impl DerivedCommand {
                 output::note("running or suspended work cannot be held; for a hung handler, use `leasehold restart`");
             }
         })?;
+
         if self.row.operation.name == "find_execution" && !as_json {
             search::note_earlier_holders(&answer)?;
         }
         limits::require_quota((self.row.outcome)(), &answer)?;
+
         match self.row.arguments().iter().filter_map(Arg::get_long).find(|long| ["cursor", "after"].contains(long)) {
             Some(option) => render::page(&answer, option, as_json),
             None => render::show(&answer, as_json),

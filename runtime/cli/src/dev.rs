@@ -21,6 +21,10 @@ pub struct DevArgs {
     pub port: Option<u16>,
     /// Restart the command when a file in this folder changes. May be repeated.
     ///
+    /// To restart the command, `dev` sends SIGTERM to it and its subprocesses, and SIGKILL 2 s later. It then revokes
+    /// all leases, including those of workers that you started elsewhere, so that interrupted tasks resume immediately.
+    /// Each interruption counts toward the task's `max_reclaim_count`.
+    ///
     /// Up to 100,000 files are watched. Hidden files and folders (except `.env` files), symbolic links to folders,
     /// virtual environments, tagged cache folders, logs, locks, SQLite files and editors' temporary files are skipped.
     /// So are `node_modules`, `__pycache__`, `target`, `dist`, `build`, `coverage` and `htmlcov`.

@@ -157,6 +157,7 @@ async fn examine(args: &DoctorArgs) -> Vec<Finding> {
         Ok(all) => all,
         Err(error) => return vec![Finding::failure("http", error.to_string(), "check --url, --token and --ca-file")],
     };
+
     let mut findings = Vec::from_iter(access::plain_token(all.urls(), args.token.as_deref()));
     let mut first = None;
     for server in all.each() {
@@ -167,6 +168,7 @@ async fn examine(args: &DoctorArgs) -> Vec<Finding> {
         }
     }
     let Some(server) = first else { return findings };
+
     let (engine, clock, retention, schedules, keys, work) = tokio::join!(
         engine(&server),
         clock(&server),
@@ -178,6 +180,7 @@ async fn examine(args: &DoctorArgs) -> Vec<Finding> {
     let answers = engine.verdict == Verdict::Ok;
     findings.extend([engine, clock]);
     findings.extend(retention.into_iter().chain(schedules).chain(keys).chain(work).filter(|_| answers));
+
     if args.deep && answers {
         findings.extend(deep::findings(&server, args.mend).await);
     }

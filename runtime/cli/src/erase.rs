@@ -136,6 +136,7 @@ pub(crate) async fn run(server: &Server, chosen: &Chosen, dry_run: bool, as_json
             }
         }
     }
+
     report.copies.retain(|id| !report.erased.contains(id));
     Ok(report)
 }

@@ -183,6 +183,7 @@ fn of_schema(schema: &RefOr<Schema>, types: Vec<(String, RefOr<Schema>)>, positi
             (Form::of(name, field, &types), name.replace('_', "-"), has(&schema["required"], name));
         let argument =
             Arg::new(name).value_name(name.to_uppercase()).help(help.trim_end_matches('.').replace('\n', " "));
+
         let short =
             |suffix| long.strip_suffix(suffix).filter(|short| schema["properties"][short.replace('-', "_")].is_null());
         let argument = match (positional.iter().position(|one| one == name), short("-ms"), short("-id")) {

@@ -40,6 +40,7 @@ pub(crate) async fn follow(connection: &Connection, id: ExecutionId, choice: Cho
             while feed.next().await.transpose()?.is_some() {}
         }
     }
+
     let mut feed = engine.follow_execution(args).await?;
     let (mut out, mut mid_line) = (std::io::stdout(), false);
     let is_terminal = out.is_terminal();
@@ -50,6 +51,7 @@ pub(crate) async fn follow(connection: &Connection, id: ExecutionId, choice: Cho
         } else {
             view.show(&followed.item)?
         };
+
         mid_line = bytes.last().map_or(mid_line, |last| is_terminal && *last != b'\n');
         match out.write_all(&bytes).and_then(|()| out.flush()) {
             Ok(()) => {}
@@ -60,13 +62,15 @@ pub(crate) async fn follow(connection: &Connection, id: ExecutionId, choice: Cho
             let opening = if std::mem::take(&mut mid_line) { "\n" } else { "" };
             output::note(&format!("{opening}{}", printable(&note)));
         }
+
         if let FollowItem::Ended(end) = followed.item
             && end.public_state != PublicState::Completed
         {
             let public_state = end.public_state.to_string();
-            return Err(CliError::EndedOtherwise { execution_id: id.to_string(), public_state });
+            return Err(CliError::EndedOtherwise { execution_id: output::id(id, connection.json), public_state });
         }
     }
+
     match view.written.missing {
         0 => Ok(()),
         count => Err(CliError::Failed(format!(

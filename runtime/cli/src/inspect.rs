@@ -1,17 +1,21 @@
-//! `leasehold inspect`: an execution, its attempts and its result.
+//! `leasehold inspect`: an execution with its policy, attempts, steps and result.
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
 use crate::list::{PAGE_MAX, waiting};
 use crate::server::Server;
 use crate::table::Table;
-use crate::{limits, output, payload, time, wait};
+use crate::{limits, output, payload, steps, time, wait};
 use clap::Args;
-use leasehold_contract::{AttachedLimit, AttemptView, ExecutionSnapshot, ExecutionStatus, ProgressView, Reads};
+use leasehold_contract::{
+    AttachedLimit, AttemptView, ExecutionSnapshot, ExecutionStatus, ExecutionTerms, Looking, ProgressView,
+    ReadExecutionPolicy, Reads,
+};
 use leasehold_core::envelope::readable;
+use leasehold_core::full_policy::Policy;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -21,7 +25,7 @@ const LIMITS_LAST: Duration = Duration::from_secs(30);
 /// The maximum number of characters of a result in output for people.
 const RESULT_CHARS: usize = 200;
 
-/// Show an execution, its attempts and its result.
+/// Show an execution with its policy, attempts, steps and result.
 #[derive(Args, Debug)]
 pub struct InspectArgs {
     /// The execution id.
@@ -48,6 +52,7 @@ impl InspectArgs {
             Some(known) => memory.0.insert(known),
             None => memory.0.insert((state, Instant::now(), limits::attached(&server, id).await?)),
         };
+
         if self.connection.json {
             let result = result.as_deref().map(payload::base64);
             output::json(&json!({
@@ -55,19 +60,48 @@ impl InspectArgs {
             }));
             return Ok(());
         }
+
         let wait = waiting(&server, &execution.status).await?;
-        output::data(&facts(&execution.status, wait, &snapshot.snapshot, limits, result.as_deref()).to_string());
+        let terms =
+            unless_rejected(server.ask(server.engine.read_execution_policy(ReadExecutionPolicy::new(id))).await)?;
+        let steps = unless_rejected(steps::latest(&server, id).await)?.flatten();
+
+        let mut facts = Facts(Table::of_pairs());
+        facts.add_state(&execution.status, wait);
+        facts.add_submission(&execution.status, &snapshot.snapshot, limits);
+        if let Some(terms) = terms {
+            facts.add_terms(&terms)?;
+        }
+        facts.add_run(&execution.status, &snapshot.snapshot, result.as_deref());
+        output::data(&facts.0.to_string());
+
         if !attempts.is_empty() {
             output::data(&format!("\n{}", attempts_table(&attempts)));
         }
-        // The table has one line of each reason.
-        let last = attempts.iter().rev().find_map(|it| Some((it.attempt_index, it.failure_reason.as_deref()?)));
-        let shown = execution.status.reason.as_deref();
-        if let Some((index, reason)) = last.filter(|(_, reason)| reason.contains('\n') && shown != Some(reason)) {
-            let lines: Vec<_> = reason.lines().map(output::printable).collect();
-            output::data(&format!("\nfull failure reason of attempt {index}:\n  {}", lines.join("\n  ")));
+        if let Some(steps) = steps {
+            output::data(&format!("\n{steps}"));
         }
+        show_full_failure(&attempts, execution.status.reason.as_deref());
         Ok(())
+    }
+}
+
+/// Leaves out a part that the API key may not read, or that an older server does not have.
+fn unless_rejected<T>(read: Result<T, CliError>) -> Result<Option<T>, CliError> {
+    match read {
+        Err(error) if error.refusal().is_some_and(|refusal| [403, 404, 501].contains(&refusal.status.as_u16())) => {
+            Ok(None)
+        }
+        read => read.map(Some),
+    }
+}
+
+/// Prints the last failure if it has several lines and is not `shown` already. The table has one line of each.
+fn show_full_failure(attempts: &[AttemptView], shown: Option<&str>) {
+    let last = attempts.iter().rev().find_map(|it| Some((it.attempt_index, it.failure_reason.as_deref()?)));
+    if let Some((index, reason)) = last.filter(|(_, reason)| reason.contains('\n') && shown != Some(reason)) {
+        let lines: Vec<_> = reason.lines().map(output::printable).collect();
+        output::data(&format!("\nfull failure reason of attempt {index}:\n  {}", lines.join("\n  ")));
     }
 }
 
@@ -84,67 +118,90 @@ pub(crate) async fn attempts(server: &Server, id: ExecutionId) -> Result<Vec<Att
     }
 }
 
-fn facts(
-    status: &ExecutionStatus,
-    wait: Option<String>,
-    snapshot: &ExecutionSnapshot,
-    limits: &[AttachedLimit],
-    result: Option<&[u8]>,
-) -> Table {
-    let (mut table, info) = (Table::of_pairs(), &status.info);
-    let mut fact = |name: &str, value: &str| {
+/// The names and values at the top of the output. The state vector and the lease's id and epoch are left to `--json`.
+struct Facts(Table);
+
+impl Facts {
+    /// Adds a row, unless the value is empty.
+    fn add(&mut self, name: &str, value: &str) {
         // A reason may be a traceback. Its lines stay in the column of the values.
         let has_lines = ["reason", "blocking detail"].contains(&name);
         for (place, line) in value.split_terminator(|c| has_lines && c == '\n').enumerate() {
-            table.row([if place == 0 { name } else { "" }, line]);
+            self.0.row([if place == 0 { name } else { "" }, line]);
         }
-    };
-    fact("execution", &info.execution_id.to_string());
-    fact("id", &status.id);
-    fact("state", info.public_state.as_str());
-    for (name, value) in [
-        ("  lifecycle_phase", info.state_vector.lifecycle_phase().as_str()),
-        ("  eligibility_state", info.state_vector.eligibility_state().as_str()),
-        ("  blocking_reason", info.state_vector.blocking_reason().as_str()),
-        ("  terminal_outcome", info.state_vector.terminal_outcome().as_str()),
-        ("  attempt_state", info.state_vector.attempt_state().as_str()),
-    ] {
-        fact(name, if value == "none" { "" } else { value });
     }
-    if let Some(wait) = wait {
-        fact("blocking detail", &format!("{wait}; see `leasehold explain {}`", status.id));
-    } else {
-        fact("blocking detail", &info.blocking_detail);
+
+    fn add_state(&mut self, status: &ExecutionStatus, wait: Option<String>) {
+        let info = &status.info;
+        self.add("id", &status.id);
+        self.add("state", info.public_state.as_str());
+
+        let blocker = info.state_vector.blocking_reason().as_str();
+        let is_unexplained = info.blocking_detail.is_empty() && blocker != "none";
+        // The row `due` shows the end of a delay more readably.
+        let repeats_due =
+            status.delay_until.is_some_and(|at| info.blocking_detail == format!("delayed until {}", at.0));
+        match wait.or_else(|| is_unexplained.then(|| blocker.replace('_', " "))) {
+            Some(wait) => self.add("blocking detail", &format!("{wait}; see `leasehold explain {}`", status.id)),
+            None if repeats_due => {}
+            None => self.add("blocking detail", &info.blocking_detail),
+        }
+
+        let reason = status.reason.as_deref().filter(|reason| *reason != info.blocking_detail);
+        self.add("reason", reason.map_or("", readable));
+        self.add("due", &time::utc(status.delay_until));
+        self.add("progress", &status.progress.as_ref().map(progress).unwrap_or_default());
     }
-    fact("reason", status.reason.as_deref().filter(|reason| *reason != info.blocking_detail).map_or("", readable));
-    fact("due", &time::utc(status.delay_until));
-    fact("progress", &status.progress.as_ref().map(progress).unwrap_or_default());
-    fact("kind", &info.execution_kind);
-    fact("lane", info.lane_id.as_str());
-    fact("namespace", info.namespace.as_str());
-    fact("priority", &info.priority.to_string());
-    for limit in limits {
-        fact("limit", &limit.to_string());
+
+    fn add_submission(&mut self, status: &ExecutionStatus, snapshot: &ExecutionSnapshot, limits: &[AttachedLimit]) {
+        let info = &status.info;
+        self.add("kind", &info.execution_kind);
+        self.add("lane", info.lane_id.as_str());
+        self.add("namespace", info.namespace.as_str());
+        self.add("priority", &info.priority.to_string());
+        for (key, value) in &snapshot.tags {
+            self.add("tag", &format!("{key}={value}"));
+        }
+        for limit in limits {
+            self.add("limit", &limit.to_string());
+        }
     }
-    fact("attempts", &snapshot.total_attempt_count.to_string());
-    fact("created", &time::utc(status.created_at_ms));
-    fact("started", &time::utc(status.started_at_ms));
-    fact("completed", &time::utc(status.completed_at_ms));
-    fact("last change", &time::utc(snapshot.last_mutation_at));
-    if let Some(lease) = &snapshot.current_lease {
-        fact("lease", &lease.lease_id.to_string());
-        fact("  epoch", &lease.lease_epoch.to_string());
-        fact("  worker", lease.worker_instance_id.as_str());
-        fact("  expires", &time::utc(lease.expires_at));
+
+    fn add_terms(&mut self, terms: &ExecutionTerms) -> Result<(), CliError> {
+        self.add("parent", &terms.parent_id.map(|id| id.plain()).unwrap_or_default());
+        self.add("idempotency key", terms.idempotency_key.as_deref().unwrap_or_default());
+        self.add("deadline", &time::utc(terms.deadline_at.map(|at| at.0)));
+
+        // The server fills in the defaults, which would bury what the user has set.
+        let defaults = Policy::parse(b"{}")?.to_json();
+        let mut policy = terms.policy.as_object().cloned().unwrap_or_default();
+        policy.retain(|name, value| defaults.get(name) != Some(value));
+        if !policy.is_empty() {
+            self.add("policy", &Value::from(policy).to_string());
+        }
+
+        self.add("retries", &format!("{} of {}", terms.retries, terms.max_retries));
+        if terms.replays > 0 {
+            self.add("replays", &format!("{} of {}", terms.replays, terms.max_replays));
+        }
+        Ok(())
     }
-    for (key, value) in &snapshot.tags {
-        fact("tag", &format!("{key}={value}"));
+
+    fn add_run(&mut self, status: &ExecutionStatus, snapshot: &ExecutionSnapshot, result: Option<&[u8]>) {
+        self.add("attempts", &snapshot.total_attempt_count.to_string());
+        self.add("created", &time::utc(status.created_at_ms));
+        self.add("started", &time::utc(status.started_at_ms));
+        self.add("completed", &time::utc(status.completed_at_ms));
+        self.add("last change", &time::utc(snapshot.last_mutation_at));
+        if let Some(lease) = &snapshot.current_lease {
+            self.add("worker", lease.worker_instance_id.as_str());
+            self.add("lease expires", &time::utc(lease.expires_at));
+        }
+        if let Some(bytes) = result {
+            let text = output::shortened(&String::from_utf8_lossy(bytes), RESULT_CHARS);
+            self.add("result", &format!("{} bytes: {text}", bytes.len()));
+        }
     }
-    if let Some(bytes) = result {
-        let text = output::shortened(&String::from_utf8_lossy(bytes), RESULT_CHARS);
-        fact("result", &format!("{} bytes: {text}", bytes.len()));
-    }
-    table
 }
 
 fn progress(progress: &ProgressView) -> String {
@@ -154,7 +211,7 @@ fn progress(progress: &ProgressView) -> String {
 }
 
 fn attempts_table(attempts: &[AttemptView]) -> Table {
-    let mut table = Table::new(["ATTEMPT", "TYPE", "STATE", "EPOCH", "WORKER", "STARTED", "ENDED", "FAILURE"]);
+    let mut table = Table::new(["ATTEMPT", "TYPE", "STATE", "WORKER", "STARTED", "ENDED", "FAILURE"]);
     for attempt in attempts {
         let reason = attempt.failure_reason.as_deref().map_or("", readable);
         let category = attempt.failure_category.as_deref().filter(|name| reason.split(':').next() != Some(name));
@@ -164,7 +221,6 @@ fn attempts_table(attempts: &[AttemptView]) -> Table {
             &attempt.attempt_index.to_string(),
             attempt.attempt_type.as_str(),
             attempt.lifecycle.as_str(),
-            &attempt.lease_epoch.to_string(),
             attempt.worker_instance_id.as_str(),
             &time::utc(attempt.started_at),
             &time::utc(attempt.ended_at),

@@ -218,9 +218,15 @@ pub enum ClientCommand {
     Submit(SubmitArgs),
     /// Wait for an execution to finish, and print its result.
     Wait(WaitArgs),
-    /// Show an execution, its attempts and its result.
+    /// Show an execution with its policy, attempts, steps and result.
     Inspect(InspectArgs),
     /// Print events as they happen, or the streamed output of one execution.
+    ///
+    /// With an execution id, the frames of all attempts go to standard output, and status messages and the result go to
+    /// standard error. The command then exits with code 0 only if the execution has completed. Without --json, it also
+    /// fails if a `durable` frame was deleted before it could be read.
+    ///
+    /// To list the past events of one execution, use --execution ID --no-follow.
     Tail(TailArgs),
     /// List executions by partition and id. Use `search` to filter them.
     List(ListArgs),
@@ -239,8 +245,15 @@ pub enum ClientCommand {
     /// Call durable actors, and manage their states and mailboxes.
     Actor(ActorArgs),
     /// Cancel, replay or reprioritise all executions that match a filter.
+    ///
+    /// The command ignores executions that were created or that finished after it counted the matches. It exits with
+    /// code 1 if any change was rejected or the job was stopped. If a replay leaves flows that cannot complete, it
+    /// prints a warning but exits with code 0.
     Bulk(BulkArgs),
     /// Erase the arguments, results, steps and errors of finished executions.
+    ///
+    /// The command prints `copy: ID` for each execution that may hold a copy of the data. It exits with code 1 if an
+    /// execution is unknown or cannot be erased yet.
     Erase(EraseArgs),
     /// Change the priority of a waiting or delayed execution.
     Priority(PriorityArgs),
@@ -249,8 +262,16 @@ pub enum ClientCommand {
     /// Make a delayed execution ready to run.
     Promote(PromoteArgs),
     /// Restart a hung handler, keeping its finished steps.
+    ///
+    /// The old handler is cancelled when its worker next renews the lease, and no undos run. A restart is not a retry,
+    /// but counts toward the job's `max_reclaim_count`, and is rejected if the job has reached that limit. If a
+    /// workflow is waiting for a hung child, restart the child.
     Restart(RestartArgs),
     /// Save a copy of a running server's SQLite store.
+    ///
+    /// The copy includes your application's tables in the same file, and every write that was acknowledged before the
+    /// call. The file appears only once it is complete, and only its owner can read it. An existing file is never
+    /// overwritten.
     Backup(BackupArgs),
     /// Submit, show, list, replay and cancel flows of dependent executions.
     Flow(FlowArgs),
@@ -293,6 +314,12 @@ pub enum ClientCommand {
     /// Print a short-lived token that lets a browser follow one execution.
     ReadToken(ReadTokenArgs),
     /// Run a Model Context Protocol (MCP) server for AI assistants.
+    ///
+    /// The read-only tools are `findings`, `stats`, `search`, `find`, `inspect`, `explain`, `steps`, `errors`, `tasks`,
+    /// `approvals`, `actors` and `actor_state`. The assistant cannot vote on approvals, send signals or read files.
+    ///
+    /// To keep the API key out of the assistant's configuration, pass --profile. With a protected profile,
+    /// --allow-changes also needs --yes.
     Mcp(McpArgs),
     /// `replay --keep-steps`.
     #[command(skip)]

@@ -80,7 +80,8 @@ impl ListArgs {
         let page = self.page(&server, cursor).await?;
         let about = |id: ExecutionId| server.ask(server.routes().read_execution_status(&id));
         let executions: Vec<_> = futures::stream::iter(page.ids).map(about).buffered(AT_ONCE).try_collect().await?;
-        let next = page.next.map(|id| id.to_string());
+        let next = page.next.map(|id| output::id(id, self.connection.json));
+
         if self.connection.json {
             output::json(&json!({"executions": executions, "next_cursor": next}));
             return Ok(());
@@ -101,6 +102,7 @@ impl ListArgs {
         };
         let first = partition;
         let mut after = cursor;
+
         loop {
             let wanted = limit - page.ids.len();
             let call = server.engine.list_executions(self::partition(partition), after, wanted.min(PAGE_MAX));
@@ -112,10 +114,12 @@ impl ListArgs {
                 }
                 part => part?,
             };
+
             page.ids.extend(part.executions);
             after = part.next_cursor;
             // A page that ends with its partition goes on with the next one.
             page.next = after.or_else(|| page.ids.last().copied().filter(|_| self.partition == Which::All));
+
             if page.ids.len() >= limit {
                 return Ok(page);
             }
@@ -155,7 +159,7 @@ async fn table(server: &Server, executions: &[ReadExecutionInfoAnswer]) -> Resul
     let mut table = Table::new(["EXECUTION", "STATE", "KIND", "LANE", "PRIORITY", "CREATED"]);
     for (ReadExecutionInfoAnswer { status, .. }, wait) in executions.iter().zip(waits) {
         table.row([
-            status.info.execution_id.to_string().as_str(),
+            status.info.execution_id.plain().as_str(),
             wait.as_deref().unwrap_or(status.info.public_state.as_str()),
             &status.info.execution_kind,
             status.info.lane_id.as_str(),

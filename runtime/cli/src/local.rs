@@ -13,9 +13,22 @@ use std::process::ExitCode;
 #[non_exhaustive]
 pub enum LocalCommand {
     /// Save server URLs and tokens as named profiles.
+    ///
+    /// Profiles are stored in `~/.config/leasehold/profiles.toml`, or under `XDG_CONFIG_HOME`. Only you can read that
+    /// file.
+    ///
+    /// The server is chosen in this order of precedence: --url or --profile, `LEASEHOLD_URL`, --config,
+    /// `LEASEHOLD_PROFILE`, `LEASEHOLD_CONFIG`, `profile use`, `cluster.toml`. `serve`, `migrate` and `cluster` ignore
+    /// profiles, because they open the configured store directly.
+    ///
+    /// A profile's token is sent only to that profile's URL. A profile without a token uses `LEASEHOLD_TOKEN`, unless
+    /// `LEASEHOLD_URL` is set. If you bypass a profile that has a codec with --url or `LEASEHOLD_URL`, the command
+    /// sends payloads unencrypted and warns you.
     Profile(ProfileArgs),
     /// Print a shell completion script.
-    #[command(after_help = "For example, in ~/.bashrc:\n  source <(leasehold completions bash)")]
+    #[command(
+        after_help = "For example, in ~/.bashrc (for zsh, after `compinit`):\n  source <(leasehold completions bash)"
+    )]
     Completions {
         /// The shell to generate the script for.
         #[arg(ignore_case = true)]

@@ -7,6 +7,7 @@ use crate::table::Table;
 use crate::{json_escape, progress};
 use futures::future::BoxFuture;
 use leasehold_contract::SignalOutcome;
+use leasehold_core::ids::ExecutionId;
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::fmt::Display;
@@ -97,6 +98,11 @@ pub(crate) fn rescue(id: &str) {
 /// Turns success into exit code 4 if data could not be written.
 pub fn exit_code(code: ExitCode) -> ExitCode {
     if code == ExitCode::SUCCESS && DATA_LOST.load(Ordering::Relaxed) { UNWRITTEN.into() } else { code }
+}
+
+/// Spells an execution id: `fp7-UUID` for people, and `{fp:7}:UUID` in JSON, which scripts read.
+pub(crate) fn id(id: ExecutionId, as_json: bool) -> String {
+    if as_json { id.to_string() } else { id.plain() }
 }
 
 /// Shortens a text to so many characters.

@@ -47,6 +47,18 @@ pub(crate) fn warn_if_malformed(bytes: &[u8]) {
     }
 }
 
+/// Warns of a `--payload` that is plain text, such as `Ann` for `'"Ann"'`. A file may hold any format on purpose.
+pub(crate) fn warn_if_unquoted(typed: Option<&str>) {
+    let Some(text) = typed.filter(|text| !text.is_empty()) else { return };
+    let is_json = serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok();
+    if !is_json && json_warning(text.as_bytes()).is_none() {
+        output::note(
+            "warning: the payload is not JSON, and is sent unchanged; most tasks expect JSON, \
+             in which a string needs double quotes, as in --payload '\"Ann\"'",
+        );
+    }
+}
+
 fn json_warning(bytes: &[u8]) -> Option<String> {
     let text = leasehold_input::text(bytes).ok()?;
     let Err(error) = serde_json::from_str::<serde::de::IgnoredAny>(&text) else {

@@ -26,7 +26,7 @@ impl PriorityArgs {
         let args = ChangePriority { execution_id, new_priority: self.priority };
         let done = server.ask(server.engine.change_priority(args)).await;
         let done = crate::search::naming_state(&server, execution_id, done, self.connection.json).await?;
-        output::outcome(&json!(done), &[&done.execution_id, &done.priority], self.connection.json);
+        output::outcome(&json!(done), &[&done.execution_id.plain(), &done.priority], self.connection.json);
         Ok(())
     }
 }

@@ -25,7 +25,10 @@ impl PromoteArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
         let (id, server) = (execution_id(&self.id)?, self.connection.server()?);
         let request = PromoteDelayedRequest { now: self.now.into(), execution_id: None };
-        match server.ask(server.routes().promote_delayed(&id, &request)).await? {
+        let outcome = server.ask(server.routes().promote_delayed(&id, &request)).await?;
+
+        let id = output::id(id, self.connection.json);
+        match outcome {
             promoted @ PromoteOutcome::Promoted => {
                 output::word(&json!(promoted), self.connection.json);
                 Ok(())

@@ -57,11 +57,16 @@ impl Refusal {
         if let Some(limit) = limit_bytes.filter(|_| message.is_empty()) {
             text = format!("{text}: the request body is limited to {limit} bytes");
         }
+
         if self.status == StatusCode::UNAUTHORIZED {
             text.push_str(" (pass an API key or the server's token with --token or LEASEHOLD_TOKEN)");
         }
         if self.code() == "scope_missing" {
             text.push_str(" (`leasehold whoami` shows the scopes of your API key)");
+        }
+        // The dashboard responds with 404 to a read, and with 403 to a write.
+        if error.is_empty() && [StatusCode::NOT_FOUND, StatusCode::FORBIDDEN].contains(&self.status) {
+            text.push_str(" (check that --url or LEASEHOLD_URL is the server's address, without the dashboard's /ui)");
         }
         if self.status.is_redirection() {
             text.push_str(" (redirects are not followed; use the final URL, which often starts with https://)");

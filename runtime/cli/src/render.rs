@@ -116,6 +116,7 @@ fn table(items: &[Node]) -> String {
             names.push(name);
         }
     }
+
     let (mut columns, mut left_out, mut width) = (Vec::new(), Vec::new(), 0);
     let last = names.last().copied();
     for name in names {
@@ -131,6 +132,7 @@ fn table(items: &[Node]) -> String {
         if column[1..].iter().all(String::is_empty) {
             continue;
         }
+
         width += 2 + column.iter().map(|cell| cell.chars().count()).max().unwrap_or(0);
         if is_whole || width <= WIDTH_MAX {
             columns.push(column);
@@ -138,6 +140,7 @@ fn table(items: &[Node]) -> String {
             left_out.push(printable(name));
         }
     }
+
     let mut table = Table::of_pairs();
     for row in 0..=items.len() {
         table.row(columns.iter().map(|column| column[row].as_str()));

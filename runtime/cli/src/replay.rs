@@ -69,7 +69,7 @@ impl ReplayArgs {
     }
 
     fn show(&self, done: &ReplayAnswer) {
-        output::outcome(&json!(done), &[&done.execution_id, &done.public_state], self.connection.json);
+        output::outcome(&json!(done), &[&done.execution_id.plain(), &done.public_state], self.connection.json);
         for warning in done.warnings.iter().filter(|_| !self.connection.json) {
             output::note(&format!("warning: {}", output::printable(warning)));
         }

@@ -28,7 +28,11 @@ impl RescheduleArgs {
         let done = server.ask(server.routes().reschedule_execution(&id, &request)).await;
         let done = crate::search::naming_state(&server, id, done, self.connection.json).await?;
         let due = done.due_at.map(|at| at.to_string()).unwrap_or_default();
-        output::outcome(&json!(done), &[&done.execution.execution_id, &done.public_state, &due], self.connection.json);
+        output::outcome(
+            &json!(done),
+            &[&done.execution.execution_id.plain(), &done.public_state, &due],
+            self.connection.json,
+        );
         Ok(())
     }
 }

@@ -151,6 +151,7 @@ pub(crate) async fn approvals(server: Server, fields: Value, as_json: bool) -> R
         render::show(&page, true);
         return Ok(());
     }
+
     let now = server.now().await?.0;
     let mut table =
         Table::new(["EXECUTION", "KIND", "WAITED", "DEADLINE", "MISSING", "WAITING FOR", "VOTES", "SUBJECT"]);
@@ -175,6 +176,7 @@ pub(crate) async fn approvals(server: Server, fields: Value, as_json: bool) -> R
             &output::shortened(item.subject.as_deref().unwrap_or_default(), 120),
         ]);
     }
+
     if page.items.is_empty() {
         output::note("no executions are waiting for approval");
     } else {

@@ -1,4 +1,8 @@
 //! Calls a server through the typed client, and keeps the server's own words of a refusal.
+//!
+//! With several addresses, a command uses the first node that passes a health check within 2 s. If a call fails, the
+//! command tries the next node, as long as the call definitely had no effect or is safe to retry. `doctor` checks every
+//! address.
 
 use crate::codec;
 use crate::error::CliError;
@@ -39,6 +43,7 @@ pub(crate) struct Server {
     /// Its calls go through [`Self::ask`].
     pub engine: HttpEngine,
     patient: HttpEngine,
+    stored: HttpEngine,
     watch: Option<Watch>,
     overload_limit: Duration,
 }
@@ -66,15 +71,24 @@ impl Server {
             CAUSE.try_with(note).unwrap_or_default();
             error
         });
+
         let patient = codec::applied(engine.clone().patience(FEED_PATIENCE));
-        Self { clients, engine: codec::applied(engine), patient, watch, overload_limit: Duration::ZERO }
-            .retrying_overload(OVERLOAD_MAX)
+        Self {
+            clients,
+            engine: codec::applied(engine.clone()),
+            patient,
+            stored: engine,
+            watch,
+            overload_limit: Duration::ZERO,
+        }
+        .retrying_overload(OVERLOAD_MAX)
     }
 
     /// Sets how long each call retries a 429.
     pub fn retrying_overload(self, limit: Duration) -> Self {
         let engine = self.engine.retrying_overload(limit);
-        Self { engine, patient: self.patient.retrying_overload(limit), overload_limit: limit, ..self }
+        let patient = self.patient.retrying_overload(limit);
+        Self { engine, patient, stored: self.stored.retrying_overload(limit), overload_limit: limit, ..self }
     }
 
     /// Trusts the authorities in this file, if one is given, instead of the system's.
@@ -146,6 +160,11 @@ impl Server {
     /// Returns an engine for the pages of long work, which a short trouble of the server must not end.
     pub const fn patient(&self) -> &HttpEngine {
         &self.patient
+    }
+
+    /// Returns an engine without the profile's codec, which returns values as they are stored.
+    pub const fn stored(&self) -> &HttpEngine {
+        &self.stored
     }
 
     pub const fn routes(&self) -> Routes<'_> {

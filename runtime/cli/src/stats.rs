@@ -35,16 +35,19 @@ impl StatsArgs {
         let args = ReadStats { lane_id, cursor, limit: Some(self.limit), wait_ms: Some(2000) };
         let server = self.connection.server()?;
         let stats = server.ask(server.engine.read_stats(args)).await?;
+
         if self.connection.json {
             output::json(&serde_json::json!(stats));
             return Ok(());
         }
+
         if !stats.items.is_empty() {
             output::data(&table(&stats).to_string());
             output::note(&format!("IN, OUT and ERRORS cover the last {}", time::age(stats.window_ms as i64)));
         } else if stats.exact {
             output::note("no executions");
         }
+
         for node in &stats.missing_nodes {
             let remedy = "its counts are missing; run `leasehold cluster why`";
             output::note(&format!("node {} is not responding, so {remedy}", printable(node)));
@@ -53,6 +56,7 @@ impl StatsArgs {
             let (counted, all) = (stats.counted_partitions, stats.partitions);
             output::note(&format!("still counting: {counted} of {all} partitions are done, so counts may be too low"));
         }
+
         if stats.total.held > 0 {
             output::note(&format!(
                 "{} of the WAITING executions are on hold and will not start until released; see `leasehold search \

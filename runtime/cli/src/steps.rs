@@ -2,16 +2,21 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
+use crate::server::Server;
 use crate::table::Table;
 use crate::time::utc;
-use crate::{output, render};
+use crate::{codec, output, render};
 use clap::Args;
 use leasehold_contract::{EntryKind, ListSteps, StepEntry, Streams};
 use leasehold_core::envelope::readable;
+use leasehold_core::ids::ExecutionId;
 use leasehold_core::steps::JsonText;
 
 /// The characters of a value, a reason or a list of names in the table.
 const TEXT_MAX: usize = 80;
+
+/// The number of entries that `inspect` shows.
+const LATEST: u32 = 20;
 
 /// List the steps, children and messages of an execution.
 #[derive(Args, Debug)]
@@ -60,6 +65,32 @@ impl StepsArgs {
     }
 }
 
+/// Returns the latest entries as `inspect` shows them, or nothing if the execution has none.
+pub(crate) async fn latest(server: &Server, id: ExecutionId) -> Result<Option<String>, CliError> {
+    let mut args = ListSteps::new(id);
+    args.limit = Some(LATEST);
+    let mut page = server.ask(server.stored().list_steps(args)).await?;
+    let is_cut = page.next.is_some();
+    if is_cut {
+        args.after = Some(page.length.saturating_sub(LATEST.into()));
+        page = server.ask(server.stored().list_steps(args)).await?;
+    }
+    if page.items.is_empty() {
+        return Ok(None);
+    }
+
+    // Decoding a step's value may read a large file, or fail and so change the exit code. That is left to `steps`.
+    if codec::is_chosen() {
+        for entry in &mut page.items {
+            entry.value = None;
+            entry.value_base64 = None;
+        }
+    }
+
+    let rest = if is_cut { format!("\n(`leasehold steps {}` lists all entries)", id.plain()) } else { String::new() };
+    Ok(Some(format!("{}{rest}", table(&page.items))))
+}
+
 fn table(entries: &[StepEntry]) -> Table {
     let mut table = Table::new(["SEQ", "AT", "KIND", "NAME", "DETAIL"]);
     for entry in entries {
@@ -77,6 +108,7 @@ fn detail(entry: &StepEntry) -> String {
     let taken = entry.of.filter(|_| entry.kind == EntryKind::Result);
     let value = entry.value.as_ref().map(JsonText::bytes);
     let is_message = taken.is_some() && value.is_some_and(|value| value[..] == *br#""message""#);
+
     let parts = [
         entry.child_id.map(|id| id.plain()),
         entry.outcome.map(|state| format!("{state}{}", if entry.by_parent { " by its parent" } else { "" })),

@@ -30,7 +30,7 @@ use std::time::Duration;
 pub struct SubmitArgs {
     /// The kind of task to run.
     pub kind: String,
-    /// The payload for the handler, as text.
+    /// The payload for the handler, sent unchanged, up to 1 MiB. Most tasks expect JSON, so write a string as '"Ann"'.
     #[arg(long, conflicts_with = "payload_file", allow_hyphen_values = true)]
     pub payload: Option<String>,
     /// Read the payload from this file, or from stdin with `-`.
@@ -48,7 +48,7 @@ pub struct SubmitArgs {
     /// The priority within the lane, from 0 to 9000; higher runs first.
     #[arg(long, default_value_t = 0, allow_hyphen_values = true)]
     pub priority: i32,
-    /// A tag, `namespace.name=value`; may be repeated.
+    /// A tag, such as shop.order=42. The key must be in lower case and contain a dot. May be repeated.
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     pub tags: Vec<String>,
     /// The delay before the execution may start, in milliseconds.
@@ -94,6 +94,10 @@ pub struct SubmitArgs {
 #[group(skip)]
 struct AsDeclared {
     /// Use the lane, priority and policy that workers declare for this task. Options that you pass take precedence.
+    ///
+    /// Without this flag, nothing is copied from the declaration, and options that differ from it cause a warning. If
+    /// the task is declared with different lanes in your namespace and in the namespace `default`, choose one with
+    /// --lane.
     #[arg(long = "as-declared")]
     is_wanted: bool,
     /// True if `lane` was typed.
@@ -124,9 +128,13 @@ impl SubmitArgs {
         if !self.connection.json || output::is_collecting() {
             payload::warn_if_malformed(&payload);
         }
+        if !self.connection.json {
+            payload::warn_if_unquoted(self.payload.as_deref());
+        }
         if self.keys.debounce.is_some() && self.delay_ms.is_none() && !self.start.is_given() {
             return Err(invalid("--debounce", "a delay is required too, as in --debounce doc-7 --in 30s"));
         }
+
         let mut policy = policy(self.policy.as_deref(), &self.budget, self.quota)?;
         let declared =
             task.and_then(|task| task.policy.as_ref()).map(|json| tasks::members(json.bytes())).transpose()?;
@@ -135,6 +143,7 @@ impl SubmitArgs {
                 policy[name] = value;
             }
         }
+
         let lane = task.filter(|_| !self.declared.names_lane).map_or(&*self.lane, |task| task.lane_id.as_str());
         let priority = task.filter(|_| !self.declared.names_priority).and_then(|task| task.priority);
         let key = self.keys.attach(&mut policy, &self.kind)?;
@@ -205,6 +214,7 @@ impl SubmitArgs {
             Some(file) if self.rows.dry_run => return file.print(),
             file => file,
         };
+
         let server = self.connection.server()?;
         let mut request = if self.declared.is_wanted {
             let lane = self.declared.names_lane.then_some(self.lane.as_str());
@@ -221,6 +231,7 @@ impl SubmitArgs {
         if let Some(file) = file {
             return Box::pin(batches::submit(self, &server, file, request)).await;
         }
+
         let (id, outcome, mut shown) = match self.create(&server, &request).await? {
             CreateExecutionAnswer::Created { execution, public_state } => {
                 (execution.execution_id, "created", json!({"public_state": public_state}))
@@ -240,6 +251,7 @@ impl SubmitArgs {
                 (execution.execution_id, "duplicate", json!({"differs": differs}))
             }
         };
+
         let warnings = self.warnings(&server, &request, id, outcome == "created").await;
         if has_limit(&request) || !warnings.is_empty() {
             for warning in warnings.iter().filter(|_| !self.connection.json) {
@@ -247,12 +259,13 @@ impl SubmitArgs {
             }
             shown["warnings"] = warnings.into();
         }
+
         shown["execution_id"] = json!(id);
         shown["id"] = id.plain().into();
         shown["outcome"] = outcome.into();
         let line = |text: String| if self.connection.json { shown.to_string() } else { text };
         if self.wait {
-            output::note(&line(format!("{outcome} {id}, waiting for it to finish")));
+            output::note(&line(format!("{outcome} {}, waiting for it to finish", id.plain())));
             return wait::finish(&self.connection, &self.reconnect, id, shown).await;
         }
         output::data(&line(id.to_string()));

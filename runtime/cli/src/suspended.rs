@@ -37,7 +37,7 @@ impl SuspendedArgs {
         }
         let mut table = Table::new(["EXECUTION", "REASON", "SINCE"]);
         for entry in &entries {
-            let id = entry.execution.execution_id.to_string();
+            let id = entry.execution.execution_id.plain();
             table.row([id.as_str(), &entry.reason, &time::utc(entry.suspended_at_ms)]);
         }
         output::data(&table.to_string());

@@ -72,6 +72,7 @@ impl TailArgs {
             };
             return crate::frames::follow(&self.connection, execution_id(id)?, choice).await;
         }
+
         let mut cursor: EventCursor =
             self.from.as_deref().unwrap_or(if self.no_follow { "start" } else { "now" }).parse()?;
         let args = json!({
@@ -84,12 +85,14 @@ impl TailArgs {
             "execution_id": self.execution.as_deref().map(execution_id).transpose()?,
         });
         let args: Subscribe = serde_json::from_value(args).map_err(|error| invalid("filter", error))?;
+
         let history_of = args.execution_id.filter(|_| cursor == EventCursor::START);
         let feed = self.connection.server()?.for_feeds().subscribe_events(args).await?;
         let loss = match history_of {
             Some(id) => self.lost_history(id).await?,
             None => None,
         };
+
         if !(self.no_follow || self.connection.json) {
             output::note("following events; press Ctrl-C to stop");
         }

@@ -43,6 +43,7 @@ pub(crate) async fn errors(server: Server, fields: Value, as_json: bool) -> Resu
         render::show(&page, true);
         return Ok(());
     }
+
     let now = server.now().await?.0;
     let mut table = Table::new(["#", "FAILED", "RETRIED", "TREND", "LAST", "KIND", "LANES", "ERROR"]);
     for (number, group) in (1..).zip(&page.items) {
@@ -60,11 +61,13 @@ pub(crate) async fn errors(server: Server, fields: Value, as_json: bool) -> Resu
             &output::shortened(&format!("{category}{}", group.pattern), 80),
         ]);
     }
+
     if page.items.is_empty() {
         output::note(&format!("no failures since {}", time::minute(page.start_at.0)));
     } else {
         output::data(&table.to_string());
     }
+
     for (number, group) in (1..).zip(&page.items).take(COMMANDS_MAX) {
         output::note(&printable(&format!("#{number}: {}", next_step(group))));
     }

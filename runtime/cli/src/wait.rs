@@ -4,18 +4,27 @@ use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
 use crate::reconnect::Reconnect;
 use crate::server::Server;
+use crate::watch::Watch;
 use crate::{output, payload, progress, time};
 use bytes::Bytes;
 use clap::Args;
-use leasehold_contract::{Reads, Work, check_result_not_erased};
+use leasehold_contract::{ExplainExecution, Looking, Reads, Work, check_result_not_erased};
+use leasehold_core::explain::Cause;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use serde_json::{Value, json};
+use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// The length of one long poll.
 const POLL: Duration = Duration::from_secs(10);
+
+/// The time before the first check for a blocker. Later pauses start at this length and double.
+const CHECK_AFTER: Duration = Duration::from_secs(2);
+
+/// The longest pause between two checks for a blocker. A check may read every partition.
+const CHECK_PAUSE_MAX: Duration = Duration::from_mins(1);
 
 /// Wait for an execution to finish, and print its result.
 #[derive(Args, Debug)]
@@ -56,7 +65,13 @@ pub(crate) async fn finish(
         }
         Ok(Some((state, reason.filter(|reason| !reason.is_empty()), result)))
     };
-    let (state, reason, result) = reconnect.until(connection, format!("wait {}", id.plain()), end).await?;
+
+    let (state, reason, result) = tokio::select! {
+        biased;
+        ended = reconnect.until(connection, format!("wait {}", id.plain()), end) => ended?,
+        Err(error) = report_blockers(connection, id), if !connection.json => return Err(error),
+    };
+
     let text = result.as_deref().and_then(|bytes| std::str::from_utf8(bytes).ok());
     if connection.json {
         let bytes = result.as_deref().map(payload::base64);
@@ -73,10 +88,41 @@ pub(crate) async fn finish(
             output::note(&output::printable(&format!("reason: {reason}")));
         }
     }
+
     if state != PublicState::Completed {
-        return Err(CliError::EndedOtherwise { execution_id: id.to_string(), public_state: state.to_string() });
+        let execution_id = output::id(id, connection.json);
+        return Err(CliError::EndedOtherwise { execution_id, public_state: state.to_string() });
     }
     Ok(())
+}
+
+/// Says why the execution is not running whenever a new cause needs a person, such as a missing worker.
+///
+/// A failed check is ignored: the wait itself reports an outage, and the API key may not be allowed to call `explain`.
+async fn report_blockers(connection: &Connection, id: ExecutionId) -> Result<Infallible, CliError> {
+    let server = connection.server()?.watched(Watch::silent());
+    let mut reported = None;
+    let mut pause = CHECK_AFTER;
+    time::pause(CHECK_AFTER).await;
+
+    loop {
+        match server.ask(server.engine.explain_execution(ExplainExecution::new(id))).await {
+            Ok(explanation) => {
+                let mut blockers = explanation.blockers.into_iter();
+                let blocker = blockers.find(|blocker| Cause::parse(&blocker.cause).is_some_and(Cause::needs_person));
+                if let Some(blocker) = blocker.as_ref().filter(|blocker| reported.as_ref() != Some(&blocker.cause)) {
+                    let line = format!("still waiting: {}; see `leasehold explain {}`", blocker.detail, id.plain());
+                    output::note(&output::printable(&line));
+                }
+                reported = blocker.map(|blocker| blocker.cause);
+            }
+            Err(error) if error.is_forbidden() => return std::future::pending().await,
+            Err(_) => {}
+        }
+
+        time::pause(pause).await;
+        pause = (pause * 2).min(CHECK_PAUSE_MAX);
+    }
 }
 
 /// Returns the result. A key that may not read it gets a note, because it may still see the rest.

@@ -387,6 +387,23 @@ pub enum ConfigError {
     Together(String),
 }
 
+impl ConfigError {
+    /// Locates a syntax or type error in the file's `text`.
+    fn of_toml(path: &str, text: &str, error: &toml::de::Error) -> Self {
+        let line = error.span().map_or(1, |span| text[..span.start].matches('\n').count() + 1);
+        let mut reason = error.message().trim_end().replace('\n', ", ");
+
+        // The parser's words for a Windows path do not mention its backslashes.
+        let has_backslash = text.lines().nth(line - 1).is_some_and(|line| line.contains('\\'));
+        if has_backslash && ["unicode", "escape"].iter().any(|word| reason.contains(word)) {
+            reason.push_str(
+                r"; a backslash in double quotes starts an escape, so put the value in single quotes, as in 'C:\jobs.db'",
+            );
+        }
+        Self::Line { path: path.to_owned(), line, reason }
+    }
+}
+
 impl Config {
     /// Reads the named file, else [`DEFAULT_FILE`] if it is there, and then
     /// the variables.
@@ -418,11 +435,7 @@ impl Config {
         text: &str,
         variables: impl IntoIterator<Item = (OsString, OsString)>,
     ) -> Result<Self, ConfigError> {
-        let at = |error: &toml::de::Error| ConfigError::Line {
-            path: path.to_owned(),
-            line: error.span().map_or(1, |span| text[..span.start].matches('\n').count() + 1),
-            reason: error.message().trim_end().replace('\n', ", "),
-        };
+        let at = |error: &toml::de::Error| ConfigError::of_toml(path, text, error);
         let config: Self = toml::from_str(text).map_err(|error| at(&error))?;
         let mut table: Table = toml::from_str(text).map_err(|error| at(&error))?;
         let mut config = variables::apply(config, &mut table, variables)?;

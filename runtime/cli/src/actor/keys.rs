@@ -24,6 +24,9 @@ pub(super) struct Keys {
     #[arg(long, conflicts_with = "all", value_parser = NonEmptyStringValueParser::new())]
     pub prefix: Option<String>,
     /// Select all actors of this name.
+    ///
+    /// With --prefix or --all, the command counts the matching actors of one namespace and asks you to confirm. If it
+    /// is interrupted, run it again. It exits with code 1 if any actor could not be changed.
     #[arg(long)]
     pub all: bool,
     /// The actor's namespace. Defaults to your API key's namespace, or `default`.

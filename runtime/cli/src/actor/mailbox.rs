@@ -76,6 +76,7 @@ pub(super) fn show(mailbox: &MailboxView, target: &Target) {
     if target.connection.json {
         return render::show(mailbox, true);
     }
+
     let mut table = Table::of_pairs();
     let since = mailbox.stuck_since.map(|at| format!(" since {at}")).unwrap_or_default();
     table.row(["mailbox", &format!("{}/{} in {}", mailbox.name, mailbox.key, mailbox.namespace)]);
@@ -87,11 +88,13 @@ pub(super) fn show(mailbox: &MailboxView, target: &Target) {
     if let Some(id) = poison {
         table.row(["failed message", &format!("{}; resume with --retry or --skip", id.plain())]);
     }
+
     let size =
         mailbox.state_bytes.zip(mailbox.schema).map(|(bytes, schema)| format!(", {bytes} bytes, schema {schema}"));
     let changed = mailbox.changed_at.map(|at| format!(", changed at {at}"));
     let stored = format!("stored{}{}", size.unwrap_or_default(), changed.unwrap_or_default());
     table.row(["state", if mailbox.has_state { &stored } else { "none" }]);
+
     table.row(["messages", &mailbox.count.to_string()]);
     for (place, id) in mailbox.messages.iter().take(SHOWN_MAX).enumerate() {
         table.row([if place == 0 { "  first" } else { "" }, &id.plain()]);
@@ -101,6 +104,7 @@ pub(super) fn show(mailbox: &MailboxView, target: &Target) {
         let every = reminder.every_ms.map(|ms| format!(", every {}", render::span(ms))).unwrap_or_default();
         table.row(["reminder", &format!("{}: {} {due}{every}", reminder.name, reminder.kind)]);
     }
+
     output::data(&table.to_string());
     if let Some(id) = poison.or(mailbox.front).filter(|_| mailbox.stuck_since.is_some()) {
         output::note(&format!("see `leasehold explain {}`", id.plain()));
@@ -131,11 +135,13 @@ impl List {
         args.min_bytes = self.min_bytes;
         args.schema_below = self.schema_below;
         let has_details = args.details || args.filters_states();
+
         let page = fill(server, args).await?;
         if self.connection.json {
             render::show(&page, true);
             return Ok(());
         }
+
         let columns = if has_details { COLUMNS.len() } else { PLAIN_COLUMNS };
         let mut table = Table::new(COLUMNS.into_iter().take(columns));
         for one in &page.items {
@@ -152,6 +158,7 @@ impl List {
             ];
             table.row(cells.iter().take(columns).map(String::as_str));
         }
+
         if page.items.is_empty() {
             output::note(
                 "no actors match; only actors that have a state, messages or reminders, or are paused, are listed",

@@ -38,22 +38,51 @@ enum Verb {
     /// Print an actor's state, and print it again whenever it changes.
     Watch(Target),
     /// Replace an actor's stored state.
+    ///
+    /// To copy a state together with its schema version, pipe the output of `actor state --json` into --state-file -.
     Edit(state::Edit),
     /// Delete the state and reminders of one or more actors, and clear any pause.
+    ///
+    /// With --prefix or --all, actors that have pending messages are deleted only if you add --cancel.
     Delete(delete::Delete),
     /// Show an actor's queued messages and reminders, and whether it is paused.
     Show(Target),
     /// Pause an actor's mailbox. New messages are accepted, but do not start.
     Pause(mailbox::Pause),
     /// Resume the paused mailbox of one or more actors.
+    ///
+    /// With --prefix or --all, --retry selects the mailboxes that a failed message paused, and --skip also selects
+    /// those that are stuck behind their first message. Without either option, the command selects the mailboxes that
+    /// an operator paused.
     Resume(repair::Resume),
     /// Remove a reminder from one or more actors.
+    ///
+    /// This also cancels the reminder's message if it has not started.
     Forget(repair::Forget),
     /// List actors, and the mailboxes of ordered tasks.
+    ///
+    /// --idle, --min-bytes and --schema-below can be slow, because they read the actors' states until they have a full
+    /// page of matches. A state that has not changed since the upgrade to store format 6 has no modification time, so
+    /// it matches any --idle.
     List(mailbox::List),
     /// Print actor states and their schema versions as JSON Lines.
+    ///
+    /// Each line has the fields `namespace`, `name`, `key`, `schema` and `state`. The lines are in no particular order.
+    /// Numbers and the order of fields within a state are preserved exactly. Your API key needs the `payloads` scope.
+    ///
+    /// An export is not a consistent snapshot, so stop all writes before you use it to move actors. It does not include
+    /// reminders, pending messages or mailbox pauses, and a warning tells you how many of those were left out.
+    ///
+    /// If you use a codec that is not configured in your profile, states are exported encrypted, and large states stay
+    /// in the codec's object storage, so you must copy those objects too.
     Export(transfer::Export),
     /// Import actor states from an export. You can safely run it again.
+    ///
+    /// The whole file is checked first, and nothing is stored if any line is invalid. Each imported state gets a new
+    /// version and modification time, and identical states are skipped. If an actor already has a different state or
+    /// schema, the command keeps the existing state and exits with code 1.
+    ///
+    /// Your API key needs the scopes `payloads` and `operate`.
     Import(transfer::Import),
 }
 

@@ -22,6 +22,8 @@ pub(super) struct Resume {
     retry: bool,
     /// Skip the failed message and continue with the next. If the mailbox is not paused but its first message is
     /// blocked, cancel that message.
+    ///
+    /// A message counts as blocked if it has failed at least once, calls a missing method or is stuck.
     #[arg(long)]
     skip: bool,
     /// With --prefix or --all, select only actors whose failed or blocked message has this kind, such as cart.add.
@@ -86,14 +88,17 @@ impl Resume {
             }
             before => before?,
         };
+
         let after = self.resume(server, target).await?;
         let skipped = skipped(server, &before).await?;
+
         if target.connection.json {
             let mut shown = json!(after);
             shown["skipped"] = json!(skipped);
             output::json(&shown);
             return Ok(());
         }
+
         mailbox::show(&after, target);
         output::note(&match (skipped.map(|id| id.plain()), &before.paused, before.front) {
             (Some(id), Some(_), _) => format!("skipped the failed message {id}"),

@@ -113,12 +113,14 @@ impl Message {
                 break;
             }
         }
+
         let (prefix, kind) = (format!("{name}."), format!("{name}.{}", self.method));
         let kinds = workers.iter().flat_map(|worker| &worker.kinds);
         let methods: BTreeSet<_> = kinds.filter_map(|kind| kind.strip_prefix(&prefix)).collect();
         if methods.is_empty() {
             return Ok(Some("no running worker serves this actor, so the message will wait until one starts"));
         }
+
         let serving = workers.iter().filter(|worker| worker.kinds.contains(&kind));
         let lanes: BTreeSet<_> = serving.flat_map(|worker| &worker.lanes).map(LaneId::as_str).collect();
         let lane = lane.map_or_else(|| MailboxAddress::lane_of(name), Ok)?;

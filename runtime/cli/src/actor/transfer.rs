@@ -47,7 +47,7 @@ pub(super) struct Export {
 pub(super) struct Import {
     /// A file written by `actor export`, or `-` for stdin. The command needs space in `TMPDIR` for a copy.
     file: PathBuf,
-    /// Replace stored states that differ from the file.
+    /// Replace stored states that differ from the file, unless a method has started working on them.
     #[arg(long)]
     overwrite: bool,
     /// Compare the file with the stored states, without changing anything.
@@ -77,6 +77,7 @@ impl Export {
         args.name.clone_from(&self.name);
         args.prefix.clone_from(&self.prefix);
         args.namespace.clone_from(&self.namespace);
+
         let mut count = 0;
         let mut left = [("reminders", 0), ("open messages", 0), ("pauses", 0)];
         loop {
@@ -85,6 +86,7 @@ impl Export {
                     output::note(&format!("the export is incomplete: it stopped after {count} states"));
                 }
             })?;
+
             for item in &page.items {
                 let line = serde_json::to_string(item).map_err(|error| ClientError::Garbled(error.to_string()))?;
                 output::data(&json_escape::escape(&line));
@@ -92,6 +94,7 @@ impl Export {
             if output::is_closed() {
                 return Ok(());
             }
+
             for ((_, sum), more) in left.iter_mut().zip([page.reminders, page.messages, page.pauses]) {
                 *sum += more;
             }
@@ -103,12 +106,14 @@ impl Export {
             }
             advance(before, count, &format!("exported so far: {count}"), as_json);
         }
+
         if as_json {
             let [reminders, messages, pauses] = left.map(|(_, sum)| sum);
             let report = json!({"exported": count, "reminders": reminders, "messages": messages, "pauses": pauses});
             output::note(&report.to_string());
             return Ok(());
         }
+
         output::note(&format!("exported states: {count}"));
         let left: Vec<_> =
             left.iter().filter(|(_, sum)| *sum > 0).map(|(what, sum)| format!("{what} ({sum})")).collect();
@@ -163,6 +168,7 @@ impl Import {
             if numbers.is_empty() {
                 return self.finish(&report);
             }
+
             let before = report.count();
             let imported = server.ask(server.patient().import_actors(args)).await.inspect_err(|_| {
                 if before > 0 && !as_json && !self.dry_run {
@@ -171,6 +177,7 @@ impl Import {
                     ));
                 }
             })?;
+
             report.created += imported.created;
             report.replaced += imported.replaced;
             report.unchanged += imported.unchanged;
@@ -190,6 +197,7 @@ impl Import {
         let mut copy = BufWriter::new(tempfile::tempfile().map_err(unbuffered)?);
         let mut count = 0_u64;
         let mut first_namespace = None;
+
         let mut source = payload::open(&self.file)?;
         let read = Layout::json_lines(self.encoding).read(&self.file, &mut *source, &mut |row| {
             let line = row.payload;
@@ -208,6 +216,7 @@ impl Import {
             {
                 item.state = empty;
             }
+
             item.checked()?;
             count += 1;
             if count.is_multiple_of(1000) {
@@ -216,6 +225,7 @@ impl Import {
             writeln!(copy, "{} {line}", row.line).map_err(|error| unbuffered(error).to_string())
         });
         read.map_err(|fault| CliError::Failed(format!("nothing was imported: {}: {fault}", self.file.display())))?;
+
         copy.rewind().map_err(unbuffered)?;
         let file = copy.into_inner().map_err(|error| unbuffered(error.into_error()))?;
         Ok((BufReader::new(file).lines(), count))

@@ -115,6 +115,7 @@ impl Bodies {
                 }
                 return Ok(format!("[{}]", all.join(",")));
             }
+
             let Some(holder) = Object::parse(json) else { return Ok(json.to_owned()) };
             let mut fields: Fields = holder.0.iter().map(|(name, json)| (name.clone(), (*json).to_owned())).collect();
             for (index, (name, json)) in holder.0.iter().enumerate() {
@@ -145,6 +146,7 @@ impl Bodies {
         if change == Change::Decode {
             return Ok(self.decoded(data, form).await);
         }
+
         let encoded = if form == Form::State {
             self.encoded_state(top, holder, data, change).await
         } else {
@@ -159,6 +161,7 @@ impl Bodies {
             };
             self.codec.encoder(&self.engine, || &salt).bytes(Some(&data), role).await
         };
+
         // A missing folder is no fault of the server, and no repeat mends it.
         encoded.map_err(|error| match error {
             EngineError::Transport { backend: "codec", message, .. } => EngineError::invalid_input(message),
@@ -197,6 +200,7 @@ impl Bodies {
         // An export without the codec holds envelopes. Anything but an object is for the server to refuse.
         let is_plain = Object::parse(&text(&data)).is_some_and(|state| state.get(ENVELOPE).is_none());
         let Some(state) = JsonText::new(data.clone()).filter(|_| is_plain) else { return Ok(None) };
+
         let [name, key] = ["name", "key"].map(|member| holder.text(member).unwrap_or_default());
         // The server refuses the request of a malformed one.
         let namespace = holder.text("namespace").and_then(|name| Namespace::try_new(name).ok());
@@ -208,6 +212,7 @@ impl Bodies {
         };
         let stored_text = text(stored.as_deref().unwrap_or_default());
         let beside = Object::parse(&stored_text).filter(|stored| stored.get(ENVELOPE).is_some());
+
         if change == Change::Import {
             // The engine compares bytes, which differ with each salt.
             if let Some(stored) = stored
@@ -221,6 +226,7 @@ impl Bodies {
                 return Ok(Some(json!({ENVELOPE: {}}).to_string().into()));
             }
         }
+
         let public: Vec<_> = beside.into_iter().flat_map(|stored| stored.0).map(|(name, _)| name).collect();
         let codec = self.codec.clone().public(&name, public);
         let seed = if change == Change::Import { address } else { SignalId::new().to_string() };

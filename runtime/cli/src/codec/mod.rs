@@ -39,6 +39,11 @@ pub(crate) fn applied(engine: HttpEngine) -> HttpEngine {
     engine.clone().filtered(Arc::new(Bodies { codec, engine, unread }))
 }
 
+/// Returns true if the profile has a codec.
+pub(crate) fn is_chosen() -> bool {
+    CHOSEN.get().is_some()
+}
+
 /// Returns true if the engine gets only the name of a large value.
 pub(crate) fn has_folder() -> bool {
     CHOSEN.get().is_some_and(|chosen| chosen.has_folder)

@@ -1,5 +1,9 @@
 //! Runs the server's reconcilers to their end, for `leasehold doctor --deep`.
 //!
+//! You can safely interrupt the scan and run it again. It exits with code 1 if any problem remains, and the server logs
+//! each repair. It stops at a Redis partition that is marked `broken`, so repair that partition first
+//! (`docs/backup.md`). To check the database's own files, use `PRAGMA integrity_check` or `pg_amcheck`.
+//!
 //! It reports these problems:
 //!
 //! * `misindexed`: an index entry is missing or does not match its record. `--mend` rebuilds the entry.

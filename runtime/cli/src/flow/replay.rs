@@ -41,7 +41,8 @@ impl ReplayFlowArgs {
             [] => output::note("nothing to replay: no member has failed; use --from NAME to run a member again"),
             members => {
                 for member in members {
-                    let (id, name) = (member.execution.execution_id, member.name.as_deref().unwrap_or_default());
+                    let (id, name) =
+                        (member.execution.execution_id.plain(), member.name.as_deref().unwrap_or_default());
                     output::data(&output::printable(&format!("{id}  {name}")));
                 }
             }

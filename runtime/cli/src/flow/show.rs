@@ -122,6 +122,7 @@ fn tree(members: &[MemberView]) -> Vec<String> {
         }
         others[own] = distinct.into_iter().skip(1).collect();
     }
+
     let mut lines = Vec::with_capacity(members.len());
     let mut open: Vec<(usize, usize, String, &str, &str)> =
         roots.iter().rev().map(|root| (*root, 0, String::new(), "", "")).collect();
@@ -133,7 +134,8 @@ fn tree(members: &[MemberView]) -> Vec<String> {
             let names: Vec<_> = others[own].iter().map(|other| label(&members[*other])).collect();
             line = format!("{line}  also after {}", names.join(", "));
         }
-        lines.push(format!("{line}{}  {}", reason(member), member.execution.execution_id));
+        lines.push(format!("{line}{}  {}", reason(member), member.execution.execution_id.plain()));
+
         let indent = if depth < DEPTH_SHOWN { format!("{indent}{under}") } else { indent };
         let last = below[own].len().saturating_sub(1);
         for (place, child) in below[own].iter().enumerate().rev() {
@@ -192,7 +194,7 @@ mod tests {
             ("└─ lint  active", 2),
             ("alone  waiting", 4),
         ];
-        assert_eq!(tree(&members), lines.map(|(line, number)| format!("{line}  {}", id(number))));
+        assert_eq!(tree(&members), lines.map(|(line, number)| format!("{line}  {}", id(number).plain())));
     }
 
     #[test]

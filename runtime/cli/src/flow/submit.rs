@@ -24,6 +24,9 @@ const FILE_BYTES_MAX: usize = 32 << 20;
 #[derive(Args, Debug)]
 pub struct SubmitFlowArgs {
     /// A JSON file that defines the flow, or `-` for stdin. Comments are allowed.
+    ///
+    /// The file has the same format as the body of `POST /v1/flows`, in UTF-8 or UTF-16. It may also contain comments
+    /// (`//`, `/* */`, `#`) and trailing commas.
     pub file: PathBuf,
     /// The id for the flow. Submitting again with the same id returns the existing flow.
     #[arg(long)]

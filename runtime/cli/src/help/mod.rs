@@ -1,6 +1,9 @@
 //! Arranges the help pages: commands in groups, the daily ones first and with examples.
 //!
 //! The tier and the concern of a command's row choose its group. Clap knows one list only, so the lists are made here.
+//!
+//! The lists leave out the manual operations and the commands in [`UNLISTED`]. Those commands still work, and keep
+//! their own help, their man pages and their completions.
 
 mod examples;
 #[cfg(test)]
@@ -16,8 +19,34 @@ use leasehold_operations::{Tier, named};
 use std::ffi::OsString;
 
 /// The commands on the short first page.
-const EVERYDAY: [&str; 12] =
-    ["demo", "dev", "serve", "submit", "wait", "search", "explain", "steps", "doctor", "findings", "replay", "actor"];
+const EVERYDAY: [&str; 12] = [
+    "demo", "dev", "serve", "submit", "wait", "inspect", "search", "explain", "doctor", "findings", "cancel", "replay",
+];
+
+/// The commands that few users need, or that a listed command covers. A guide or `explain` must not name them.
+const UNLISTED: &[&str] = &[
+    // `inspect` and `tail --execution` cover these.
+    "policy",
+    "history",
+    // `search` covers these.
+    "list",
+    "suspended",
+    // `stats` and `errors` cover these.
+    "kinds",
+    "throughput",
+    // `tail`, `cluster`, `bulk` and the dashboard cover these.
+    "stream",
+    "nodes",
+    "priority",
+    "open",
+    // The SDKs and the server normally do these.
+    "worker",
+    "signal",
+    "waitpoint-token",
+    "close-waitpoint",
+    "keys",
+    "seed-key",
+];
 
 /// A list of commands. Pages show them in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +62,7 @@ enum Group {
     Access,
     Operating,
     Shell,
+    /// The operations that the engine normally does itself. No page lists them.
     Manual,
 }
 
@@ -45,8 +75,8 @@ impl Group {
             _ if EVERYDAY.contains(&words) => Self::Everyday,
             Some((Tier::Everyday, _)) if words.contains(' ') => Self::Everyday,
             Some((Tier::Everyday, _)) => Self::Frequent,
-            None if rank(words).is_some() && words.contains(' ') => Self::Everyday,
-            None if rank(words).is_some() => Self::Frequent,
+            _ if rank(words).is_some() && words.contains(' ') => Self::Everyday,
+            _ if rank(words).is_some() => Self::Frequent,
             Some((Tier::Manual, _)) => Self::Manual,
             _ if words.contains(' ') => Self::Further,
             _ if ["api-key", "audit", "read-token", "whoami"].contains(&words) => Self::Access,
@@ -65,12 +95,12 @@ impl Group {
             Self::Frequent => "Frequent commands",
             Self::Further => "Other commands",
             Self::Executions => "More on executions and lanes",
-            Self::Waits => "Waitpoints and signing keys",
+            Self::Waits => "Waitpoints",
             Self::Limits => "Limits",
             Self::Access => "Access",
             Self::Operating => "Operating",
             Self::Shell => "Your shell",
-            Self::Manual => "Manual operations (the engine normally does these for you)",
+            Self::Manual => "Manual operations",
         }
     }
 }
@@ -125,39 +155,58 @@ fn page(command: Command, words: &str, listed: Listed) -> Command {
         let words = below(inner.get_name());
         page(inner, &words, listed)
     });
-    let (header, literal) = (*command.get_styles().get_header(), *command.get_styles().get_literal());
-    let mut parts = Vec::new();
-    let shown = command.get_subcommands().filter(|inner| !inner.is_hide_set());
-    let mut shown: Vec<_> = shown.map(|inner| (Group::of(&below(inner.get_name())), inner)).collect();
-    let is_grouped = listed != Listed::None && shown.iter().any(|(group, _)| *group == Group::Manual);
-    if is_grouped {
-        let all = shown.len();
-        shown.retain(|(group, _)| *group == Group::Everyday || listed == Listed::All || !words.is_empty());
-        shown.sort_by_key(|(group, inner)| (*group, rank(&below(inner.get_name()))));
-        let width = shown.iter().map(|(_, inner)| inner.get_name().len()).max().unwrap_or(0);
-        for list in shown.chunk_by(|one, next| one.0 == next.0) {
-            let heading =
-                if parts.is_empty() && list[0].0 == Group::Further { "Commands" } else { list[0].0.heading() };
-            let mut lines = vec![format!("{header}{heading}:{header:#}")];
-            lines.extend(list.iter().map(|(_, inner)| {
-                let about = inner.get_about().map(ToString::to_string).unwrap_or_default();
-                format!("  {literal}{:width$}{literal:#}  {about}", inner.get_name())
-            }));
-            parts.push(lines.join("\n"));
-        }
-        if shown.len() < all {
-            parts.push(format!("`{literal}leasehold --help --all{literal:#}` lists all {all} commands."));
-        }
-    }
+    let header = *command.get_styles().get_header();
+
+    let mut parts = if listed == Listed::None { Vec::new() } else { lists(&command, words, listed) };
+    let is_grouped = !parts.is_empty();
     if let Some(place) = rank(words) {
         parts.push(format!("{header}Examples:{header:#}\n  {}", EXAMPLES[place].1.join("\n  ")));
     }
+
     let command = if parts.is_empty() { command } else { command.after_help(parts.join("\n\n")) };
     if !is_grouped {
         return command;
     }
     let options = format!("{header}Options:{header:#}\n{{options}}");
     command.help_template(format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}{{after-help}}\n\n{options}"))
+}
+
+/// Returns the lists of a command's subcommands. Returns none if there is nothing to leave out, so clap's list will do.
+fn lists(command: &Command, words: &str, listed: Listed) -> Vec<String> {
+    let below = |inner: &Command| format!("{words} {}", inner.get_name()).trim_start().to_owned();
+    let shown = command.get_subcommands().filter(|inner| !inner.is_hide_set());
+    let mut shown: Vec<_> = shown.map(|inner| (Group::of(&below(inner)), inner)).collect();
+    if shown.iter().all(|(_, inner)| is_listed(&below(inner))) {
+        return Vec::new();
+    }
+
+    shown.retain(|(_, inner)| is_listed(&below(inner)));
+    let all = shown.len();
+    shown.retain(|(group, _)| *group == Group::Everyday || listed == Listed::All || !words.is_empty());
+    shown.sort_by_key(|(group, inner)| (*group, rank(&below(inner))));
+
+    let (header, literal) = (*command.get_styles().get_header(), *command.get_styles().get_literal());
+    let width = shown.iter().map(|(_, inner)| inner.get_name().len()).max().unwrap_or(0);
+    let mut parts = Vec::new();
+    for list in shown.chunk_by(|one, next| one.0 == next.0) {
+        let heading = if parts.is_empty() && list[0].0 == Group::Further { "Commands" } else { list[0].0.heading() };
+        let mut lines = vec![format!("{header}{heading}:{header:#}")];
+        lines.extend(list.iter().map(|(_, inner)| {
+            let about = inner.get_about().map(ToString::to_string).unwrap_or_default();
+            format!("  {literal}{:width$}{literal:#}  {about}", inner.get_name())
+        }));
+        parts.push(lines.join("\n"));
+    }
+
+    if shown.len() < all {
+        parts.push(format!("`{literal}leasehold --help --all{literal:#}` lists {} more commands.", all - shown.len()));
+    }
+    parts
+}
+
+/// Returns true if the page above the command with these words lists it.
+fn is_listed(words: &str) -> bool {
+    !UNLISTED.contains(&words) && Group::of(words) != Group::Manual
 }
 
 /// Names `search` where `list` was given one of its filters. `word` is the first argument of the program.
@@ -221,17 +270,24 @@ mod tests {
     }
 
     #[test]
-    fn a_page_lists_all_its_commands_with_the_daily_ones_first_and_the_manual_ones_last() {
+    fn a_page_lists_the_daily_commands_first_and_no_manual_operation() {
         let program = arranged(Program::command(), Listed::All);
         let flow = program.find_subcommand("flow").unwrap();
-        for (command, order) in [
-            (&program, ["Everyday", "  submit ", "Operating:", "  cluster ", "Manual", "  expire-suspension "]),
-            (flow, ["Everyday", "  submit ", "Other commands:", "  edges ", "Manual", "  create "]),
+        for (command, order, manual) in [
+            (&program, ["Everyday", "  submit ", "Operating:", "  cluster "], "expire-suspension"),
+            (flow, ["Everyday", "  submit ", "Other commands:", "  edges "], "create"),
         ] {
-            let mut names = command.get_subcommands().filter(|inner| !inner.is_hide_set()).map(Command::get_name);
             let page = command.clone().render_help().to_string();
-            assert!(names.all(|name| page.contains(&format!("\n  {name} "))), "{page}");
             assert!(order.map(|part| page.find(&format!("\n{part}")).expect(part)).is_sorted(), "{page}");
+            assert!(command.find_subcommand(manual).is_some() && !page.contains(&format!("\n  {manual} ")), "{page}");
+        }
+    }
+
+    #[test]
+    fn every_unlisted_command_exists() {
+        let program = Program::command();
+        for word in UNLISTED {
+            assert!(program.find_subcommand(word).is_some(), "{word}");
         }
     }
 }

@@ -61,7 +61,11 @@ impl Tool {
             name,
             reads: is_read(words),
             words,
-            about: leaf.get_about().map(ToString::to_string).unwrap_or_default(),
+            about: match name {
+                // The tool has an answer of its own.
+                "inspect" => "Show an execution, its attempts and its result".to_owned(),
+                _ => leaf.get_about().map(ToString::to_string).unwrap_or_default(),
+            },
             arguments: arguments.split(' ').map(|name| (name, find(name).clone())).collect(),
             parser: Command::new("leasehold").no_binary_name(true).subcommand(path[1].clone()),
         }
@@ -113,6 +117,7 @@ impl Tool {
                 }
                 value => vec![value],
             };
+
             for value in values {
                 match (arg.get_long(), value) {
                     (Some(long), Value::Bool(is_set)) if is_flag(arg) => {
@@ -123,6 +128,7 @@ impl Tool {
                 }
             }
         }
+
         if let Some(other) = given.keys().next() {
             let known: Vec<_> = self.arguments.iter().map(|(name, _)| *name).collect();
             return Err(invalid(self.name, leasehold_input::unknown("argument", other, &known)));
@@ -149,7 +155,11 @@ fn schema(name: &str, arg: &Arg) -> Value {
     let (kind, help) = match (name, value_name(arg)) {
         ("limit", _) => ("integer", format!("The maximum number of items to return; {LIMIT} by default")),
         ("after" | "priority", _) => ("integer", help),
-        ("payload", _) => ("string", format!("{help}. Most tasks expect JSON; the `tasks` tool shows the schema")),
+        ("payload", _) => (
+            "string",
+            "The payload for the handler, as text. Most tasks expect JSON; the `tasks` tool shows the schema"
+                .to_owned(),
+        ),
         ("idempotency_key", _) if arg.is_positional() => (
             "string",
             format!("{help}. Use KIND:KEY for a singleton, and file:KIND:KEY for a row submitted from a file"),

@@ -1,4 +1,8 @@
 //! `--stdin`: runs a command for each id on the standard input.
+//!
+//! It accepts up to 100,000 ids and validates them first, so nothing changes if a line is malformed. If the server
+//! rejects an id, the command continues with the rest and exits with code 1. If the server is unreachable or rejects
+//! the API key, the command stops and prints the first id that it has not tried.
 
 use crate::connection::Connection;
 use crate::error::CliError;
@@ -128,6 +132,7 @@ fn is_general(error: &CliError) -> bool {
 pub(super) async fn run(invocation: &mut Invocation, connection: &Connection) -> Result<(), CliError> {
     let unusable = |cause| CliError::Failed(format!("nothing was done, because stdin could not be used: {cause}"));
     let ids = read(invocation.words.starts_with("flow ")).map_err(unusable)?;
+
     let mut arguments = invocation.arguments.clone();
     let place = place(&arguments).expect("the mode was chosen by this word");
     let (mut tried, mut failed, mut goes_on) = (0, 0, true);
@@ -139,6 +144,7 @@ pub(super) async fn run(invocation: &mut Invocation, connection: &Connection) ->
             command.connection().clone_from(connection);
             commands.push(command);
         }
+
         let ends = join_all(commands.iter_mut().map(|command| output::collected(Box::pin(dispatch(command))))).await;
         for (id, (lines, ended)) in ids_at_once.iter().zip(ends) {
             lines.iter().for_each(Line::write);
@@ -149,11 +155,13 @@ pub(super) async fn run(invocation: &mut Invocation, connection: &Connection) ->
                 goes_on &= !is_general(&error);
             }
         }
+
         if !goes_on {
             break;
         }
         progress::show_share(tried as u64, ids.len() as u64, &invocation.words);
     }
+
     if ids.is_empty() && !connection.json {
         output::note("no ids were found on stdin");
     }

@@ -81,6 +81,7 @@ fn choose(invocation: &Invocation) -> Result<Option<Target>, CliError> {
         (invocation.root.get_one::<String>(PROFILE).cloned(), invocation.leaf.get_one::<String>(PROFILE));
     // An empty name, as from an unset variable of a script, must not select another server.
     let after = after.cloned().filter(|_| invocation.leaf.value_source(PROFILE) == Some(CommandLine));
+
     let has_url = invocation.text("url").is_some();
     let name = match after.or(before) {
         Some(_) if invocation.is_typed("url") => invocation.misuse("--profile and --url cannot be used together"),
@@ -94,12 +95,14 @@ fn choose(invocation: &Invocation) -> Result<Option<Target>, CliError> {
     if name.is_none() && invocation.text("config").is_some() {
         return Ok(None);
     }
+
     let profiles = Profiles::load()?;
     let Some(name) = name.or_else(|| profiles.current.clone()) else { return Ok(None) };
     let profile = profiles.get(&name)?.clone();
     if profile.url.trim().is_empty() {
         return Err(CliError::Failed(format!("the profile {name} has no URL; add it again with --url and --replace")));
     }
+
     if profile.protected && changes(invocation) && !invocation.is_set(YES) {
         let question = format!("Run `{}` on the protected profile {name} ({})?", invocation.words, profile.url);
         if !is_allowed(&output::printable(&question)) {
@@ -108,6 +111,7 @@ fn choose(invocation: &Invocation) -> Result<Option<Target>, CliError> {
             )));
         }
     }
+
     let variable = |id| invocation.text(id).filter(|_| !has_url);
     Ok(Some(Target {
         url: profile.url,

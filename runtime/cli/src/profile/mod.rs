@@ -70,12 +70,21 @@ struct Add {
     ca_file: Option<PathBuf>,
     /// The name of a codec encryption key, and the file that contains it. Repeat the option to add older keys for
     /// decryption; the first key is used to encrypt.
+    ///
+    /// The idempotency keys of `submit --file` are not encrypted. If the profile has the codec, `actor export` writes
+    /// decrypted states, and `actor import` encrypts them.
     #[arg(long, value_name = "NAME=FILE")]
     codec_key_file: Vec<String>,
     /// The folder in which your codec keeps large values.
+    ///
+    /// The command line cannot show large values that the codec has moved to S3. It prints their encoded form instead,
+    /// and exits with code 1.
     #[arg(long, value_name = "FOLDER")]
     codec_folder: Option<PathBuf>,
     /// Ask for confirmation before each command that changes something.
+    ///
+    /// Without a terminal, such a command fails unless you pass --yes. The confirmation only guards against mistakes.
+    /// To really restrict access, give the profile an API key with fewer permissions.
     #[arg(long)]
     protected: bool,
     /// Overwrite an existing profile with this name, including all its settings.

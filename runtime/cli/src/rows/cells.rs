@@ -64,6 +64,7 @@ pub(super) fn split(
             rest = after;
         }
         cells.push(cell);
+
         let Some(next) = rest.chars().next() else { return Ok((cells, found)) };
         if !delimiters.contains(&next) {
             return Err(format!("text follows the closing quote of cell {}; {REMEDY}", cells.len()));

@@ -96,6 +96,7 @@ impl<'a> Csv<'a> {
             }
             rows.push(row);
         }
+
         let Layout { columns, skip_lines, header: given, .. } = self.layout;
         let may_have_title = skip_lines.is_none() && given.unwrap_or(columns.is_empty());
         let title = if may_have_title { header::title(&rows) } else { 0 };
@@ -103,6 +104,7 @@ impl<'a> Csv<'a> {
             let text = shown(row.filled().next().unwrap_or_default());
             warnings.push(at(row.line, &format!("`{text}` was skipped as a title; pass --skip-lines 0 to keep it")));
         }
+
         let [first, others @ ..] = &rows[..] else { return Ok(rows) };
         let has_header = self.has_header(first, others).map_err(|fault| at(first.line, &fault))?;
         self.name(if columns.is_empty() { &first.cells } else { columns }).map_err(|fault| at(first.line, &fault))?;
@@ -111,6 +113,7 @@ impl<'a> Csv<'a> {
         } else if given.is_none() {
             self.header.clone_from(&self.names);
         }
+
         if may_have_title && given.is_none() && header::stands_apart(&rows) {
             warnings
                 .push(at(first.line, &format!("this row is used as the header; pass --header to confirm, or {TITLE}")));

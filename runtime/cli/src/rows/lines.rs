@@ -43,6 +43,7 @@ impl<'a> Lines<'a> {
     pub fn read(&mut self) -> Result<Option<String>, String> {
         self.number += 1;
         self.separator = if self.follows_cr { "\r" } else { "\n" };
+
         // A long line takes many chunks, and each is searched once.
         let mut searched = 0;
         loop {
@@ -53,6 +54,7 @@ impl<'a> Lines<'a> {
                 self.start += 1;
                 self.separator = "\r\n";
             }
+
             let rest = &self.text[self.start..];
             let found = rest.as_bytes()[searched..].iter().position(|byte| matches!(byte, b'\n' | b'\r'));
             let length = match (found, &self.end) {
@@ -67,6 +69,7 @@ impl<'a> Lines<'a> {
                     continue;
                 }
             };
+
             let (line, after) = rest.split_at(length);
             if line.contains('\0') {
                 return Err("found a zero byte, so this is not a text file; save the file as UTF-8".to_owned());

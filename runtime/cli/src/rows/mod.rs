@@ -48,7 +48,8 @@ pub(crate) struct Layout {
     /// The column names, for a CSV file without a header. With --header, they replace the names in the header.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     columns: Vec<String>,
-    /// The CSV columns that contain numbers, booleans or other JSON. All other columns become strings.
+    /// The CSV columns that contain numbers, booleans or other JSON. Empty cells in them become `null`. All other
+    /// columns become strings.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     json_columns: Vec<String>,
     /// Treat the dot in numbers such as 1.250 as a decimal point, even in a semicolon-separated file. Applies to

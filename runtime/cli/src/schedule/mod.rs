@@ -79,6 +79,8 @@ enum Verb {
         again: bool,
     },
     /// Apply an owner's schedules from a file, and retire that owner's schedules that are not in the file.
+    ///
+    /// If a newer set from the same owner has replaced this set, the command changes nothing and exits with code 1.
     Apply {
         /// A JSON file with `owner` and `schedules`, or `-` for stdin. Comments are allowed.
         file: PathBuf,
@@ -166,6 +168,7 @@ impl ScheduleArgs {
                 return Ok(());
             }
         };
+
         let answer = server.ask(call).await?;
         named.require(answer.outcome)?;
         if answer.outcome == ScheduleOutcome::Found {

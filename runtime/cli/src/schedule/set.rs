@@ -53,7 +53,7 @@ pub(super) struct Definition {
     #[arg(long, value_name = "FILE")]
     #[arg(conflicts_with_all = ["kind", "payload", "payload_file", "lane", "priority", "tags", "policy", "budget", "quota"])]
     flow: Option<PathBuf>,
-    /// The payload for the handler, as text.
+    /// The payload for the handler, sent unchanged. Most tasks expect JSON, so write a string as '"Ann"'.
     #[arg(long, conflicts_with = "payload_file", allow_hyphen_values = true)]
     payload: Option<String>,
     /// Read the payload from this file, or from stdin with `-`.
@@ -65,7 +65,7 @@ pub(super) struct Definition {
     /// The priority within the lane, from 0 to 9000; higher runs first.
     #[arg(long, allow_hyphen_values = true)]
     priority: Option<i32>,
-    /// A tag, `namespace.name=value`; may be repeated.
+    /// A tag, such as shop.order=42. The key must be in lower case and contain a dot. May be repeated.
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     tags: Vec<String>,
     /// The policy for retries, timeouts and routing, as JSON.
@@ -118,6 +118,7 @@ impl Definition {
         if execution.payload.is_none() && !bytes.is_empty() {
             if !is_quiet {
                 payload::warn_if_malformed(&bytes);
+                payload::warn_if_unquoted(self.payload.as_deref());
             }
             execution.input_payload = Some(payload::base64(&bytes));
         }

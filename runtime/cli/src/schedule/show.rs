@@ -128,6 +128,7 @@ fn definition(answer: &ScheduleAnswer, schedule: &ScheduleView) -> Vec<(&'static
         ("catch up window", schedule.catch_up_window_ms.map(span).unwrap_or_default()),
         ("jitter", Some(schedule.jitter_ms).filter(|ms| *ms > 0).map(span).unwrap_or_default()),
     ];
+
     if let Some(work) = &answer.execution {
         let json = |json: Option<&RawValue>| output::shortened(json.map_or("", RawValue::get), JSON_CHARS_MAX);
         let tags: Vec<_> = work.tags.iter().map(|(key, value)| format!("{key}={value}")).collect();
@@ -145,6 +146,7 @@ fn definition(answer: &ScheduleAnswer, schedule: &ScheduleView) -> Vec<(&'static
         let members: Vec<_> = flow.members.iter().map(|member| member.name.as_str()).collect();
         pairs.extend([("flow", flow.flow_kind.clone()), ("members", members.join(", "))]);
     }
+
     let counts = schedule.counts;
     let times = format!(
         "{} started, {} skipped, {} missed, {} refused",

@@ -64,18 +64,21 @@ pub(super) async fn submit(
     let template = with_window(template)?;
     // A wrong address fails here, and is not waited for like a server that restarts.
     server.ask(server.routes().capabilities()).await?;
+
     let (rows, as_json) = (file.count, args.connection.json);
     let mut counts = Counts { warnings: std::mem::take(&mut file.remarks.warnings), ..Counts::default() };
     let earlier = Earlier::of(args, server.urls().min().unwrap_or_default()).filter(|_| rows > 0);
     if let Some(earlier) = &earlier {
         counts.warnings.extend(earlier.compare(args, &file)?);
     }
+
     let is_numbered = args.idempotency_key.is_some() && file.key == RowKey::Number;
     let taken = if is_numbered { Some(taken(server, &file, &template).await?) } else { None };
     let batches = Mutex::new(Batches { file, template, pending: Vec::new(), counts, taken, earlier });
     let shared = &batches;
     let send = |server: Server| async move { shared.lock().await.send(&server, as_json).await };
     let ended = args.reconnect.until(&args.connection, String::new(), send).await;
+
     let Batches { file, template, counts, pending, .. } = batches.into_inner();
     let Counts { created, existing, different, removed, first_created, mut warnings, .. } = counts;
     if is_numbered && removed > 0 {
@@ -93,6 +96,7 @@ pub(super) async fn submit(
     } else if existing == rows {
         warnings.push("all rows were submitted before; use a new --idempotency-key to submit them again".to_owned());
     }
+
     for warning in warnings.iter().filter(|_| !as_json) {
         warn(warning);
     }
@@ -101,6 +105,7 @@ pub(super) async fn submit(
         "columns": file.remarks.columns, "warnings": warnings,
     });
     output::outcome(&shown, &[&format!("rows: {rows}, created: {created}, submitted before: {existing}")], as_json);
+
     match ended {
         Err(CliError::EndUnknown { cause, .. }) => Err(cause.into()),
         Ok(()) if different > 0 => Err(CliError::Failed(format!(

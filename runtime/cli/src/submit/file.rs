@@ -26,16 +26,41 @@ const DIGEST_BYTES: usize = 33;
 pub(super) struct FileArgs {
     /// Submit one execution for each row of a JSON Lines or CSV file, or of stdin with `-`. Running the same command
     /// again within 7 days does not create duplicates.
+    ///
+    /// The whole file is checked first, and nothing is submitted if any line is invalid. The command needs space in
+    /// `TMPDIR` for a copy of the rows. Your options apply to every row, and the rows run in no particular order.
+    ///
+    /// Each JSON line is used as the payload unchanged. Each CSV row becomes an object, with the column headers as
+    /// field names. CSV cells are strings, and only whitespace outside quotes is trimmed. Remove any rows that contain
+    /// units or totals instead of data.
+    ///
+    /// Each row gets an idempotency key, which lasts for 7 days unless the policy sets `dedup_window_ms`. By default
+    /// the key consists of the kind, a digest of all payloads and the row number, so changing any row submits all rows
+    /// again. If the file will change, use --key-field or --key-content from the very first submit, because switching
+    /// later gives the rows new keys. The command warns you if the keys have changed since you last submitted a file
+    /// with that name. It keeps that record in `~/.local/state/leasehold`, so it cannot warn you on another machine or
+    /// about piped input.
+    ///
+    /// With --idempotency-key NAME, the name replaces the kind in each key, so a new name submits the same rows again.
+    /// Without --key-field or --key-content, the key is then `file:NAME:NUMBER`: add rows only at the end of the file,
+    /// because the command stops when it finds a moved or changed row.
+    ///
+    /// A row is skipped if its key was already used with a different payload, lane or policy. The command lists the
+    /// first ten such rows, and exits with code 1.
     #[arg(long, conflicts_with_all = ["payload", "payload_file", "wait", "singleton", "replacing", "debounce", "ordered_by"])]
     pub file: Option<PathBuf>,
-    /// Check --file and print its payloads, without submitting them.
+    /// Check --file and print its payloads, without submitting them. Does not need a server.
     #[arg(long)]
     pub dry_run: bool,
     /// The column or JSON field that identifies each row of --file, so that you can submit a changed file without
     /// creating duplicates.
+    ///
+    /// The row's idempotency key is `file:KIND:VALUE`. Two different rows with the same value are an error.
     #[arg(long, value_name = "NAME")]
     key_field: Option<String>,
     /// Identify each row of --file by its content, so that a changed file submits only its new and changed rows.
+    ///
+    /// Identical rows become separate executions. If you change the columns, every row is submitted again.
     #[arg(long, conflicts_with = "key_field")]
     key_content: bool,
     /// Do not ask for confirmation, even if the profile is protected or --file has changed.
@@ -144,11 +169,13 @@ impl FileArgs {
         if name.is_some_and(|name| name.trim().is_empty()) {
             return Err(invalid("--idempotency-key", "the key must not be empty"));
         }
+
         // The keys of singletons, replacements and debounces begin with the bare kind.
         let prefix = format!("file:{}", name.unwrap_or(kind));
         let by = self.key();
         let has_digest = name.is_none() && by == RowKey::Number;
         let room = KIND_BYTES_MAX.saturating_sub(prefix.len() + usize::from(has_digest) * DIGEST_BYTES + 1);
+
         let mut copy = BufWriter::new(tempfile::tempfile().map_err(unbuffered)?);
         let mut seen = Seen::default();
         let mut digest = Sha256::new();
@@ -175,6 +202,7 @@ impl FileArgs {
         });
         let remarks =
             read.map_err(|fault| CliError::Failed(format!("nothing was submitted: {}: {fault}", path.display())))?;
+
         copy.rewind().map_err(unbuffered)?;
         let file = copy.into_inner().map_err(|error| unbuffered(error.into_error()))?;
         let digest = shortened(&digest.finalize());

@@ -92,6 +92,7 @@ impl Keys {
         if self.after_end {
             policy["debounce_waits"] = true.into();
         }
+
         let (option, mode, key) = match (&self.singleton, &self.replacing, &self.debounce) {
             (Some(key), ..) => ("--singleton", KeyMode::Singleton, key),
             (_, Some(key), _) => ("--replacing", KeyMode::Replacing, key),

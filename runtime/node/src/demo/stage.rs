@@ -178,7 +178,7 @@ async fn operate(
             return Err(format!("{id} should have failed first, it is {}", first.public_state).into());
         }
         endpoint.replay(id, "the account exists now").await?;
-        progress.say(&format!("an operator replays {id}, which had failed"));
+        progress.say(&format!("an operator replays {}, which had failed", id.plain()));
     }
     Ok(())
 }

@@ -34,7 +34,10 @@ fn finding(report: &FileReport, config: &PartitionConfig) -> Finding {
     };
     match report.kind {
         FileKind::Missing => Finding::ok("store", format!("{shown} will be created")),
-        FileKind::Empty => Finding::ok("store", format!("{shown} is empty and will be set up, {owner}")),
+        FileKind::Empty => Finding::ok(
+            "store",
+            format!("{shown} is empty, and the server will create its tables when it starts; the file is {owner}"),
+        ),
         // One that is foreign has been an obstacle.
         FileKind::Store(_) | FileKind::Foreign => {
             let version = match report.kind {
@@ -72,7 +75,7 @@ mod tests {
         };
         for (kind, verdict, told) in [
             (FileKind::Missing, Verdict::Ok, "will be created"),
-            (FileKind::Empty, Verdict::Ok, "will be set up"),
+            (FileKind::Empty, Verdict::Ok, "will create its tables"),
             (FileKind::Foreign, Verdict::Failure, "not a Leasehold store"),
             (FileKind::Store(3), Verdict::Failure, "versions up to 2"),
             (FileKind::Store(2), Verdict::Ok, "schema version 2, 256 flow"),

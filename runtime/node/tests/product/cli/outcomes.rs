@@ -48,8 +48,11 @@ async fn what_is_submitted_with_everything_is_inspected_with_everything() {
 
     let people = server.run(&["inspect", &id]).await;
     assert_eq!((people.code, people.notes.as_str()), (Some(0), ""));
-    for text in [id.as_str(), "waiting", "bulk", "app.user=42"] {
+    for text in [execution["id"].as_str().unwrap(), "waiting", "bulk", "app.user=42", "0 of 2", "\"max_retries\":2"] {
         assert!(people.data.contains(text), "{text}: {}", people.data);
+    }
+    for internal in ["eligibility_state", "attempt_state", "max_signals"] {
+        assert!(!people.data.contains(internal), "{internal}: {}", people.data);
     }
 }
 
@@ -163,7 +166,8 @@ async fn an_execution_is_moved_cancelled_and_run_once_more() {
     let replayed = server.json(&["replay", &id, "--reason", "wanted after all"]).await;
     assert_eq!(replayed, json!({"execution_id": id, "public_state": "waiting"}));
     let people = server.run(&["cancel", &id]).await;
-    assert_eq!(people.data, format!("{id}  cancelled\n"));
+    let plain = id.parse::<leasehold_core::ids::ExecutionId>().unwrap().plain();
+    assert_eq!(people.data, format!("{plain}  cancelled\n"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,7 +7,7 @@ async fn a_start_is_given_shown_moved_and_brought_forward() {
     let server = Server::start().await;
     let id = server.submit(&["mail", "--at", "2127-01-05T09:00+01:00"]).await;
     let shown = server.run(&["inspect", &id]).await.data;
-    assert!(shown.contains("delayed until") && shown.contains("2127-01-05 08:00:00.000Z"), "{shown}");
+    assert!(shown.contains("delayed") && shown.contains("2127-01-05 08:00:00.000Z"), "{shown}");
     assert_eq!(server.json(&["priority", &id, "5"]).await["priority"], 5);
 
     let now = || server.node.engine().env().time.now().0;

@@ -6,10 +6,24 @@ use crate::cli::{command, nobody, run};
 async fn the_first_page_of_help_has_twelve_commands_and_names_the_way_to_the_others() {
     let short = run(command(&["--help"])).await.data;
     let listed = short.split("\n\n").find(|part| part.starts_with("Everyday")).unwrap();
-    assert!(listed.lines().count() == 13 && listed.contains("  steps ") && listed.contains("  doctor "), "{short}");
+    assert!(listed.lines().count() == 13 && listed.contains("  inspect ") && listed.contains("  cancel "), "{short}");
     assert!(short.contains("`leasehold --help --all`") && !short.contains("  cluster "), "{short}");
     for words in [["--help", "--all"], ["--all", "-h"], ["help", "--all"]] {
         assert!(run(command(&words)).await.data.contains("  cluster "), "{words:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_full_help_leaves_out_the_lesser_commands_which_keep_their_own_help() {
+    let full = run(command(&["--help", "--all"])).await.data;
+    for word in ["policy", "list", "kinds", "seed-key", "expire-suspension"] {
+        assert!(!full.contains(&format!("\n  {word} ")), "{word}: {full}");
+        assert!(run(command(&[word, "--help"])).await.data.contains(&format!("Usage: leasehold {word}")), "{word}");
+    }
+
+    // `explain` suggests these.
+    for word in ["steps", "describe-lane", "waitpoints", "resume", "promote", "release-hold", "send", "tasks"] {
+        assert!(full.contains(&format!("\n  {word} ")), "{word}: {full}");
     }
 }
 

@@ -100,3 +100,17 @@ async fn a_sleep_is_named_with_its_end_and_stays_delayed() {
     assert_eq!([&found["items"][0]["state"], &found["items"][0]["due_at"]], ["delayed", "2100-01-01T00:00:00.000Z"]);
     server.run(&["search", "--waits-for", "sleep"]).await.says(1, "such as sleeping");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn inspect_shows_the_latest_steps_and_names_the_way_to_the_others() {
+    let server = Server::start().await;
+    let id = server.submit(&["order"]).await;
+    let held = claim(&server).await;
+    let mut write = WriteSteps::new(held.execution_id, held.fence(), 1, 0);
+    write.entries.extend((1..=25).map(|number| NewEntry::named(EntryKind::Result, format!("step-{number:02}"))));
+    server.node.engine().write_steps(write).await.unwrap();
+
+    let shown = server.run(&["inspect", &id]).await.data;
+    assert!(shown.contains("step-06") && shown.contains("step-25") && !shown.contains("step-05"), "{shown}");
+    assert!(shown.contains("`leasehold steps fp"), "{shown}");
+}
