@@ -85,14 +85,13 @@ def with_free_ports(commands: str) -> str:
 
 def lose_a_node(folder: Path, running: ExitStack) -> None:
     commands = with_free_ports(find(r"## A cluster\n.*?```sh\n(.*?)```"))
-    taken_over = "until leasehold cluster | grep ' 0 free .* 2 of 2'; do sleep 1; done"
     environment = ENVIRONMENT | {
         "DATABASE_URL": os.environ["LEASEHOLD_TEST_POSTGRES"],
         "LEASEHOLD_STORE__POSTGRES__SCHEMA": f"readme_{uuid.uuid4().hex}",
     }
     log = folder / "log"
     with log.open("a") as file:
-        script = ["bash", "-ec", commands + taken_over]
+        script = ["bash", "-ec", commands]
         shell = subprocess.Popen(script, cwd=folder, env=environment, stdout=file, stderr=file, process_group=0)
 
     @running.callback
@@ -103,6 +102,10 @@ def lose_a_node(folder: Path, running: ExitStack) -> None:
     try:
         if shell.wait() != 0 or find(r'# (".*")\n$', commands) not in log.read_text(encoding="utf-8"):
             sys.exit("the cluster has not shipped the order")
+        # The script lists three nodes before the kill, and two after it.
+        owned = [int(count) for count in re.findall(r" serving +\S+(?: s)? +(\d+) ", log.read_text(encoding="utf-8"))]
+        if len(owned) != 5 or 0 in owned or sum(owned[:3]) != sum(owned[3:]):
+            sys.exit(f"no partitions were taken over: the nodes owned {owned}")
     except SystemExit:
         print(log.read_text(encoding="utf-8"))
         raise

@@ -165,7 +165,11 @@ pub(super) fn sample<'a>(rows: &[Row<'a>]) -> BenchResult<Vec<Row<'a>>> {
         let group: Vec<_> = others.iter().copied().filter(|row| row.default_verdict() == verdict).collect();
         chosen.extend((0..count).filter_map(|place| group.get((2 * place + 1) * group.len() / (2 * count))));
     }
-    Ok(counted.into_iter().filter(|row| chosen.contains(row)).collect())
+
+    // Most readers write Rust.
+    let mut shown: Vec<_> = counted.into_iter().filter(|row| chosen.contains(row)).collect();
+    shown.sort_by_key(|row| row.default.language != Language::Rust);
+    Ok(shown)
 }
 
 /// Returns the median with its unit.
