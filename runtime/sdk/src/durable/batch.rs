@@ -1,4 +1,4 @@
-//! Gathers the changes of a front and its followers into one finish.
+//! Gathers the changes of [several messages](super::serve) into one commit.
 
 use super::me::Changes;
 use crate::codec::Codec;
@@ -28,11 +28,12 @@ impl Batch {
         Self { finish, stored, is_closed: false, reminders: 0, bytes: 0 }
     }
 
-    /// Writes the state although it is equal. One that would not fit stays, since a refusal would block the mailbox.
+    /// Stores an unchanged state again, so that it gets the codec's current key. A state that would then be too large
+    /// is left alone, because a refusal would block the mailbox.
     pub fn rewrite(&mut self, codec: &Codec) {
         let bytes = size(self.stored.state.as_ref(), codec);
         let fits = bytes <= STATE_BYTES_MAX && self.bytes + bytes <= FINISH_BYTES_MAX;
-        // The engine takes no state with mere rejections.
+        // The engine accepts no state from a batch in which every message was rejected.
         if fits && self.finish.messages.iter().any(|message| message.rejected.is_none()) && self.stored.state.is_some()
         {
             self.finish.state.clone_from(&self.stored.state);
@@ -48,6 +49,7 @@ impl Batch {
             + size(message.result.as_ref(), codec)
             + message.requests().map(|one| codec.size(one.size()).max(TELL_BYTES_MIN)).sum::<usize>();
         let total = bytes + size(stored.as_ref().map_or(&self.finish.state, |stored| &stored.state).as_ref(), codec);
+
         if reminders > FINISH_ITEMS_MAX {
             let remedy = "split the changes across several messages";
             return Err(format!("{reminders} reminder changes exceed the limit of {FINISH_ITEMS_MAX}; {remedy}"));
@@ -59,12 +61,14 @@ impl Batch {
                  {remedy}"
             ));
         }
+
         self.reminders = reminders;
         self.bytes = bytes;
         self.is_closed = tells_itself;
         self.finish.messages.push(message);
         if let Some(stored) = stored {
-            (self.finish.schema, self.finish.delete) = (stored.schema, stored.state.is_none());
+            self.finish.schema = stored.schema;
+            self.finish.delete = stored.state.is_none();
             self.finish.state.clone_from(&stored.state);
             self.stored = stored;
         }

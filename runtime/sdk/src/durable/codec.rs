@@ -13,12 +13,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Applies the engine's limit before sending. A server may hang up on a large body instead of refusing it.
-pub(super) fn fit(
-    subject: &str,
-    json: Vec<u8>,
-    (most, codec): (usize, &Codec),
-    remedy: &str,
-) -> Result<JsonText, String> {
+pub(super) fn fit(subject: &str, json: Vec<u8>, most: usize, codec: &Codec, remedy: &str) -> Result<JsonText, String> {
     let size = codec.size(json.len());
     if size > most {
         return Err(format!("payload_too_large: the {subject} is {size} bytes, but the limit is {most}; {remedy}"));
@@ -29,14 +24,17 @@ pub(super) fn fit(
 /// Returns a stored state in the present schema, and its JSON unless it is the default.
 pub(crate) fn read<A: DurableActor>(stored: &ActorSnapshot) -> Result<(A, Option<Bytes>), String> {
     let Some(json) = stored.state.as_ref().map(JsonText::bytes) else { return Ok((A::default(), None)) };
-    let (from, to) = (stored.schema.unwrap_or(1), A::SCHEMA);
+    let from = stored.schema.unwrap_or(1);
+    let to = A::SCHEMA;
     if from > to {
         return Err(format!("it was stored with schema {from}, but this code has schema {to}; deploy the newer code"));
     }
+
     let json = if from == to {
         json.clone()
     } else {
-        let (old, failed) = (decode(json)?, |cause: &str| format!("migrate failed for schema {from}: {cause}"));
+        let old = decode(json)?;
+        let failed = |cause: &str| format!("migrate failed for schema {from}: {cause}");
         let new =
             std::panic::catch_unwind(|| A::migrate(from, old)).map_err(|panic| failed(&panic_message(&*panic)))?;
         new.map_err(|error| failed(error.message()))?.to_string().into()
@@ -45,7 +43,7 @@ pub(crate) fn read<A: DurableActor>(stored: &ActorSnapshot) -> Result<(A, Option
     Ok((decode(&json).map_err(|error| format!("{error}; {remedy}"))?, Some(json)))
 }
 
-/// The facts about a state before its method.
+/// Describes a state as it was before the method ran, to decide afterwards whether it must be stored.
 pub(super) struct Baseline {
     /// The state as this code writes it. Only the same value gives the same bytes, because a hash map has its own order.
     written: Vec<u8>,
@@ -64,6 +62,7 @@ impl Baseline {
         let mut baseline = Self::of(encode("state", &state)?);
         let is_migrated = stored.schema.is_some_and(|from| from < A::SCHEMA);
         baseline.must_write = is_migrated;
+
         match json {
             _ if is_migrated && drawn.is_none() => return Ok((state, baseline)),
             Some(json) if !is_migrated && json == baseline.written => {
@@ -74,6 +73,7 @@ impl Baseline {
             }
             _ => {}
         }
+
         // A default such as a new id must be stored, or the next message would see another.
         let again = encode("state", &read::<A>(stored)?.0)?;
         baseline.must_write |= again != baseline.written;
@@ -108,7 +108,8 @@ impl Baseline {
 
     /// Returns the state to store, or none if it is unchanged. An empty snapshot stands for a deletion.
     pub fn close<A: DurableActor>(mut self, state: &A, codec: &Codec) -> Result<Option<ActorSnapshot>, String> {
-        let (mut json, mut stored) = (encode("state", state)?, ActorSnapshot::default());
+        let mut json = encode("state", state)?;
+        let mut stored = ActorSnapshot::default();
         if json == self.written && !self.must_write {
             return Ok(self.is_deleted.then_some(stored));
         }
@@ -116,10 +117,12 @@ impl Baseline {
             self.unknown.append(&mut decode(&json)?);
             json = encode("state", &self.unknown)?;
         }
+
         let remedy = "the previous state is kept; remove old entries, or split the state across more actors";
-        let json = fit("state", json, (STATE_BYTES_MAX, codec), remedy)?;
+        let json = fit("state", json, STATE_BYTES_MAX, codec, remedy)?;
         decode::<A>(json.bytes()).map_err(|error| format!("the state cannot be read back from its JSON: {error}"))?;
-        (stored.state, stored.schema) = (Some(json), Some(A::SCHEMA));
+        stored.state = Some(json);
+        stored.schema = Some(A::SCHEMA);
         Ok(Some(stored))
     }
 }
@@ -128,9 +131,13 @@ impl Baseline {
 ///
 /// A member may also be missing because it is empty or has an alias. The type then notices another value in its place.
 fn unknown(json: &[u8], written: &[u8], rewrite: fn(&[u8]) -> Option<Vec<u8>>) -> Result<Members, String> {
-    let (stored, mut missing, mut unknown) = (decode::<Value>(json)?, BTreeMap::new(), Members::new());
-    find_missing(&stored, &decode(written)?, (0, ""), &mut missing);
+    let stored = decode::<Value>(json)?;
+    let mut missing = BTreeMap::new();
+    let mut unknown = Members::new();
+    find_missing(&stored, &decode(written)?, 0, "", &mut missing);
+
     for ((depth, name), pointer) in missing {
+        // If a nonsense value in its place changes nothing, the type ignores the member.
         let mut probe = stored.clone();
         *probe.pointer_mut(&pointer).expect("it was found there") = json!([{ "": [] }]);
         if rewrite(probe.to_string().as_bytes()).is_none_or(|again| again.len() != written.len()) {
@@ -149,16 +156,17 @@ fn unknown(json: &[u8], written: &[u8], rewrite: fn(&[u8]) -> Option<Vec<u8>>) -
 fn find_missing<'a>(
     stored: &'a Value,
     written: &Value,
-    (depth, path): (usize, &str),
+    depth: usize,
+    path: &str,
     missing: &mut BTreeMap<(usize, &'a str), String>,
 ) {
     for (at, item) in stored.as_array().into_iter().flatten().enumerate() {
-        find_missing(item, &written[at], (depth + 1, &format!("{path}/{at}")), missing);
+        find_missing(item, &written[at], depth + 1, &format!("{path}/{at}"), missing);
     }
     for (name, member) in stored.as_object().into_iter().flatten() {
         let path = format!("{path}/{}", name.replace('~', "~0").replace('/', "~1"));
         match written.get(name) {
-            Some(written) => find_missing(member, written, (depth + 1, &path), missing),
+            Some(written) => find_missing(member, written, depth + 1, &path, missing),
             None => drop(missing.insert((depth, name), path)),
         }
     }

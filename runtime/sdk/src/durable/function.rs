@@ -116,11 +116,14 @@ impl Registered {
         method: &Method<A, I, O>,
         function: impl for<'a> Fn(&'a mut Me<A>, I) -> Running<'a, O> + Send + Sync + 'static,
     ) -> Self {
-        let (function, warning) = (Arc::new(function), Once::new());
+        let function = Arc::new(function);
+        let warning = Once::new();
         let open = move |stored: &ActorSnapshot, drawn: Option<&mut Drawn>| -> Result<Opened, String> {
-            let ((state, baseline), function) = (Baseline::open::<A>(stored, drawn)?, function.clone());
+            let (state, baseline) = Baseline::open::<A>(stored, drawn)?;
+            let function = function.clone();
             if !baseline.unknown.is_empty() {
-                let (actor, members) = (A::NAME, baseline.unknown.keys());
+                let actor = A::NAME;
+                let members = baseline.unknown.keys();
                 warning.call_once(|| {
                     tracing::warn!(
                         actor,
@@ -130,14 +133,17 @@ impl Registered {
                     );
                 });
             }
+
             Ok(Box::new(move |invocation, payload| {
                 Box::pin(async move {
-                    let (mut me, argument) = (Me::new(state, baseline, invocation), argument(&payload)?);
+                    let mut me = Me::new(state, baseline, invocation);
+                    let argument = argument(&payload)?;
                     let result = function(&mut me, argument).await.map_err(IntoOutcome::into_outcome)?;
                     me.finish(&result).map_err(unstorable)
                 })
             }))
         };
+
         Self {
             actor: A::NAME,
             schema: A::SCHEMA,

@@ -126,6 +126,8 @@ impl<A: DurableActor> Me<A> {
     /// Sends a message when this method succeeds. One to the own address runs before those that wait.
     ///
     /// For options such as [an idempotency key](Child::idempotency_key), [start](Self::start) an [`Address::message`].
+    ///
+    /// If you tell an actor and then ask it in the same method, the ask arrives first.
     #[track_caller]
     pub fn tell<B: DurableActor, I: Serialize, O>(
         &mut self,
@@ -204,10 +206,11 @@ impl<A: DurableActor> Me<A> {
     }
 
     pub(super) fn finish(mut self, result: &impl Serialize) -> Result<Changes, String> {
-        let (result, remedy) = (encode("result", result)?, "store it elsewhere and return a reference");
+        let result = encode("result", result)?;
+        let remedy = "store it elsewhere and return a reference";
         if result != b"null" {
             self.changes.message.result =
-                Some(fit("result", result, (MESSAGE_BYTES_MAX, &self.invocation.call.codec), remedy)?);
+                Some(fit("result", result, MESSAGE_BYTES_MAX, &self.invocation.call.codec, remedy)?);
         }
         Ok(Changes { stored: self.baseline.close(&self.state, &self.invocation.call.codec)?, ..self.changes })
     }

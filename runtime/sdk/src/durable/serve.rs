@@ -1,4 +1,7 @@
-//! Serves the task of a message: runs its method and its pure followers, and finishes them in one commit.
+//! Runs the claimed messages of an actor, and stores their changes in one commit, the *finish*.
+//!
+//! The *front* is the first message in the mailbox, and the only one with a lease. Its *followers* are the next messages,
+//! which the claim brings along. They join the front's batch as long as all the methods are pure.
 
 use super::batch::{Batch, size};
 use super::defaults::Drawn;
@@ -29,9 +32,9 @@ const BATCH_TIME: Duration = Duration::from_millis(100);
 /// The changes of a method, or the outcome that the fleet reports instead.
 type Ended = Result<Changes, HandlerOutcome>;
 
-/// The parts in which a front and its followers differ.
+/// One message: the parts in which a front and its followers differ.
 #[derive(Clone)]
-struct Letter {
+struct Message {
     execution_id: ExecutionId,
     payload: Bytes,
     sent_at: Option<TimestampMs>,
@@ -41,7 +44,7 @@ struct Letter {
 pub(crate) struct Serving<'a> {
     pub context: &'a Coded,
     pub actor: &'a ActorTask,
-    /// True if the actor's state is plain or has an old key.
+    /// True if the actor's state is unencrypted or uses an old key, so that it should be stored again.
     pub is_stale: bool,
     pub call: Arc<Call>,
     pub method: &'a Registered,
@@ -54,10 +57,12 @@ pub(crate) struct Serving<'a> {
 impl Serving<'_> {
     /// Returns only if the message has not finished.
     pub async fn run(&self) -> HandlerOutcome {
-        let (mut stored, mut followers) = (self.actor.stored.clone(), self.actor.followers.as_slice());
+        let mut stored = self.actor.stored.clone();
+        let mut followers = self.actor.followers.as_slice();
         loop {
             match self.round(stored, followers).await {
-                // The journal of a method with steps has grown since the claim, so it needs another one.
+                // The state has changed since the claim, so the method runs again on the newer one. A method with
+                // steps needs a new claim for that, because its journal has grown.
                 Ok(Some(newer)) if !self.method.takes_steps && self.context.retake_slot() => stored = newer,
                 Ok(_) => match self.context.leave().await {},
                 Err(outcome) => return outcome,
@@ -66,20 +71,24 @@ impl Serving<'_> {
         }
     }
 
-    /// Runs messages on a state, and finishes them. Returns the present state if the finish is stale.
+    /// Runs messages on a state, and finishes them. If the stored state has changed meanwhile, returns that instead.
     async fn round(
         &self,
         stored: ActorSnapshot,
         followers: &[Follower],
     ) -> Result<Option<ActorSnapshot>, HandlerOutcome> {
-        let (context, clock, old_bytes) =
-            (self.context, self.context.engine().clock(), size(stored.state.as_ref(), &self.context.codec));
-        let (end, front) = (clock.monotonic() + BATCH_TIME, self.front(&stored).await?);
+        let context = self.context;
+        let clock = context.engine().clock();
+        let old_bytes = size(stored.state.as_ref(), &context.codec);
+        let end = clock.monotonic() + BATCH_TIME;
+
+        let front = self.front(&stored).await?;
         let mut alone =
             Batch::new(FinishMessages::new(context.execution_id(), context.fence(), stored.version), stored);
         // A follower has no call of its own, so it would bypass the middleware.
         alone.finish.pure = self.method.is_pure && self.middleware.is_empty();
         alone.add(front, &context.codec).map_err(unstorable)?;
+
         let mut batch = alone.clone();
         for follower in followers {
             let has_room = alone.finish.pure && !batch.is_closed && clock.monotonic() < end;
@@ -87,15 +96,18 @@ impl Serving<'_> {
                 break;
             }
         }
+
         if self.is_stale && batch.finish.version == self.actor.stored.version {
             batch.rewrite(&context.codec);
         }
         let bytes = size(batch.finish.state.as_ref(), &self.context.codec);
         if (old_bytes..bytes).contains(&(STATE_BYTES_MAX / 2)) {
-            let (ActorTask { name, key, .. }, remedy) =
-                (self.actor, "remove old entries, or split the state across more actors");
+            let ActorTask { name, key, .. } = self.actor;
+            let remedy = "remove old entries, or split the state across more actors";
             tracing::warn!(actor = name, key, bytes, remedy, "an actor's state exceeds half of its size limit");
         }
+
+        // A refusal may be the fault of a follower, which must not fail the front.
         let mut answer = context.finish_messages(&batch.finish).await;
         if batch.finish.messages.len() > 1 && answer.as_ref().is_err_and(|error| self.is_refusal(error)) {
             answer = context.finish_messages(&alone.finish).await;
@@ -125,25 +137,40 @@ impl Serving<'_> {
             && !(self.context.is_lease_lost() || is_breakdown(error) || error.code() == "unavailable")
     }
 
+    /// Runs the method of the first message.
     async fn front(&self, stored: &ActorSnapshot) -> Ended {
         let id = self.context.execution_id();
-        let letter = Letter { execution_id: id, payload: self.call.task.payload.clone(), sent_at: self.actor.sent_at };
+        let message =
+            Message { execution_id: id, payload: self.call.task.payload.clone(), sent_at: self.actor.sent_at };
+
+        // A test runs a pure method twice, to expose its side effects.
         if self.middleware.reruns
             && self.method.is_pure
             && let Ok(opened) = (self.method.open)(stored, None)
-            && let Err(outcome) = self.call_method(opened, letter.clone()).await
+            && let Err(outcome) = self.call_method(opened, message.clone()).await
         {
             return or_rejected(id, Err(outcome));
         }
+
         if !self.method.takes_steps
             && let Ok(opened) = (self.method.open)(stored, None)
         {
-            return or_rejected(id, self.call_method(opened, letter).await);
+            return or_rejected(id, self.call_method(opened, message).await);
         }
-        let (open, stored) = (self.method.open.clone(), stored.clone());
-        let (port, mut changes) = tokio::sync::oneshot::channel();
-        let (actor, call, holds_key) = (self.actor.clone(), self.call.clone(), self.method.holds_key);
+
+        self.front_with_steps(stored, message).await
+    }
+
+    /// Runs a method under the driver of steps. So does any method whose state cannot be read, because that must park.
+    async fn front_with_steps(&self, stored: &ActorSnapshot, message: Message) -> Ended {
+        let open = self.method.open.clone();
+        let stored = stored.clone();
+        let (reply, mut changes) = tokio::sync::oneshot::channel();
+        let actor = self.actor.clone();
+        let call = self.call.clone();
+        let holds_key = self.method.holds_key;
         let middleware = self.middleware.clone();
+
         let start = move |run: Arc<Shared>| {
             run.set_holds_key(holds_key);
             let mut drawn = Drawn::new(run.defaults().as_deref());
@@ -152,21 +179,23 @@ impl Serving<'_> {
                 Ok(opened)
             });
             match opened {
-                Ok(opened) => call_method(opened, &actor, Arc::new(call.with_steps(run)), letter, &middleware)
+                Ok(opened) => call_method(opened, &actor, Arc::new(call.with_steps(run)), message, &middleware)
                     .map_ok_or_else(std::convert::identity, |changes| {
                         // The receiver outlives the run.
-                        drop(port.send(changes));
+                        drop(reply.send(changes));
                         HandlerOutcome::Complete(None)
                     })
                     .boxed(),
-                // A park fails nothing and resets nothing, and a deployment heals it.
+                // A park keeps the message and the state until a deployment can read it.
                 Err(reason) => {
                     run.misuse(format!("the state of {}/{} cannot be used: {reason}", actor.name, actor.key));
                     std::future::pending().boxed()
                 }
             }
         };
-        let (task, (defaults, on_bug)) = (self.call.task.clone(), self.step_options.clone());
+
+        let task = self.call.task.clone();
+        let (defaults, on_bug) = self.step_options.clone();
         let driven = steps::drive(self.context.clone(), task, self.journals.clone(), defaults, on_bug, Box::new(start));
         match (Box::pin(driven).await, changes.try_recv()) {
             (HandlerOutcome::Complete(_), Ok(changes)) => Ok(changes),
@@ -174,16 +203,17 @@ impl Serving<'_> {
         }
     }
 
-    fn call_method(&self, opened: Opened, letter: Letter) -> BoxFuture<'static, Ended> {
-        call_method(opened, self.actor, self.call.clone(), letter, self.middleware)
+    fn call_method(&self, opened: Opened, message: Message) -> BoxFuture<'static, Ended> {
+        call_method(opened, self.actor, self.call.clone(), message, self.middleware)
     }
 
-    /// Adds a follower to a batch. One that is left out runs again as a front, which reports its failure.
+    /// Adds a follower to a batch. One that fails is left out, and reports its failure when it is the front.
     fn follow(&self, follower: &Follower, batch: &mut Batch) -> Option<()> {
         let method = self.methods.get(follower.execution_kind.as_str()).filter(|method| method.is_pure)?;
         let id = follower.execution_id;
-        let letter = Letter { execution_id: id, payload: follower.payload.bytes().clone(), sent_at: follower.sent_at };
-        let called = self.call_method((method.open)(&batch.stored, None).ok()?, letter);
+        let message =
+            Message { execution_id: id, payload: follower.payload.bytes().clone(), sent_at: follower.sent_at };
+        let called = self.call_method((method.open)(&batch.stored, None).ok()?, message);
         let ended = AssertUnwindSafe(called).catch_unwind().now_or_never()?.ok()?;
         batch.add(or_rejected(id, ended).ok()?, &self.context.codec).ok()
     }
@@ -194,14 +224,16 @@ fn call_method(
     opened: Opened,
     actor: &ActorTask,
     call: Arc<Call>,
-    letter: Letter,
+    message: Message,
     middleware: &Middleware,
 ) -> BoxFuture<'static, Ended> {
     // A suspension outside steps would block the mailbox unnoticed.
     call.take_waits();
-    let (namespace, name, key) = (call.task.namespace.clone(), actor.name.clone(), actor.key.clone());
+    let namespace = call.task.namespace.clone();
+    let name = actor.name.clone();
+    let key = actor.key.clone();
     let guard = Arc::new(Guard { namespace, name, key, run: call.steps.clone(), failure: OnceLock::new() });
-    let Letter { execution_id, payload, sent_at } = letter;
+    let Message { execution_id, payload, sent_at } = message;
     let now = actor.now;
     let sent_at = sent_at.unwrap_or(now);
     let method = {
@@ -224,7 +256,8 @@ fn call_method(
 fn or_rejected(id: ExecutionId, ended: Ended) -> Ended {
     match ended {
         Err(HandlerOutcome::Fail { reason, category, class: FailureClass::Permanent }) if is_rejection(&category) => {
-            let (mut changes, mut rejection) = (Changes::none(id), MessageRejection::default());
+            let mut changes = Changes::none(id);
+            let mut rejection = MessageRejection::default();
             rejection.reason = fitted(&reason, REASON_BYTES_MAX);
             rejection.category = fitted(&category, KIND_BYTES_MAX);
             changes.message.rejected = Some(rejection);

@@ -1,10 +1,10 @@
 //! Sends messages to durable actors from a handler with steps. Each is a child.
 
 use super::StepFuture;
+use super::api::Steps;
 use super::child::Child;
 use super::children::Spawned;
-use super::handle::Steps;
-use super::name::StepName;
+use super::names::StepName;
 use super::site::Site;
 use crate::durable::{Address, DurableActor, Method};
 use serde::Serialize;
@@ -24,7 +24,9 @@ impl Steps {
     /// Sends a message exactly once, and returns the method's result. The run holds no slot while it waits.
     ///
     /// An ask that would close a cycle of waiting actors may fail with the category `deadlock`. A told method that
-    /// passes this error on with `?` runs again, once its undos and the waiting ask have run.
+    /// passes this error on with `?` runs again, once its undos and the waiting ask have run. That does not count
+    /// as a retry. If a client is waiting for a method in the cycle, the client gets the error and can try again. If
+    /// every method in the cycle was told, the newest message is interrupted. Cycles of up to 128 actors are detected.
     #[track_caller]
     pub fn ask<A, I, O>(
         &self,
@@ -55,12 +57,17 @@ impl Steps {
 impl<A: DurableActor, I: Serialize, O: DeserializeOwned + 'static> Ask<A, I, O> {
     /// Makes a repeat a duplicate, as [`Child::idempotency_key`] does. Others may rely on such an ask, so an undo is
     /// refused.
+    ///
+    /// A duplicate fails with `repeat_unanswered` if the original message is still waiting for a retry, or was erased.
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
         self.idempotency_key = Some(key.into());
         self
     }
 
     /// Sends it. If it completes and this execution ends without success, `undo` gets the same argument.
+    ///
+    /// The undo runs before the calling actor's next message, unless that would cause a deadlock. It should never
+    /// return a permanent error, because the change would then not be reversed.
     #[must_use = "the result is lost unless it is awaited"]
     pub fn undo<U>(self, undo: Method<A, I, U>) -> StepFuture<O> {
         let undo = self.address.child(&undo, &self.argument);

@@ -6,19 +6,40 @@
 use std::collections::{BTreeMap, HashSet};
 use std::task::Waker;
 
+/// Decides what happens to a body when its execution is cancelled or its time is up.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum BodyKind {
+    /// The body is dropped.
+    #[default]
+    Plain,
+    /// The body gets the worker's `cancel_grace` to end, because its result must be stored: it has an undo or a
+    /// transaction, or it reverses a step.
+    Shielded,
+}
+
+/// The bodies that have started and not ended, each under a number.
 #[derive(Default)]
 pub(super) struct Bodies {
+    last_number: u64,
     running: BTreeMap<u64, Waker>,
     stalled: HashSet<u64>,
     /// The body that was woken to see whether it is polled.
     probed: Option<u64>,
     /// False once a probe has found a body that is polled, until the handler moves on.
-    pub may_have_stalled: bool,
+    may_have_stalled: bool,
 }
 
 impl Bodies {
-    pub fn begin(&mut self, body: u64) {
-        self.running.insert(body, Waker::noop().clone());
+    /// Returns the number of the new body.
+    pub fn begin(&mut self) -> u64 {
+        self.last_number += 1;
+        self.running.insert(self.last_number, Waker::noop().clone());
+        self.last_number
+    }
+
+    /// Notes that the handler has moved on, so it may no longer poll some body.
+    pub const fn suspect_stall(&mut self) {
+        self.may_have_stalled = true;
     }
 
     pub fn end(&mut self, body: u64) {
@@ -36,7 +57,9 @@ impl Bodies {
         !self.stalled.is_empty()
     }
 
-    /// Judges the last probe of a quiet handler, and sends the next. Returns true if it has done either.
+    /// Looks for a stalled body. Call it when the handler is quiet. Returns false if there is nothing to do.
+    ///
+    /// One call wakes a body. If the body has not been polled by the next call, it is stalled.
     pub fn probe(&mut self) -> bool {
         if let Some(body) = self.probed.take() {
             self.stalled.extend(self.running.remove(&body).map(|_| body));

@@ -3,30 +3,32 @@
 //! A handler may catch any failure, so the failure is stored and returned first. The journal marks it as a bug, which
 //! lets any worker park for it after a crash. The parking write forgets it, so the next run tries the step again.
 
-use super::give_up::{forget_entries, lift_entry};
-use super::state::State;
+use super::entries::{forget_entries, lift_entry};
+use super::fallbacks::without_handled;
+use super::state::RunState;
 use leasehold_core::steps::NewEntry;
 
-impl State {
+impl RunState {
     /// Returns true if the failure of this step, which the handler has returned, is a bug that it has not handled.
     ///
     /// A handler that has called a step since the failure may have compensated for it, and must not succeed later.
     pub fn is_uncaught_bug(&self, step: &str) -> bool {
-        self.journal.bugs.contains(step) && self.failed.iter().any(|name| name == step)
+        self.journal.bugs.contains(step) && self.failures.seen().iter().any(|name| name == step)
     }
 
     /// Queues the entries that let the steps go on which were dropped only because of these failed steps.
     pub fn resume_siblings(&mut self, failed: &[String]) {
-        let failed = self.without_handled(failed.iter().cloned().collect());
-        let siblings = self.dropped.iter().filter(|step| step.cause.as_ref().is_some_and(|name| failed.contains(name)));
+        let failed = without_handled(&self.journal, &self.names, failed.iter().cloned().collect());
+        let siblings =
+            self.abandoned.steps().filter(|step| step.cause.as_ref().is_some_and(|name| failed.contains(name)));
         let given_up = siblings.filter_map(|step| self.journal.given_up.get(&step.name));
-        self.queue.extend(given_up.map(|given_up| lift_entry(given_up.seq)));
+        self.writes.extend(given_up.map(|given_up| lift_entry(given_up.seq)));
     }
 
     /// Returns the entries that forget the bugs of a run. Other failures stay, and so does the timeout of a `receive`.
     pub fn forget_bugs(&self, failed: Vec<String>) -> Vec<NewEntry> {
-        let undelivered = self.dropped.iter().map(|step| step.name.to_string());
+        let undelivered = self.abandoned.steps().map(|step| step.name.to_string());
         let bugs = failed.into_iter().chain(undelivered).filter(|name| self.journal.bugs.contains(name));
-        forget_entries(self.without_handled(bugs.collect()))
+        forget_entries(without_handled(&self.journal, &self.names, bugs.collect()))
     }
 }

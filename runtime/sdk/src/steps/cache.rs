@@ -8,7 +8,7 @@ use std::panic::Location;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio_util::sync::CancellationToken;
 
-/// An execution with its creation time, because an id may return.
+/// An execution with its creation time, because an id can be used again after its execution is deleted.
 pub(super) type Key = (ExecutionId, TimestampMs);
 
 /// The journals of one worker. A run takes its journal out and puts it back. The oldest one is dropped first.
@@ -29,8 +29,12 @@ struct Shelf {
     warned: HashSet<&'static Location<'static>>,
 }
 
-/// Announces a journal until it is dropped. The next run may be claimed before the last one has its answer.
-pub(super) struct Handover<'a>(&'a Cache, Key, CancellationToken);
+/// Makes the next run wait for a journal until this is dropped. The next claim may overtake the answer to a park.
+pub(super) struct Handover<'a> {
+    cache: &'a Cache,
+    key: Key,
+    done: CancellationToken,
+}
 
 impl Cache {
     pub fn new(bytes_max: usize) -> Self {
@@ -62,7 +66,7 @@ impl Cache {
     pub(super) fn announce(&self, key: Key) -> Handover<'_> {
         let token = CancellationToken::new();
         self.lock().parking.insert(key, token.clone());
-        Handover(self, key, token)
+        Handover { cache: self, key, done: token }
     }
 
     /// Returns a token that is cancelled when the announced journal is back.
@@ -97,11 +101,11 @@ impl Shelf {
 
 impl Drop for Handover<'_> {
     fn drop(&mut self) {
-        let mut shelf = self.0.lock();
-        if shelf.parking.get(&self.1) == Some(&self.2) {
-            shelf.parking.remove(&self.1);
+        let mut shelf = self.cache.lock();
+        if shelf.parking.get(&self.key) == Some(&self.done) {
+            shelf.parking.remove(&self.key);
         }
-        self.2.cancel();
+        self.done.cancel();
     }
 }
 

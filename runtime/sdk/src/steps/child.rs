@@ -1,6 +1,6 @@
 //! Builds the request for a child or an undo.
 
-use super::handle::check_size;
+use super::api::check_size;
 use crate::codec::Codec;
 use crate::queueing::{Queueing, ceil_ms, queueing_options};
 use crate::task_defaults::{Definition, inheriting_budgets};
@@ -16,6 +16,13 @@ use std::time::Duration;
 /// An execution that a step creates. It has its parent's lane, priority, limits and group unless it names its own.
 ///
 /// An argument that is refused becomes the final error of the step.
+///
+/// A child also inherits the namespace and the trace, but not `after_failure`. A child with `spread` or `ordered_by`,
+/// and an `ask`, are created in a later commit than their step, so a lookup by id may not find them immediately. Their
+/// payloads and results are limited to 192 KiB.
+///
+/// Do not use a child's id as an idempotency key. The ids of children, undos and tasks that an actor starts may change
+/// after a restore.
 ///
 /// ```
 /// # use leasehold_sdk::{Steps, TaskDef};

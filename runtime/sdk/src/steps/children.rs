@@ -1,14 +1,15 @@
 //! Spawns children and waits for their results.
 
 use super::StepFuture;
+use super::api::Steps;
 use super::child::Child;
+use super::entries::refusal_entry;
 use super::failed::StepFailed;
-use super::handle::Steps;
 use super::journal::{Journal, Stored};
-use super::name::StepName;
+use super::names::StepName;
 use super::order::OutcomePosition;
 use super::site::{Blocked, Site};
-use super::state::{Need, Source, refusal_entry};
+use super::waiters::{Need, Source};
 use bytes::Bytes;
 use futures::FutureExt;
 use leasehold_core::command::fitted;
@@ -23,7 +24,11 @@ const REMEDY: &str = "return Json of that type from the child, or read its resul
 
 /// A child that was spawned. Awaiting it waits until the child exists, not until it ends.
 #[derive(Clone)]
-pub struct Spawned(pub(super) Site, Arc<AtomicU32>);
+pub struct Spawned {
+    pub(super) site: Site,
+    /// The number of waits for its end that the handler has begun.
+    waits: Arc<AtomicU32>,
+}
 
 impl Steps {
     /// Creates a child, exactly once. The child is stored before this run parks or reports, also if nobody awaits it.
@@ -46,19 +51,22 @@ impl Steps {
     /// Waits for every child, and returns their results in order, read as JSON.
     ///
     /// If any has failed, returns the first failure, with the rest in [`StepFailed::others`].
+    ///
+    /// It wakes the parent once, whereas parallel uses of [`Self::call`] wake it once for each child.
     #[track_caller]
     pub fn all<T: DeserializeOwned + Send + 'static>(
         &self,
         children: impl IntoIterator<Item = Spawned>,
     ) -> StepFuture<Vec<T>> {
-        let (site, children) = (self.unnamed("all"), children.into_iter().collect::<Vec<_>>());
+        let site = self.unnamed("all");
+        let children: Vec<_> = children.into_iter().collect();
         let wait = children.first().map(Spawned::next_wait);
         async move {
             let Some(wait) = wait else { return Ok(Vec::new()) };
             let values = wait.awaiting().await?.end(all(&site, &children).await)?;
             let mut results = Vec::with_capacity(children.len());
             for (value, child) in values.into_iter().zip(&children) {
-                results.push(child.0.decode_result(value, REMEDY).await?);
+                results.push(child.site.decode_result(value, REMEDY).await?);
             }
             Ok(results)
         }
@@ -74,18 +82,25 @@ impl Spawned {
         if let Some(to) = &child.queueing.mailbox {
             site.check_order(to);
         }
+
         let delay_ms = child.take_delay();
         let mut state = site.run.state();
         state.note_start(&site.name);
-        state.meets_mailboxes |= child.queueing.mailbox.is_some();
+        if child.queueing.mailbox.is_some() {
+            state.actor.note_mailbox();
+        }
+
         let request = |child: Child| child.into_request(&site.run.context.codec);
         let requests = || Ok::<_, String>((request(child.traced())?, undo.map(request).transpose()?));
-        let orphan = state.journal.orphans.get(&site.name).copied().filter(|_| state.has_version_2);
+        // After a replay has forgotten this spawn, the engine can adopt the earlier child instead of making a second.
+        let orphan = state.journal.orphans.get(&site.name).copied().filter(|_| state.has_version_2());
         match state.journal.stored(&site.name) {
-            None if state.stop.is_none() => state.queue.push_back(match requests() {
+            None if !state.is_stopping() => state.writes.push(match requests() {
                 Ok((request, undo)) => {
                     let mut entry = NewEntry::named(EntryKind::Spawn, &*site.name);
-                    (entry.child, entry.undo, entry.of) = (Some(request), undo, orphan);
+                    entry.child = Some(request);
+                    entry.undo = undo;
+                    entry.of = orphan;
                     entry.sleep_ms = delay_ms;
                     entry
                 }
@@ -98,13 +113,14 @@ impl Spawned {
                 }
             }
         }
+
         drop(state);
-        Self(site, Arc::default())
+        Self { site, waits: Arc::default() }
     }
 
     /// Returns the child's id, once the child exists.
     pub fn id(&self) -> StepFuture<ExecutionId> {
-        let site = self.0.clone();
+        let site = self.site.clone();
         async move {
             let id = site
                 .until(|state| match state.journal.stored(&site.name) {
@@ -121,20 +137,23 @@ impl Spawned {
 
     /// Waits for the child's result, and reads it as JSON. No result is read as `null`.
     pub fn result<T: DeserializeOwned + 'static>(&self) -> StepFuture<T> {
-        let (site, bytes) = (self.0.clone(), self.bytes());
+        let site = self.site.clone();
+        let bytes = self.bytes();
         async move { site.decode_result(bytes.await?, REMEDY).await }.boxed()
     }
 
     /// Waits for the child's result, and returns it unchanged.
     pub fn bytes(&self) -> StepFuture<Option<Bytes>> {
-        let (site, wait) = (self.0.clone(), self.next_wait());
+        let site = self.site.clone();
+        let wait = self.next_wait();
         async move { wait.awaiting().await?.end(site.outcome(|state| outcome(&state.journal, &site.name)).await) }
             .boxed()
     }
 
     /// Names one wait for the child. A handler may give that wait up, and wait for the child again.
     fn next_wait(&self) -> Site {
-        let (mut site, count) = (self.0.clone(), self.1.fetch_add(1, Ordering::Relaxed) + 1);
+        let mut site = self.site.clone();
+        let count = self.waits.fetch_add(1, Ordering::Relaxed) + 1;
         if count > 1 {
             site.name = format!("{}#{count}", fitted(&site.name, NAME_BYTES_MAX - 11)).into();
         }
@@ -153,7 +172,7 @@ impl IntoFuture for Spawned {
 
 impl std::fmt::Debug for Spawned {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Spawned").field(&self.0.name).finish()
+        f.debug_tuple("Spawned").field(&self.site.name).finish()
     }
 }
 
@@ -168,16 +187,19 @@ pub(super) fn outcome(journal: &Journal, name: &super::Name) -> Result<Option<By
     }
 }
 
+/// Waits for all children. The outcome takes the turn of the child that ended last.
 async fn all(site: &Site, children: &[Spawned]) -> Result<Vec<Option<Bytes>>, StepFailed> {
-    let sources: Arc<[Source]> = children.iter().map(|child| (EntryKind::Spawn, child.0.name.clone())).collect();
+    let sources: Arc<[Source]> = children.iter().map(|child| (EntryKind::Spawn, child.site.name.clone())).collect();
     let mut open = 0;
     let values = site
         .until(|state| {
             open += sources[open..].iter().take_while(|(_, name)| state.journal.ended_by(name).is_some()).count();
             if open < sources.len() {
-                return Err(Blocked::Need(Need::All(sources.clone(), open)));
+                return Err(Blocked::Need(Need::All { children: sources.clone(), first_open: open }));
             }
-            let (mut values, mut failed) = (Vec::with_capacity(open), None::<Box<StepFailed>>);
+
+            let mut values = Vec::with_capacity(open);
+            let mut failed: Option<Box<StepFailed>> = None;
             for (_, name) in sources.iter() {
                 match (outcome(&state.journal, name), &mut failed) {
                     (Ok(value), _) => values.push(value),
@@ -189,6 +211,7 @@ async fn all(site: &Site, children: &[Spawned]) -> Result<Vec<Option<Bytes>>, St
             failed.map_or(Ok(values), |failed| Err(Blocked::Failed(failed)))
         })
         .await;
-    let last = children.iter().map(|child| child.0.place()).max();
+
+    let last = children.iter().map(|child| child.site.place()).max();
     site.deliver(last.unwrap_or(OutcomePosition::of(0)), values).await
 }

@@ -1,13 +1,15 @@
 //! Waits for a time, for a message, or for the first of several branches.
 
+use super::api::Steps;
 use super::children::{Spawned, outcome};
+use super::entries::refusal_entry;
 use super::failed::StepFailed;
-use super::handle::Steps;
 use super::journal::{Journal, Stored};
-use super::name::StepName;
-use super::order::OutcomePosition;
+use super::names::StepName;
+use super::order::{OutcomePosition, TurnKind};
 use super::site::{Blocked, Site};
-use super::state::{Need, Source, State, refusal_entry};
+use super::state::RunState;
+use super::waiters::{Need, Source};
 use super::{Name, StepFuture};
 use crate::worker::category;
 use bytes::Bytes;
@@ -99,7 +101,7 @@ enum Cause {
 
 impl From<&Spawned> for Branch {
     fn from(child: &Spawned) -> Self {
-        Self(Cause::Child(child.0.name.clone()))
+        Self(Cause::Child(child.site.name.clone()))
     }
 }
 
@@ -138,6 +140,13 @@ impl Steps {
     /// Takes the oldest untaken message of a topic, and reads it as JSON. It may have arrived before this call.
     ///
     /// A message that does not decode is taken too, and fails the step with the category `message_decode`.
+    ///
+    /// After `message_decode`, catch the error and receive the next message under another name, because a replay reads
+    /// the same message again. Under `OnBug::Park`, an uncaught `message_decode` leaves the message untaken and parks,
+    /// unless another step has run since. The next run reads that message first, even after a timeout.
+    ///
+    /// An untaken message survives a crash, a retry and a failure. If you remove the timeout of a step that has timed
+    /// out, it still returns no value, so make the type an `Option`.
     #[track_caller]
     pub fn receive<T: DeserializeOwned + 'static>(
         &self,
@@ -174,6 +183,9 @@ impl Steps {
     /// Waits for the first of several named branches, and stores the choice. A timer wins a tie.
     ///
     /// The other children run on, and the other messages stay untaken. If a child fails first, this step fails.
+    ///
+    /// The branch that happened first wins, even if the handler runs much later. An error of [`Won::json`] that you
+    /// pass on with `?` counts as a bug between steps.
     #[track_caller]
     pub fn first<K: Into<String>>(
         &self,
@@ -197,10 +209,12 @@ impl Steps {
 }
 
 async fn sleep(site: Site, when: When) -> Result<(), StepFailed> {
-    let (awaiting, mut when) = (site.awaiting().await?, Some(when));
+    let awaiting = site.awaiting().await?;
+    // The check repeats, but must queue the sleep only once.
+    let mut when = Some(when);
     let slept = site.outcome(|state| {
         if state.journal.stored(&site.name).is_none() {
-            state.queue.extend(when.take().map(|when| when.entry(&site.name)));
+            state.writes.extend(when.take().map(|when| when.entry(&site.name)));
         }
         slept(&state.journal, &site.name)
     });
@@ -232,7 +246,9 @@ struct Choice {
 
 impl Choice {
     fn new(site: Site, branches: Vec<(String, Branch)>, check: Check) -> Self {
-        let (mut labels, mut sources, mut timers) = (Vec::new(), Vec::new(), Vec::new());
+        let mut labels = Vec::new();
+        let mut sources = Vec::new();
+        let mut timers = Vec::new();
         for (label, Branch(cause)) in branches {
             sources.push(match cause {
                 Cause::Message(topic) => {
@@ -249,6 +265,7 @@ impl Choice {
             });
             labels.push(label);
         }
+
         if labels.is_empty() || labels.iter().collect::<HashSet<_>>().len() < labels.len() {
             site.misuse(&mut site.run.state(), "pass at least one branch, and give each branch a unique name");
         }
@@ -263,16 +280,22 @@ impl Choice {
     }
 
     async fn outcome(&self) -> Result<Won, StepFailed> {
-        let (site, name, mut are_timers_set) = (&self.site, &self.site.name, false);
+        let site = &self.site;
+        let name = &site.name;
+        let mut are_timers_set = false;
+
         // The choice is made in its turn, so that the loser of a race takes no message.
         while let Some((place, branch)) = site.until(|state| self.candidate(state, &mut are_timers_set)).await? {
-            site.turn(place, false).await?;
+            site.turn(place, TurnKind::Normal).await?;
             let mut state = site.run.state();
+            // Another step may have taken the message in an earlier turn.
             if earliest(&state.journal, &self.sources) == Some((place, branch)) {
                 self.choose(&mut state, branch, place.0);
                 break;
             }
         }
+
+        // The stored choice has the place of the entry that decided it, which is the same in every run.
         let mut place = None;
         let won = site.until(|state| match state.journal.stored(name) {
             Some(Stored::Result { value, of }) => {
@@ -285,16 +308,17 @@ impl Choice {
             Some(other) => Err(Blocked::other(name, other)),
             None => Err(Blocked::Need(Need::Choice(name.clone()))),
         });
+
         let won = won.await;
         let won = site.deliver(place.unwrap_or_else(|| site.place()), won).await;
-        site.run.state().choosing.remove(name);
+        site.run.state().choices.remove(name);
         won
     }
 
     /// Returns the branch that has ended first, or none if the choice is stored.
     fn candidate(
         &self,
-        state: &mut State,
+        state: &mut RunState,
         are_timers_set: &mut bool,
     ) -> Result<Option<(OutcomePosition, usize)>, Blocked> {
         if state.journal.stored(&self.site.name).is_some() {
@@ -303,13 +327,13 @@ impl Choice {
         let first = earliest(&state.journal, &self.sources);
         if first.is_none() && !std::mem::replace(are_timers_set, true) {
             let new = self.timers.iter().filter(|(name, _)| state.journal.stored(name).is_none());
-            state.queue.extend(new.map(|(name, when)| when.entry(name)));
+            state.writes.extend(new.map(|(name, when)| when.entry(name)));
         }
         first.map(Some).ok_or_else(|| Blocked::Need(Need::Any(self.sources.clone())))
     }
 
     /// Queues the choice of a branch that the entry `seq` has ended.
-    fn choose(&self, state: &mut State, branch: usize, seq: u64) {
+    fn choose(&self, state: &mut RunState, branch: usize, seq: u64) {
         let of = (self.sources[branch].0 == EntryKind::Message).then_some(seq);
         let chosen = match of.and_then(|of| (self.check)(state.journal.message(of))) {
             Some(unreadable) => Chosen::Unreadable { unreadable },
@@ -318,8 +342,8 @@ impl Choice {
         let value = serde_json::json!(chosen).to_string();
         let mut entry = NewEntry::named(EntryKind::Result, &*self.site.name).with_value(value);
         entry.of = of;
-        state.choosing.insert(self.site.name.clone());
-        state.queue.push_back(entry);
+        state.choices.add(self.site.name.clone());
+        state.writes.push(entry);
     }
 
     /// Reads a stored choice. Its entries are forgotten with a failure that has decided it.

@@ -1,13 +1,13 @@
 //! Closes a topic, and takes the messages that are left.
 
+use super::api::Steps;
 use super::choice::{Check, REMEDY, check_topic, misfit};
 use super::failed::StepFailed;
-use super::handle::Steps;
 use super::journal::{Journal, Stored};
-use super::name::StepName;
+use super::names::StepName;
 use super::options::OnBug;
 use super::site::{Blocked, Site};
-use super::state::Need;
+use super::waiters::Need;
 use super::{Name, StepFuture};
 use bytes::Bytes;
 use futures::FutureExt;
@@ -19,13 +19,16 @@ impl Steps {
     ///
     /// A handler that calls this before it returns loses no message. A restart opens the topic again.
     /// A message that does not decode is logged, and stays untaken. Under [`OnBug::Park`] it parks the execution.
+    ///
+    /// Later sends fail with `execution_not_active`, so the sender knows to start another execution.
     #[track_caller]
     pub fn close<T: DeserializeOwned + Send + 'static>(
         &self,
         name: impl Into<StepName>,
         topic: impl Into<String>,
     ) -> StepFuture<Vec<T>> {
-        let (site, topic) = (self.site(name.into()), Name::from(topic.into()));
+        let site = self.site(name.into());
+        let topic = Name::from(topic.into());
         check_topic(&site, &topic);
         async move {
             let mut messages = Vec::new();
@@ -39,28 +42,33 @@ impl Steps {
 }
 
 async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<Bytes>>, StepFailed> {
-    let (name, mut is_queued) = (&site.name, false);
+    let name = &site.name;
     site.run.state().note_start(name);
+
+    // The `close` is stored first, so that no message can arrive after the rest has been taken.
+    let mut is_queued = false;
     let closed = site.outcome(|state| match state.journal.stored(name) {
         Some(Stored::Closed) if state.journal.closed.contains_key(topic) => Ok(()),
         Some(other) => Err(Blocked::other(name, other)),
-        None if !state.has_version_2 => Err(Blocked::Misuse(
+        None if !state.has_version_2() => Err(Blocked::Misuse(
             "this server does not support Steps::close; upgrade all nodes, and run `leasehold migrate`".into(),
         )),
         None => {
             if !std::mem::replace(&mut is_queued, true) {
                 let mut entry = NewEntry::named(EntryKind::Close, &**name);
                 entry.topic = Some(topic.to_string());
-                state.queue.push_back(entry);
+                state.writes.push(entry);
             }
             Err(Blocked::Need(Need::Write(name.clone())))
         }
     });
     closed.await?;
+
+    // Each message is taken by a result of its own. They are stored in order, so only the last must be awaited.
     let taker = |seq: u64| format!("{name}/{seq}");
     let entries = site.until(|state| takes(site, &state.journal, topic, misfit)).await?;
     let last = entries.last().and_then(|entry| entry.name.as_deref()).map(Name::from);
-    site.run.state().queue.extend(entries);
+    site.run.state().writes.extend(entries);
     site.outcome(|state| {
         let journal = &state.journal;
         if let Some(last) = &last {
@@ -70,15 +78,20 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
                 Some(other) => return Err(Blocked::other(last, other)),
             }
         }
+
         let takers = journal.messages_of(topic).map(taker).filter(|name| journal.stored(name).is_some());
-        state.named.extend(takers.map(Name::from));
+        for taker in takers {
+            state.names.reserve(taker.into());
+        }
         let is_taken = |seq: &u64| matches!(journal.stored(&taker(*seq)), Some(Stored::Result { of: Some(_), .. }));
         Ok(journal.messages_of(topic).filter(is_taken).map(|seq| journal.message(seq)).collect())
     })
     .await
 }
 
-/// Returns a `result` for each new message. That of an unreadable one takes nothing, and makes later code skip it too.
+/// Returns a `result` for each untaken message.
+///
+/// The result for an unreadable message takes nothing. It is still stored, so that later runs skip the message too.
 fn takes(site: &Site, journal: &Journal, topic: &Name, misfit: Check) -> Result<Vec<NewEntry>, Blocked> {
     let mut entries = Vec::new();
     for seq in journal.untaken_of(topic) {

@@ -3,15 +3,16 @@
 use super::cache::{Cache, Handover, Key};
 use super::current::RUN;
 use super::ending::{Start, handle, warn_of_leftovers};
+use super::holds::Hold;
 use super::linger::linger;
-use super::link::{self, Event};
 use super::options::{OnBug, StepDefaults};
-use super::plan::{Move, Write};
+use super::plan::{Activity, Move, Write};
+use super::poller::{OtherAwaits, Poller};
+use super::reads::{self, Event};
 use super::site::{BODY, Shared};
-use super::state::{Hold, Stop};
+use super::state::Stop;
 use super::suspend::unread_wait;
-use super::turns::Turns;
-use super::unreadable::{give_back, unreadable};
+use super::unreadable::{HandlerKind, give_back, unreadable};
 use crate::worker::Coded;
 use crate::worker::{HandlerError, IntoOutcome, category};
 use futures::future::{BoxFuture, FutureExt, OptionFuture};
@@ -38,16 +39,17 @@ pub(crate) async fn drive(
     start: Start,
 ) -> HandlerOutcome {
     let key = (task.claimed.execution_id, task.created_at);
-    let journal = match link::load(&context, &cache, key).await {
+    let journal = match reads::load(&context, &cache, key).await {
         Ok(journal) => journal,
-        Err(error) => return Box::pin(unreadable(&context, &task, &error, true)).await,
+        Err(error) => return Box::pin(unreadable(&context, &task, &error, HandlerKind::WithSteps)).await,
     };
+
     let run = Arc::new(Shared::new(context.clone(), task, journal, defaults, on_bug));
     let handler = RUN.scope(run.clone(), handle(run.clone(), start));
-    let turns = Turns::new(run.clone(), BODY.scope(None, handler).boxed());
+    let poller = Poller::new(run.clone(), BODY.scope(None, handler).boxed());
     let driver = Driver {
         run,
-        turns,
+        poller,
         cache: &cache,
         key,
         handover: None,
@@ -55,6 +57,7 @@ pub(crate) async fn drive(
         was_cancelled: false,
         was_silent: false,
     };
+
     let stop = driver.finish().await;
     match stop {
         Stop::Report(outcome) => outcome,
@@ -66,7 +69,7 @@ pub(crate) async fn drive(
 /// Gives a task back if a worker has written to its journal. A handler without steps would repeat their effects.
 pub(crate) async fn give_back_if_begun(context: &Coded, task: &Task, cache: &Cache) -> Option<HandlerOutcome> {
     let key = (task.claimed.execution_id, task.created_at);
-    match link::load(context, cache, key).await {
+    match reads::load(context, cache, key).await {
         Ok(journal) if journal.is_begun => {
             cache.put(key, journal);
             let kind = &task.execution_kind;
@@ -75,7 +78,7 @@ pub(crate) async fn give_back_if_begun(context: &Coded, task: &Task, cache: &Cac
             Some(give_back(context, task, &reason))
         }
         Ok(_) => None,
-        Err(error) => Some(Box::pin(unreadable(context, task, &error, false)).await),
+        Err(error) => Some(Box::pin(unreadable(context, task, &error, HandlerKind::Plain)).await),
     }
 }
 
@@ -96,9 +99,10 @@ pub(crate) async fn decline(context: &Coded, patience: Option<Duration>) {
 
 struct Driver<'a> {
     run: Arc<Shared>,
-    turns: Turns,
+    poller: Poller,
     cache: &'a Cache,
     key: Key,
+    /// Set during a write that may end the lease, so that the next run waits for this run's journal.
     handover: Option<Handover<'a>>,
     /// Lets stalled bodies outlast a short wait, after which the handler may poll them again.
     stalled: Option<Hold>,
@@ -111,7 +115,7 @@ impl Driver<'_> {
     async fn finish(mut self) -> Stop {
         let write = match self.advance().await {
             Stop::Leave if self.run.context.is_lingering() => {
-                linger(&self.run, &mut self.turns).await;
+                linger(&self.run, &mut self.poller).await;
                 return Stop::Leave;
             }
             Stop::Misuse(reason) => {
@@ -141,53 +145,60 @@ impl Driver<'_> {
             }
             stop => return stop,
         };
-        self.write(write, true).await.break_value().unwrap_or(Stop::Leave)
+
+        self.write(write).await.break_value().unwrap_or(Stop::Leave)
     }
 
+    /// Polls the handler, and writes or waits as the [plan](super::plan) says, until the run has a reason to stop.
     async fn advance(&mut self) -> Stop {
-        let (run, context) = (self.run.clone(), self.run.context.clone());
-        // Outlives the turns of the handler, so that a busy body cannot put the news off.
+        let run = self.run.clone();
+        let context = run.context.clone();
+        // The pending read for news. It outlives each round, or a body that wakes often would postpone it for ever.
         let mut event: Option<BoxFuture<'_, EngineResult<Event>>> = None;
         let mut silent_until = None;
         let mut has_read_wait = false;
+
         loop {
-            self.turns.beside(std::future::ready(())).await;
+            self.poller.beside(std::future::ready(())).await;
             if context.is_lingering() && (!run.state().bodies.is_empty() || run.state().is_waiting()) {
                 return Stop::Leave;
             }
+
+            // A park drops the handler, so first give its branches the chance to move, and then check again.
             let is_idle = self.is_idle();
-            let is_quiet = is_idle && self.turns.settle().await && self.is_idle() && !self.turns.is_woken();
-            if is_quiet && run.has_given_up && (self.turns.awaits_more() == Some(false) || !run.expects_timer()) {
+            let is_quiet = is_idle && self.poller.settle().await && self.is_idle() && !self.poller.is_woken();
+            if is_quiet && run.has_given_up && (self.poller.other_awaits() == OtherAwaits::No || !run.expects_timer()) {
                 run.state().lift_unreplaced();
             }
             // Once a step is forgotten, the engine may no longer return the wait.
-            if !has_read_wait && run.state().forgetting.is_some() {
+            if !has_read_wait && run.state().failures.must_forget() {
                 has_read_wait = true;
-                let entry = self.turns.beside(unread_wait(&run).boxed()).await;
-                run.state().unread_wait = entry;
+                let entry = self.poller.beside(unread_wait(&run).boxed()).await;
+                run.state().saved_waits.set_unread(entry);
             }
-            let next = run.state().plan(is_quiet);
+
+            let next = run.state().plan(if is_quiet { Activity::Quiet } else { Activity::Busy });
             let flow = match next {
                 Move::End(stop) => Break(stop),
                 Move::Write(write) => {
-                    (event, silent_until) = (None, None);
-                    let parks = write.park.is_some();
-                    self.write(write, parks).await
+                    event = None;
+                    silent_until = None;
+                    self.write(write).await
                 }
-                // The handler may have come to rest with its last turn.
+                // The handler may have become quiet with its last poll.
                 Move::Rest if is_idle && !is_quiet => continue,
                 Move::Rest => {
                     let is_silent = {
                         let state = run.state();
                         if event.is_none() && state.is_waiting() && !is_idle {
-                            event = Some(link::event(&context, state.journal.length, state.wake_at()).boxed());
+                            event = Some(reads::event(&context, state.journal.length, state.wake_at()).boxed());
                         }
                         state.bodies.is_empty() && !state.is_waiting() && state.holds.is_empty()
                     };
                     silent_until = is_silent.then(|| silent_until.unwrap_or_else(|| run.now() + SILENCE));
                     let Some(heard) = self.rest(event.as_mut(), silent_until).await else { continue };
                     event = None;
-                    self.hear(heard)
+                    self.apply_news(heard)
                 }
             };
             if let Break(stop) = flow {
@@ -196,13 +207,13 @@ impl Driver<'_> {
         }
     }
 
-    /// Waits for a turn of the handler, for news, or for the end of the lease.
+    /// Waits for a move of the handler, for news, or for the end of the lease.
     async fn rest<T>(&mut self, event: Option<&mut BoxFuture<'_, T>>, silent_until: Option<Duration>) -> Option<T> {
         let context = &self.run.context;
         let silence = silent_until.filter(|_| !self.was_silent).map(|at| context.engine().clock().sleep_until(at));
         tokio::select! {
             biased;
-            heard = self.turns.rest(event) => return heard,
+            heard = self.poller.rest(event) => return heard,
             () = context.token().cancelled(), if !self.was_cancelled => self.was_cancelled = true,
             Some(()) = OptionFuture::from(silence) => {
                 self.was_silent = true;
@@ -225,11 +236,11 @@ impl Driver<'_> {
         }
         let has_stalled = self.run.state().bodies.has_stalled();
         self.stalled = has_stalled.then(|| self.stalled.unwrap_or_else(|| Hold::Until(self.run.patience())));
-        !self.run.is_held(self.stalled, self.turns.awaits_more().unwrap_or(true))
+        !self.run.is_held(self.stalled, self.poller.other_awaits())
     }
 
     fn warn_of_cut_branch(&self) {
-        let line = self.run.state().line;
+        let line = self.run.state().waiters.last_line();
         if let Some(line) = line.filter(|line| self.cache.is_new(line)) {
             let remedy =
                 "wrap the future in Steps::busy to let it finish; to time out a wait, race it with Steps::sleep";
@@ -242,34 +253,36 @@ impl Driver<'_> {
         }
     }
 
-    fn hear(&self, event: EngineResult<Event>) -> ControlFlow<Stop> {
+    fn apply_news(&self, event: EngineResult<Event>) -> ControlFlow<Stop> {
         match event {
             // A read is not fenced. A step that this run has not written shows that another worker has the lease.
             Ok(Event::Entries(entries)) if entries.iter().any(|entry| !entry.kind.is_news()) => {
                 return Break(Stop::Leave);
             }
             Ok(Event::Entries(entries)) => self.run.state().learn(&entries),
-            Ok(Event::Due) => self.run.state().queue.push_back(NewEntry::new(EntryKind::Woke)),
+            Ok(Event::Due) => self.run.state().writes.push(NewEntry::new(EntryKind::Woke)),
             Err(error) => return Break(self.leave(&error)),
         }
         Continue(())
     }
 
-    /// Sends a write and learns its answer. If it may end the lease, the handler stands still meanwhile.
-    async fn write(&mut self, write: Write, may_park: bool) -> ControlFlow<Stop> {
+    /// Sends a write and learns its answer. If it may end the lease, the handler is not polled meanwhile,
+    /// because a body that started then could run without a lease.
+    async fn write(&mut self, write: Write) -> ControlFlow<Stop> {
         let run = self.run.clone();
-        let answer = if may_park {
+        let answer = if write.may_end_lease() {
             self.handover = Some(self.cache.announce(self.key));
-            let awaits_more = run.state().is_waiting() && self.turns.awaits_more() == Some(true);
+            let awaits_more = run.state().is_waiting() && self.poller.other_awaits() == OtherAwaits::Yes;
             let answer = send(&run, &write).await;
             // Another thread may have held the waker of a finished wait for a moment, so a second look decides.
-            if awaits_more && (self.turns.is_woken() || self.turns.awaits_more() == Some(true)) {
+            if awaits_more && (self.poller.is_woken() || self.poller.other_awaits() == OtherAwaits::Yes) {
                 self.warn_of_cut_branch();
             }
             answer
         } else {
-            self.turns.beside(send(&run, &write)).await
+            self.poller.beside(send(&run, &write)).await
         };
+
         let mut answer = match answer {
             Ok(answer) => answer,
             Err(error) => {
@@ -277,19 +290,21 @@ impl Driver<'_> {
                 return self.refused(write, &error);
             }
         };
-        link::restore_values(&mut answer.items, write.entries);
+        reads::restore_values(&mut answer.items, write.entries);
         self.learn_own(&answer.items);
         if answer.outcome != WriteOutcome::Written {
             return Break(Stop::Leave);
         }
         self.handover = None;
+
+        // The answer holds only one page of new entries.
         loop {
             let known = run.state().journal.length;
             if known >= answer.length {
-                run.state().written();
+                run.state().writes.note_accepted();
                 return Continue(());
             }
-            match self.turns.beside(link::next_page(&run.context, known)).await {
+            match self.poller.beside(reads::next_page(&run.context, known)).await {
                 Ok(entries) => self.learn_own(&entries[..entries.partition_point(|entry| entry.seq <= answer.length)]),
                 Err(error) => return Break(self.leave(&error)),
             }
@@ -311,10 +326,11 @@ impl Driver<'_> {
         self.run.state().learn(entries);
     }
 
+    /// Decides how the run goes on after a write has failed.
     fn refused(&self, write: Write, error: &EngineError) -> ControlFlow<Stop> {
         let context = &self.run.context;
         if context.is_lingering() {
-            self.run.state().requeue(write.entries);
+            self.run.state().writes.requeue(write.entries);
             return Break(Stop::Leave);
         }
         if context.is_lease_lost()
@@ -323,6 +339,7 @@ impl Driver<'_> {
         {
             return Break(self.leave(error));
         }
+
         let failure = match error.code() {
             "resource_exhausted" => return Break(self.leave(error)),
             "unavailable" => return Break(Stop::Report(give_back(context, &self.run.task, &error.to_string()))),
@@ -353,11 +370,12 @@ impl Drop for Driver<'_> {
 
 /// Sends a write, and again while the store is full or broken. The fleet renews the lease meanwhile.
 async fn send(run: &Shared, write: &Write) -> EngineResult<StepsWritten> {
-    let (context, seen) = (&run.context, run.state().journal.length);
+    let context = &run.context;
+    let seen = run.state().journal.length;
     let is_wanted = || !context.token().is_cancelled() || context.is_lease_presumed_lost();
     let mut entries = write.entries.as_slice().into();
     loop {
-        let answer = match super::link::date_delays(context, &mut entries).await {
+        let answer = match reads::date_delays(context, &mut entries).await {
             Ok(()) => context.write_steps(seen, &entries, write.park.clone()).await,
             Err(error) => Err(error),
         };

@@ -3,7 +3,7 @@
 use super::options::OnBug;
 use super::reaction::note_delay;
 use super::site::Shared;
-use super::state::{State, Stop};
+use super::state::{RunState, Stop};
 use super::suspend::may_have_waited;
 use crate::worker::{category, with_raised};
 use futures::future::{BoxFuture, FutureExt};
@@ -24,10 +24,11 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
     let (ended, raised) = with_raised(AssertUnwindSafe(async { start(run.clone()).await }).catch_unwind()).await;
     run.context.note_return();
     let mut state = run.state();
-    if state.stop.is_some() {
+    if state.is_stopping() {
         return;
     }
-    let has_steps = has_waited || state.journal.is_begun || !state.queue.is_empty();
+
+    let has_steps = has_waited || state.journal.is_begun || !state.writes.is_empty();
     let may_park = run.on_bug == OnBug::Park && has_steps;
     let parks = |category: &str| may_park && !is_retried(&run, category);
     let is_step_bug = raised.uncaught_step().is_some_and(|step| state.is_uncaught_bug(step));
@@ -36,9 +37,10 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
         Ok(HandlerOutcome::Fail { reason, category, .. }) if is_bad_deployment(&state, &category) => Stop::Misuse(
             format!("the handler's arguments no longer match this execution: {reason}; deploy compatible code"),
         ),
-        Ok(HandlerOutcome::Fail { reason, .. }) if may_park && is_step_bug => {
-            Stop::StepBug { reason: format!("a step needs a code fix: {reason}"), failed: state.failed.clone() }
-        }
+        Ok(HandlerOutcome::Fail { reason, .. }) if may_park && is_step_bug => Stop::StepBug {
+            reason: format!("a step needs a code fix: {reason}"),
+            failed: state.failures.seen().to_vec(),
+        },
         Ok(HandlerOutcome::Fail { reason, category, .. }) if raised.is_converted() && parks(&category) => bug(&reason),
         Err(panic) if parks(category::HANDLER_PANIC) => bug(&panic_message(&*panic)),
         Ok(HandlerOutcome::Suspend(_)) => {
@@ -51,15 +53,16 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
         Ok(outcome) => Stop::Report(outcome),
         Err(panic) => Stop::Panic(panic),
     };
+
     match stop {
         Stop::Panic(_) | Stop::Report(HandlerOutcome::Fail { .. }) => {
             // A receive that was dropped during its write must leave its message to the next attempt.
-            let unseen = state.choosing.iter().map(ToString::to_string).collect();
-            state.forgetting = Some([std::mem::take(&mut state.failed), raised.steps, unseen].concat());
+            let unseen: Vec<_> = state.choices.steps().collect();
+            state.failures.note_handler_failed(raised.steps.into_iter().chain(unseen));
         }
         // After a step's bug, the next run awaits the dropped steps again.
-        _ if state.choosing.is_empty() || matches!(stop, Stop::StepBug { .. }) => {}
-        _ => state.give_up(),
+        _ if state.choices.is_empty() || matches!(stop, Stop::StepBug { .. }) => {}
+        _ => state.record_abandoned(),
     }
     state.stop(stop);
 }
@@ -74,17 +77,19 @@ fn is_retried(run: &Shared, category: &str) -> bool {
 }
 
 /// Returns true if an extractor refuses a task on which an earlier run has worked.
-fn is_bad_deployment(state: &State, failure: &str) -> bool {
+fn is_bad_deployment(state: &RunState, failure: &str) -> bool {
     let rejections = [category::EXTRACTOR_PAYLOAD_DECODE, category::EXTRACTOR_MISSING_STATE];
-    state.journal.is_begun && state.named.is_empty() && rejections.contains(&failure)
+    state.journal.is_begun && state.names.is_empty() && rejections.contains(&failure)
 }
 
 /// Logs the messages and the effects that a completing handler has never seen.
 pub(super) fn warn_of_leftovers(run: &Shared) {
-    let (execution, state) = (run.context.execution_id(), run.state());
+    let execution = run.context.execution_id();
+    let state = run.state();
     let journal = &state.journal;
     for topic in journal.untaken_topics() {
-        let (count, topic) = (journal.untaken_of(topic).count(), &**topic);
+        let count = journal.untaken_of(topic).count();
+        let topic = &**topic;
         tracing::warn!(
             %execution,
             topic,
@@ -92,7 +97,8 @@ pub(super) fn warn_of_leftovers(run: &Shared) {
             "the handler returned with unread messages; call Steps::close to receive them"
         );
     }
-    for step in state.dropped.iter().map(|dropped| &*dropped.name) {
+
+    for step in state.abandoned.steps().map(|step| &*step.name) {
         if journal.record(step).is_some_and(|record| journal.undoable.contains(&record.seq)) {
             tracing::warn!(
                 %execution,

@@ -7,6 +7,11 @@ use std::fmt::{self, Display};
 /// The final error of a step or a child. A handler may catch it and go on.
 ///
 /// `?` fails the execution for good, under the error's category. A replay then runs the failed step again.
+///
+/// A final error is stored once the running bodies have finished, so a crash or a shutdown before then may run the
+/// failed step again. Later runs get the stored error, even if you catch it and return a delay. If the handler catches
+/// it and fails before its next step, a retry of the task runs the step again with the same key. If the handler
+/// continues with another step, the step stays failed, even if a deploy later removes that code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StepFailed {
@@ -27,7 +32,9 @@ pub struct StepFailed {
 
 impl StepFailed {
     pub(super) fn new(name: &str, reason: &str, category: &str) -> Self {
-        let (name, reason, category) = (name.to_owned(), reason.to_owned(), category.to_owned());
+        let name = name.to_owned();
+        let reason = reason.to_owned();
+        let category = category.to_owned();
         Self { name, reason, category, others: Vec::new(), choice: Box::default(), tries: 0, is_rejection: false }
     }
 

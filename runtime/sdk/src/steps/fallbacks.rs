@@ -4,96 +4,104 @@
 //! stored when it ends, so a marker is stored before it starts: a result whose value is the fallback's name.
 
 use super::Name;
-use super::journal::Stored;
-use super::method::DEFAULTS;
-use super::state::{Fallback, State};
-use super::suspend::SAVED_WAIT;
+use super::entries::{DEFAULTS, FALLBACK, SAVED_WAIT, is_fallback_marker};
+use super::journal::{Journal, Stored};
+use super::names::Names;
+use super::writes::Writes;
 use leasehold_core::steps::{EntryKind, NewEntry};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
-/// A marker's name is this prefix and a journal position. Released SDKs ignore results under `leasehold.wait/`.
-const FALLBACK: &str = "leasehold.wait/fallback/";
-
-/// Returns true if an entry with this name is a marker.
-pub(crate) fn is_fallback_marker(name: &str) -> bool {
-    name.starts_with(FALLBACK)
+/// A fallback that the handler has started, and whose marker may still be missing.
+struct Fallback {
+    name: Name,
+    marker: String,
+    /// The `seq` of the failure that it follows, or the lowest one that the `gave_up` can have.
+    after: u64,
 }
 
-impl State {
-    /// Notes that the handler starts this step, and so has handled the latest failures and dropped steps.
-    ///
-    /// Creating a step's future does not start it: a handler may prepare its fallback before the first step fails.
-    pub fn note_start(&mut self, name: &Name) {
-        if !self.unstarted.remove(name) {
-            return;
-        }
-        self.give_up();
+/// The fallbacks of a run.
+#[derive(Default)]
+pub(super) struct Fallbacks {
+    /// The fallbacks that the handler has started since the last body began.
+    unmarked: Vec<Fallback>,
+    /// The names of the markers that this run has queued.
+    markers: HashSet<String>,
+    /// The lowest `seq` that the last `gave_up` can have, until the handler starts another step.
+    given_up_at: Option<u64>,
+    /// The `seq` of the last step that an earlier run has stored.
+    inherited_step: u64,
+}
 
-        let dropped_at = self.dropped_at.take();
-        if let Some(after) = self.failed.iter().filter_map(|failed| self.failed_at(failed)).max() {
-            self.fallbacks.push(Fallback { name: name.clone(), marker: format!("{FALLBACK}{after}"), after });
-        } else if let Some(after) = dropped_at {
+impl Fallbacks {
+    pub fn new(journal: &Journal) -> Self {
+        Self { inherited_step: journal.last_step, ..Self::default() }
+    }
+
+    /// Notes a `gave_up` at `seq` or later. The next step that starts is its fallback.
+    pub fn note_give_up(&mut self, seq: u64) {
+        self.given_up_at = self.given_up_at.max(Some(seq));
+    }
+
+    /// Notes that a step starts. It is a fallback if the handler has just seen `failed` steps, or has dropped a step.
+    pub fn note_start(&mut self, name: &Name, failed: &[String], journal: &Journal, names: &Names) {
+        let given_up_at = self.given_up_at.take();
+        if let Some(after) = failed.iter().filter_map(|failed| failed_at(journal, failed)).max() {
+            self.unmarked.push(Fallback { name: name.clone(), marker: format!("{FALLBACK}{after}"), after });
+        } else if let Some(after) = given_up_at {
             // Another entry may take the position `after`, so the marker's name also has the number of steps started.
-            let started = self.named.len().saturating_sub(self.unstarted.len());
-            self.fallbacks.push(Fallback { name: name.clone(), marker: format!("{FALLBACK}{after}/{started}"), after });
+            let marker = format!("{FALLBACK}{after}/{}", names.started_count());
+            self.unmarked.push(Fallback { name: name.clone(), marker, after });
         }
-        self.failed.clear();
     }
 
     /// Queues a marker for each fallback that the journal does not show yet. Call it before a body starts.
-    pub fn mark_fallbacks(&mut self) {
-        for Fallback { name, marker, after } in std::mem::take(&mut self.fallbacks) {
-            let journal = &self.journal;
+    pub fn mark(&mut self, journal: &Journal, writes: &mut Writes) {
+        for Fallback { name, marker, after } in std::mem::take(&mut self.unmarked) {
             let is_shown = journal.record(&name).is_some_and(|record| record.seq > after)
                 || journal.given_up.contains_key(&name)
                 || journal.record(&marker).is_some();
             if !is_shown && self.markers.insert(marker.clone()) {
                 let value = bytes::Bytes::from(serde_json::Value::from(&*name).to_string());
-                self.queue.push_back(NewEntry::named(EntryKind::Result, marker).with_value(value));
-                self.must_write = true;
+                writes.push_before_bodies(NewEntry::named(EntryKind::Result, marker).with_value(value));
             }
         }
     }
 
-    pub fn has_queued_marker(&self) -> bool {
-        self.queue.iter().any(|entry| entry.name.as_deref().is_some_and(is_fallback_marker))
-    }
-
-    /// Removes the failures after which an earlier run has started a step that this run has not started.
-    pub fn without_handled(&self, mut failed: BTreeSet<String>) -> BTreeSet<String> {
-        let fallback = self.last_unstarted_step();
-        failed.retain(|name| self.failed_at(name).is_none_or(|seq| seq >= fallback));
-        failed
-    }
-
-    /// Removes the failures after which a step has reversed earlier work. The failed step may rely on that work.
-    pub fn without_compensated(&self, mut failed: BTreeSet<String>) -> BTreeSet<String> {
-        let is_compensated = |seq| self.journal.reversals.range(seq..).any(|(_, reversed)| *reversed < seq);
-        failed.retain(|name| !self.failed_at(name).is_some_and(is_compensated));
-        failed
-    }
-
     /// Returns true if an earlier run has stored a step after this failure.
-    pub fn was_followed(&self, name: &str) -> bool {
-        self.failed_at(name).is_some_and(|seq| seq < self.inherited_step)
+    pub fn was_followed(&self, journal: &Journal, name: &str) -> bool {
+        failed_at(journal, name).is_some_and(|seq| seq < self.inherited_step)
     }
+}
 
-    /// Returns the `seq` of the last stored or marked step that this run has not started, or 0.
-    pub fn last_unstarted_step(&self) -> u64 {
-        let is_unstarted = |name: &str| !self.has_started(name) && name != DEFAULTS && !name.starts_with(SAVED_WAIT);
-        self.journal.last_step_among(|name| is_unstarted(name) || self.marks_unstarted_step(name))
-    }
+/// Removes the failures after which an earlier run has started a step that this run has not started.
+pub(super) fn without_handled(journal: &Journal, names: &Names, mut failed: BTreeSet<String>) -> BTreeSet<String> {
+    let fallback = last_unstarted_step(journal, names);
+    failed.retain(|name| failed_at(journal, name).is_none_or(|seq| seq >= fallback));
+    failed
+}
 
-    fn marks_unstarted_step(&self, name: &str) -> bool {
-        let Some(Stored::Result { value: Some(value), .. }) = self.journal.stored(name) else { return false };
-        is_fallback_marker(name) && serde_json::from_slice::<String>(value).is_ok_and(|step| !self.has_started(&step))
-    }
+/// Removes the failures after which a step has reversed earlier work. The failed step may rely on that work.
+pub(super) fn without_compensated(journal: &Journal, mut failed: BTreeSet<String>) -> BTreeSet<String> {
+    let is_compensated = |seq| journal.reversals.range(seq..).any(|(_, reversed)| *reversed < seq);
+    failed.retain(|name| !failed_at(journal, name).is_some_and(is_compensated));
+    failed
+}
 
-    fn has_started(&self, name: &str) -> bool {
-        self.named.contains(name) && !self.unstarted.contains(name)
-    }
+/// Returns the `seq` of the last stored or marked step that this run has not started, or 0.
+pub(super) fn last_unstarted_step(journal: &Journal, names: &Names) -> u64 {
+    let is_unstarted = |name: &str| !names.has_started(name) && name != DEFAULTS && !name.starts_with(SAVED_WAIT);
+    let marks_unstarted = |name: &str| marked_step(journal, name).is_some_and(|step| !names.has_started(&step));
+    journal.last_step_among(|name| is_unstarted(name) || marks_unstarted(name))
+}
 
-    fn failed_at(&self, name: &str) -> Option<u64> {
-        self.journal.ended_by(name).or_else(|| Some(self.journal.record(name)?.seq))
+/// Returns the name of the fallback, if the entry `name` is a marker.
+fn marked_step(journal: &Journal, name: &str) -> Option<String> {
+    match journal.stored(name)? {
+        Stored::Result { value: Some(value), .. } if is_fallback_marker(name) => serde_json::from_slice(value).ok(),
+        _ => None,
     }
+}
+
+fn failed_at(journal: &Journal, name: &str) -> Option<u64> {
+    journal.ended_by(name).or_else(|| Some(journal.record(name)?.seq))
 }

@@ -1,74 +1,43 @@
-//! Keeps a run from parking while one of its branches can still go on.
+//! Tracks the reasons why a run must not park yet.
 
-use super::handle::Steps;
-use super::site::Shared;
-use super::state::Hold;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The longest time for which a run waits on its own, where it could park.
-pub(super) const PATIENCE: Duration = Duration::from_secs(5);
-
-/// Ends its hold when it is dropped.
-pub(super) struct Holding<'a>(&'a Shared, u64);
-
-impl Drop for Holding<'_> {
-    fn drop(&mut self) {
-        self.0.state().holds.remove(&self.1);
-    }
+/// A reason not to park. Times are those of the worker's monotonic clock.
+#[derive(Clone, Copy)]
+pub(super) enum Hold {
+    /// The handler is inside `Steps::busy`.
+    Busy,
+    /// A short wait, such as a backoff, is cheaper than a park.
+    Until(Duration),
+    /// The handler awaits a step that an earlier run gave up. Its own timer may be about to give the step up again.
+    Timer(Duration),
 }
 
-impl Steps {
-    /// Awaits a future that is not a step, and keeps the workflow from parking meanwhile. Every run repeats the future.
-    ///
-    /// Without `busy`, the workflow parks when another branch waits, which drops both branches. The worker logs once
-    /// which source line made it park, unless that line runs inside `FuturesUnordered` or a large `join_all`.
-    pub async fn busy<T>(&self, future: impl Future<Output = T>) -> T {
-        let _holding = self.run.hold(Hold::Busy);
-        future.await
-    }
+/// The holds of a run.
+#[derive(Default)]
+pub(super) struct Holds {
+    open: BTreeMap<u64, Hold>,
+    last_number: u64,
 }
 
-impl Shared {
-    pub(super) fn hold(&self, hold: Hold) -> Holding<'_> {
-        let mut state = self.state();
-        let number = state.number();
-        state.holds.insert(number, hold);
-        Holding(self, number)
+impl Holds {
+    /// Returns the number with which to release the hold.
+    pub fn add(&mut self, hold: Hold) -> u64 {
+        self.last_number += 1;
+        self.open.insert(self.last_number, hold);
+        self.last_number
     }
 
-    pub(super) fn now(&self) -> Duration {
-        self.context.engine().clock().monotonic()
+    pub fn release(&mut self, number: u64) {
+        self.open.remove(&number);
     }
 
-    /// Returns the time up to which a wait that begins now stays in the run.
-    pub(super) fn patience(&self) -> Duration {
-        // A clock of tests skips only the time in which no handler runs. An older server names no attempt timeout.
-        if self.context.engine().clock().skips() || self.context.terms().is_none() {
-            return Duration::ZERO;
-        }
-        (self.now() + PATIENCE).min(self.half_time)
+    pub fn all(&self) -> impl Iterator<Item = &Hold> {
+        self.open.values()
     }
 
-    /// Holds the run for a short backoff, if another try of the same length fits behind it.
-    pub(super) fn wait_out(&self, backoff: Duration, took: Duration) -> Option<Holding<'_>> {
-        // Without a backoff, a park is quicker than a look at the clock of the engine.
-        let fits = !backoff.is_zero() && backoff < PATIENCE && self.now() + backoff + took < self.half_time;
-        fits.then(|| self.hold(Hold::Until(self.patience())))
-    }
-
-    /// Returns true if a timer of the handler could still give a pending step up again.
-    pub(super) fn expects_timer(&self) -> bool {
-        self.state().holds.values().any(|hold| matches!(*hold, Hold::Timer(until) if self.now() < until))
-    }
-
-    /// Returns true if the run must not park now. `may_wake` says whether anything but a step can wake the handler.
-    pub(super) fn is_held(&self, further: Option<Hold>, may_wake: bool) -> bool {
-        let lasts = |until| self.now() < until && self.context.may_begin_step();
-        self.context.is_calling()
-            || self.state().holds.values().chain(&further).any(|hold| match *hold {
-                Hold::Busy => true,
-                Hold::Until(until) => lasts(until),
-                Hold::Timer(until) => may_wake && lasts(until.min(self.half_time)),
-            })
+    pub fn is_empty(&self) -> bool {
+        self.open.is_empty()
     }
 }

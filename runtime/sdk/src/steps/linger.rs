@@ -1,31 +1,34 @@
 //! Finishes the bodies of a cancelled or timed-out attempt, and stores their results before its undos or its retry.
 
+use super::poller::Poller;
 use super::site::Shared;
 use super::state::Stop;
-use super::turns::Turns;
 use futures::FutureExt;
 use leasehold_contract::{EngineError, EngineResult};
-use leasehold_core::steps::{EntryKind, NewEntry};
+use leasehold_core::steps::NewEntry;
 use std::pin::pin;
 use std::time::Duration;
 
 /// Polls the handler until its bodies have ended, or neither the grace nor the lease lasts any longer.
-pub(super) async fn linger(run: &Shared, turns: &mut Turns) {
-    let (context, clock) = (&run.context, run.context.engine().clock());
-    let (ttl, grace) = (Duration::from_millis(run.task.claimed.lease_ttl_ms), context.cancel_grace());
-    let (began, mut renew_at) = (run.now(), run.now());
-    let end = began.saturating_add(grace.max(ttl));
+pub(super) async fn linger(run: &Shared, poller: &mut Poller) {
+    let context = &run.context;
+    let clock = context.engine().clock();
+    let ttl = Duration::from_millis(run.task.claimed.lease_ttl_ms);
+    let end = run.now().saturating_add(context.cancel_grace().max(ttl));
+    let mut renew_at = run.now();
     run.state().stop(Stop::Leave);
+
     loop {
         if run.now() <= end {
-            turns.beside(std::future::ready(())).await;
+            poller.beside(std::future::ready(())).await;
         }
         let (entries, is_running) = {
             let mut state = run.state();
-            // A message that the handler never gets must stay untaken.
-            state.queue.retain(|new| matches!(new.kind, EntryKind::Result | EntryKind::GaveUp) && new.of.is_none());
-            (state.next_entries(), !state.bodies.is_empty() && run.now() < end)
+            state.writes.keep_only_results();
+            (state.writes.take_batch(), !state.bodies.is_empty() && run.now() < end)
         };
+
+        // Every write extends the lease, so an empty one serves as a renewal.
         if !entries.is_empty() || is_running && run.now() >= renew_at {
             renew_at = if run.now() + ttl < end { run.now() + ttl / 3 } else { end };
             let mut storing = pin!(store(run, entries.clone()));
@@ -33,7 +36,7 @@ pub(super) async fn linger(run: &Shared, turns: &mut Turns) {
             let stored = tokio::select! {
                 biased;
                 () = clock.sleep_until(end) => None,
-                stored = turns.beside(&mut storing) => Some(stored),
+                stored = poller.beside(&mut storing) => Some(stored),
             };
             let stored = match stored {
                 Some(stored) => stored,
@@ -43,7 +46,7 @@ pub(super) async fn linger(run: &Shared, turns: &mut Turns) {
                 warn_of_lost_undos(run, &entries, &error);
             }
         } else if is_running {
-            turns.rest(Some(&mut clock.sleep_until(renew_at).boxed())).await;
+            poller.rest(Some(&mut clock.sleep_until(renew_at).boxed())).await;
         } else {
             return;
         }
@@ -51,10 +54,11 @@ pub(super) async fn linger(run: &Shared, turns: &mut Turns) {
 }
 
 async fn store(run: &Shared, mut entries: Vec<NewEntry>) -> EngineResult<()> {
-    if !run.state().has_version_2 {
+    if !run.state().has_version_2() {
         return Err(EngineError::Unavailable { op: "write_steps after the end" });
     }
-    // A write that the end has refused may be the repeat of one that landed. A second result would be undone twice.
+    // The write that the cancel refused may have been the retry of one that was stored. Skip such entries, because a
+    // second result would be undone twice.
     let mut after = Some(run.state().journal.length).filter(|_| !entries.is_empty());
     while let Some(known) = after {
         let page = run.context.plain.list_steps(known).await?;

@@ -1,17 +1,14 @@
 //! Connects an actor's method to its run, and fails it if it misuses steps. A park would block its mailbox.
 
+use super::entries::DEFAULTS;
 use super::journal::Stored;
 use super::site::{BODY, Shared, Site};
 use super::state::Stop;
 use crate::worker::{HandlerError, IntoOutcome, category};
 use bytes::Bytes;
 use leasehold_core::mailbox::MailboxPolicy;
-use leasehold_core::steps::{EntryKind, NewEntry};
 use leasehold_fleet::HandlerOutcome;
 use std::panic::Location;
-
-/// The name of the `result` that holds the drawn defaults of an actor's state.
-pub(super) const DEFAULTS: &str = "leasehold.defaults";
 
 /// Returns true while the body of a step is polled.
 pub(crate) fn is_in_body() -> bool {
@@ -30,10 +27,10 @@ impl Shared {
     }
 
     pub fn set_holds_key(&self, holds_key: bool) {
-        self.state().holds_key = holds_key;
+        self.state().actor.set_holds_key(holds_key);
     }
 
-    /// Returns the defaults that an earlier run has drawn.
+    /// Returns the defaults of the actor's state that an earlier run has generated, such as a random id.
     pub fn defaults(&self) -> Option<Bytes> {
         if let Some(Stored::Result { value, .. }) = self.state().journal.stored(DEFAULTS) {
             value.clone()
@@ -42,13 +39,13 @@ impl Shared {
         }
     }
 
-    /// Stores drawn defaults before the first step, if the method calls one.
+    /// Stores generated defaults before the first step, if the method calls one.
     pub fn keep_defaults(&self, json: Vec<u8>) {
-        self.state().defaults = Some(NewEntry::named(EntryKind::Result, DEFAULTS).with_value(Bytes::from(json)));
+        self.state().actor.keep_defaults(json);
     }
 
     pub fn note_tell(&self, to: &MailboxPolicy) {
-        self.state().told.insert((to.name.clone(), to.key.clone()));
+        self.state().actor.note_tell(to);
     }
 }
 
@@ -63,15 +60,15 @@ impl Site {
     pub fn check_order(&self, to: &MailboxPolicy) {
         let warning = "this ask will arrive before an earlier tell to the same actor, \
                        because tell only sends when the method returns; use ask for both to keep their order";
-        let is_told = self.run.state().told.contains(&(to.name.clone(), to.key.clone()));
+        let is_told = self.run.state().actor.has_told(to);
         if is_told && crate::once::is_new(&format!("{}: {warning}", self.line)) {
             self.warn(warning);
         }
     }
 
-    /// Checks a wait for the outside.
+    /// Fails a method that waits for a signal or a message, unless it has set `holds_key`.
     pub fn check_holds_key(&self) {
-        if !self.run.state().holds_key {
+        if !self.run.state().actor.holds_key() {
             self.forbid_in_method(
                 "this wait would block all messages to the actor; record what you wait for in the state and handle \
                  the reply in another method, or set holds_key",

@@ -32,6 +32,15 @@
 //! * Code between steps runs again on every run.
 //! * Join or race branches in the handler's own task. Wrap their other awaits in [`Steps::busy`].
 //!
+//! # Races
+//!
+//! Stored results are returned in the order in which they were stored, so a race has the same winner on every run.
+//! `run` and `wait` start at their first poll, and `spawn` when it is called.
+//!
+//! On later runs, a step that the handler has dropped does not run and never returns. If the handler fails before it
+//! has started another step, a retry or a replay runs the dropped step again. So in a race, put any code that can fail
+//! in a step.
+//!
 //! # Misuse
 //!
 //! A handler cannot catch these mistakes. The worker logs the line and the remedy, and parks the execution.
@@ -44,17 +53,44 @@
 //! * The handler waits only for a step that it has given up, or for a topic that it has closed.
 //! * [`Steps::wait`] stands beside another wait.
 //!
-//! # Model
+//! # How a run works
+//!
+//! This section is for readers of the source. A *body* is the function that a step runs, and a *branch* is one of the
+//! futures that a handler awaits at the same time. *News* are the entries that others add to the journal: messages, the
+//! ends of children, and proof that a time has come.
+//!
+//! 1. The driver loads the journal and calls the handler.
+//! 2. A step looks for its name in the journal. If there is no outcome, it runs its body or queues an entry, and then
+//!    blocks with a `Need`.
+//! 3. The driver sends the queued entries, one write at a time. It adds each answer to the journal, and wakes the steps
+//!    that it concerns.
+//! 4. Steps return one at a time in the journal's order, so that a race has the same winner in every run.
+//! 5. If all branches need news, the last write also parks the execution. If the handler ends, the driver stores the
+//!    remaining entries and reports the outcome.
+//!
+//! The Python and TypeScript SDKs use the same names for these files and types, so change all three together.
 //!
 //! ```text
-//! steps    check the journal, queue entries, and state their needs     handle, run, children, choice, close, suspend
-//! state    plans the next write or park from the queue and the needs   state, plan, order, bodies, holds, give_up
-//! driver   polls the handler, sends one write at a time, reads news    driver, turns, link, cache, ending, linger
-//! journal  folds entries into the outcome of each name                 journal
+//! the kinds of steps   api, tries, one_try, body, keys, children, asks, choice, close, suspend, transact
+//! one call of a step   site
+//! the state of a run   state, with one type in each of names, writes, waiters, order, bodies, holds, pending_choices,
+//!                      failures, fallbacks, abandoned and actor_run
+//! the driver           driver, plan, parking, entries
+//! the end of a run     ending, forget, bugs
+//! stored entries       journal, cache
 //! ```
+//!
+//! Rust needs some files of its own. A future moves only when it is polled, so `poller` polls the handler and finds out
+//! when it is quiet. Dropping a future cancels it, so `give_up` records dropped steps, and `linger` keeps polling
+//! bodies after a cancel. The remaining files hold builders and errors, or do work that the other SDKs do in their
+//! workers.
 
+mod abandoned;
+mod actor_run;
+mod api;
 mod asks;
 mod bodies;
+mod body;
 mod bugs;
 mod cache;
 mod child;
@@ -65,52 +101,62 @@ mod close;
 mod current;
 mod driver;
 mod ending;
+mod entries;
 mod failed;
+mod failures;
 mod fallbacks;
+mod forget;
 mod give_up;
-mod handle;
 mod holds;
 mod journal;
+mod keys;
 mod linger;
-mod link;
 mod method;
-mod name;
+mod names;
+mod one_try;
 mod options;
 mod order;
+mod parking;
+mod pending_choices;
 mod plan;
+mod poller;
 mod reaction;
+mod reads;
 mod rerun;
 mod retry_mark;
-mod run;
-mod running;
+mod saved_waits;
 mod site;
+mod stale_output;
 mod state;
 mod suspend;
 #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
 pub mod transact;
-mod turns;
+mod tries;
 mod unreadable;
+mod waiters;
+mod writes;
 
 pub use crate::waits;
+pub use api::Steps;
 pub use asks::Ask;
 pub use child::Child;
 pub use child_tasks::SpawnedTask;
 pub use children::Spawned;
 pub use choice::{Branch, When, Won};
+pub(crate) use entries::is_fallback_marker;
 pub use failed::StepFailed;
-pub(crate) use fallbacks::is_fallback_marker;
-pub use handle::Steps;
-pub use name::{Step, StepName};
+pub use keys::Step;
+pub use names::StepName;
 pub use options::{OnBug, OnError, StepDefaults};
-pub use run::Run;
+pub use tries::Run;
 pub(crate) use {
     cache::Cache,
     driver::{decline, drive, give_back_if_begun},
-    link::engine_time,
     method::{is_in_body, misused},
+    reads::engine_time,
     retry_mark::append_marked,
     site::Shared,
-    unreadable::{give_back, unreadable},
+    unreadable::{HandlerKind, give_back, unreadable},
 };
 
 /// The future of a step that borrows nothing.

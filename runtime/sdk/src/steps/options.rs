@@ -103,5 +103,10 @@ pub enum OnBug {
     #[default]
     Fail,
     /// Parks the execution as misuse does, until a deployment mends the bug.
+    ///
+    /// A workflow that has neither stored a step nor started a `wait` still fails. A step's error in the journal starts
+    /// with `[programming error]`. Each wake-up tries that step once, with the same idempotency key. If it then gets an
+    /// ordinary error, it has all its retries again. A parked actor method, or a parked task with an ordered key,
+    /// blocks the later ones of that actor or key.
     Park,
 }

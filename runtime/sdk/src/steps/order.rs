@@ -1,10 +1,12 @@
 //! Delivers outcomes in the journal's order, so that a race has the same winner on every run.
 //!
-//! No step returns when it finds its outcome. It queues for its turn, and the driver grants one turn whenever the
-//! handler is quiet. A step that is not polled in its turn loses it, and queues again when it is next awaited.
+//! A step does not return as soon as it finds its outcome. It queues for a *turn*, the permission to return or to start
+//! a body. The driver grants one turn whenever the handler is *quiet*, meaning that none of its branches can move.
+//! A step that is not polled in its turn loses the turn, and queues again when it is next awaited.
 //!
-//! Only a quiet handler shows whether a step has siblings, and that costs a second poll. So a cached journal notes how
-//! many results its handler took before its first branch, and later runs on this worker take those without a turn.
+//! Only a quiet handler shows whether a step has siblings, and that costs a second poll. So a cached journal notes the
+//! number of *sequential results*: those that its handler took before it first awaited two things at once. Later runs
+//! on this worker take those results without a turn.
 
 use std::collections::BTreeMap;
 use std::task::Waker;
@@ -22,32 +24,53 @@ impl OutcomePosition {
     }
 }
 
-/// One step in the queue.
+/// The purpose of a turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct QueuedStep {
-    pub place: OutcomePosition,
-    /// Orders the steps of one place by their arrival.
-    pub number: u64,
-    pub is_failure: bool,
-    /// True for the start of a shielded body.
-    pub is_shielded: bool,
+pub(super) enum TurnKind {
+    /// The step returns a value, makes a choice, or starts a plain body.
+    Normal,
+    /// The step returns its final error.
+    Failure,
+    /// The step starts a [shielded](super::bodies::BodyKind::Shielded) body.
+    ShieldedStart,
 }
 
+/// One step in the queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Turn {
+    pub place: OutcomePosition,
+    /// Orders the steps of one place by their arrival.
+    number: u64,
+    pub kind: TurnKind,
+}
+
+/// The steps that wait for their turn.
 #[derive(Default)]
 pub(super) struct Order {
-    queue: BTreeMap<QueuedStep, Waker>,
-    granted: Option<QueuedStep>,
+    queue: BTreeMap<Turn, Waker>,
+    granted: Option<Turn>,
+    last_number: u64,
     /// True once a step has had its turn while the handler awaited anything else.
-    pub has_branched: bool,
+    has_branched: bool,
     /// The number of results of bodies that this run has returned.
-    pub results: u64,
+    results: u64,
     /// The length of the journal that earlier attempts may have written.
-    pub inherited: u64,
+    inherited: u64,
 }
 
 impl Order {
+    /// Returns the order of a later attempt, whose first `inherited` entries come from earlier attempts.
+    pub fn inheriting(inherited: u64) -> Self {
+        Self { inherited, ..Self::default() }
+    }
+
+    pub const fn new_turn(&mut self, place: OutcomePosition, kind: TurnKind) -> Turn {
+        self.last_number += 1;
+        Turn { place, number: self.last_number, kind }
+    }
+
     /// Returns true if the turn has come. Otherwise queues it.
-    pub fn take(&mut self, turn: QueuedStep, waker: &Waker) -> bool {
+    pub fn take(&mut self, turn: Turn, waker: &Waker) -> bool {
         let has_come = self.granted.take_if(|granted| *granted == turn).is_some();
         if !has_come {
             self.queue.insert(turn, waker.clone());
@@ -55,27 +78,55 @@ impl Order {
         has_come
     }
 
-    pub fn leave(&mut self, turn: QueuedStep) {
+    pub fn leave(&mut self, turn: Turn) {
         self.queue.remove(&turn);
     }
 
-    /// Returns the first turn. Shielded bodies precede an inherited failure: a lost worker may have cut them off, and
-    /// they need their undos. Their results lie behind that failure, so it still wins its race.
-    fn next(&self) -> Option<QueuedStep> {
+    /// Returns the turn that comes next.
+    fn next(&self) -> Option<Turn> {
         let first = *self.queue.first_key_value()?.0;
-        let starts = QueuedStep { place: OutcomePosition::START, number: 0, is_failure: false, is_shielded: false }..;
-        let shielded = || self.queue.range(starts).map(|(turn, _)| *turn).find(|turn| turn.is_shielded);
-        (first.is_failure && first.place.0 <= self.inherited).then(shielded).flatten().or(Some(first))
+        if first.kind != TurnKind::Failure || first.place.0 > self.inherited {
+            return Some(first);
+        }
+
+        // The failure comes from an earlier attempt, whose worker may have died in the middle of a shielded body. That
+        // body starts first, so that its undo gets stored. Its result will follow the failure, which still wins a race.
+        let starts = Turn { place: OutcomePosition::START, number: 0, kind: TurnKind::Normal }..;
+        self.queue
+            .range(starts)
+            .map(|(turn, _)| *turn)
+            .find(|turn| turn.kind == TurnKind::ShieldedStart)
+            .or(Some(first))
     }
 
     /// Ends the last turn, and grants the next if it is allowed. Returns true if it has woken a step.
-    pub fn grant(&mut self, is_alone: bool, is_allowed: impl FnOnce(&QueuedStep) -> bool) -> bool {
+    pub fn grant(&mut self, is_allowed: impl FnOnce(&Turn) -> bool) -> bool {
         self.granted = self.next().filter(is_allowed);
         if let Some(waker) = self.granted.and_then(|turn| self.queue.remove(&turn)) {
             waker.wake();
         }
-        self.has_branched |= self.granted.is_some() && !(is_alone && self.queue.is_empty());
+        self.has_branched |= self.granted.is_some() && !self.queue.is_empty();
         self.granted.is_some()
+    }
+
+    /// Notes that the handler awaited something else while a step had its turn.
+    pub const fn note_branch(&mut self) {
+        self.has_branched = true;
+    }
+
+    /// Returns true if the next result is among the sequential results that an earlier run has counted.
+    pub const fn may_skip_turn(&self, sequential_results: u64) -> bool {
+        self.results < sequential_results && !self.has_branched
+    }
+
+    /// Counts a result that the handler receives.
+    pub const fn count_result(&mut self) {
+        self.results += 1;
+    }
+
+    /// Returns the number of results so far, unless the handler has branched.
+    pub fn sequential_results(&self) -> Option<u64> {
+        (!self.has_branched).then_some(self.results)
     }
 
     pub fn is_empty(&self) -> bool {

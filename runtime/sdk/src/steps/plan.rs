@@ -1,10 +1,10 @@
 //! Decides the next move of a run: a write, a park, a suspension or its end.
 
-use super::state::{Need, Source, State, Stop, error_entry, refusal_entry};
+use super::entries::{error_entry, is_final_error, refusal_entry};
+use super::state::{RunState, Stop};
+use super::waiters::{Need, Source};
 use crate::worker::category;
-use leasehold_core::steps::{
-    AWAITED_MAX, Awaited, EntryKind, NewEntry, StepPark, VALUE_BYTES_MAX, WRITE_ENTRIES_MAX, WRITE_SPAWNS_MAX,
-};
+use leasehold_core::steps::{AWAITED_MAX, Awaited, EntryKind, NewEntry, StepPark};
 use leasehold_core::time::TimestampMs;
 use std::collections::HashSet;
 
@@ -20,6 +20,14 @@ pub(super) struct Write {
     pub park: Option<StepPark>,
 }
 
+/// Says whether the handler could still move by itself.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Activity {
+    /// Every branch that can run has run, and nothing holds the park off.
+    Quiet,
+    Busy,
+}
+
 pub(super) enum Move {
     Write(Write),
     /// Waits for a branch to move, or for news.
@@ -28,6 +36,11 @@ pub(super) enum Move {
 }
 
 impl Write {
+    /// Returns true if the engine may end the lease with this write, because it parks or restarts.
+    pub fn may_end_lease(&self) -> bool {
+        self.park.is_some() || self.entries.iter().any(|entry| entry.floor.is_some())
+    }
+
     /// Returns the write that records a misuse. Only its time ends the park.
     pub fn misuse(reason: &str, earlier: usize) -> Self {
         let mut entry = error_entry(None, reason, category::STEP_MISUSED);
@@ -38,53 +51,58 @@ impl Write {
     }
 }
 
-impl State {
-    /// Returns the next move. `is_quiet` says that every branch that can run has run.
-    pub fn plan(&mut self, is_quiet: bool) -> Move {
-        if self.bodies.is_empty() && !self.final_errors.is_empty() {
-            self.queue.extend(self.final_errors.drain(..));
-            self.must_write = true;
+impl RunState {
+    /// Returns the next move.
+    pub fn plan(&mut self, handler: Activity) -> Move {
+        self.queue_deferred_entries();
+        let entries = self.writes.take_batch();
+
+        // Some entries wake a branch, so their write must not park. The final error of a refused child or sleep ends
+        // the wait for it, a `forget` may free a message, and a `woke` ends a sleep.
+        let wakes_branch =
+            |entry: &NewEntry| is_final_error(entry) || matches!(entry.kind, EntryKind::Forget | EntryKind::Woke);
+        let may_wait =
+            handler == Activity::Quiet && self.is_idle() && self.writes.is_empty() && !entries.iter().any(wakes_branch);
+        let park = if may_wait { self.park_or_suspend(entries.len()) } else { None };
+
+        if !entries.is_empty() || park.is_some() || self.writes.blocks_bodies() {
+            return Move::Write(Write { entries, park });
         }
-        if let Some(names) = self.forgetting.take_if(|_| self.queue.is_empty()) {
-            self.forget(names);
+        self.take_stop().map_or(Move::Rest, Move::End)
+    }
+
+    /// Queues the entries that had to wait for bodies to end, or for other entries to be stored.
+    fn queue_deferred_entries(&mut self) {
+        if self.bodies.is_empty() {
+            for error in self.failures.release() {
+                self.writes.push_before_bodies(error);
+            }
         }
-        if let Some(Stop::StepBug { failed, .. }) = &self.stop
-            && self.queue.is_empty()
+
+        // Both of these read the journal, so it must have all earlier entries of this run.
+        if self.writes.is_empty()
+            && let Some(names) = self.failures.take_to_forget()
+        {
+            self.forget_failures(names);
+        }
+        if self.writes.is_empty()
+            && let Some(Stop::StepBug { failed, .. }) = self.stop_cause()
         {
             self.resume_siblings(&failed.clone());
         }
-        let entries = self.next_entries();
-        // The final error of a refused child or sleep ends the wait for it, and a `forget` may free a message.
-        let is_final =
-            |entry: &NewEntry| matches!(entry.kind, EntryKind::Error | EntryKind::Forget) && entry.sleep_ms.is_none();
-        let may_wait = is_quiet
-            && self.is_idle()
-            && self.queue.is_empty()
-            && !entries.iter().any(|entry| is_final(entry) || entry.kind == EntryKind::Woke);
-        let park = if may_wait { self.park_or_suspend(entries.len()) } else { None };
-        if !entries.is_empty() || park.is_some() || self.must_write {
-            return Move::Write(Write { entries, park });
-        }
-        self.stop.take_if(|_| self.bodies.is_empty()).map_or(Move::Rest, Move::End)
     }
 
     /// Returns the earliest time for which a branch waits.
     pub fn wake_at(&self) -> Option<TimestampMs> {
-        let sources = self.needs().filter(|need| !matches!(need, Need::All(..))).flat_map(Need::sources);
+        let sources = self.waiters.needs().filter(|need| !matches!(need, Need::All { .. })).flat_map(Need::sources);
         let timers = sources.filter(|(kind, _)| matches!(kind, EntryKind::Sleep | EntryKind::Error));
         timers.filter_map(|(_, name)| self.journal.wake_at(name)).min()
-    }
-
-    /// Returns the entries of a refused write to the front of the queue.
-    pub fn requeue(&mut self, entries: Vec<NewEntry>) {
-        entries.into_iter().rev().for_each(|entry| self.queue.push_front(entry));
     }
 
     /// Narrows a refused write down to one entry, and fails the step of that entry. Returns false if it has no step.
     pub fn refuse(&mut self, mut entries: Vec<NewEntry>, reason: &str) -> bool {
         if entries.len() > 1 {
-            self.suspects = entries.len();
-            self.requeue(entries);
+            self.writes.retry_one_by_one(entries);
             return true;
         }
         let Some(NewEntry { name: Some(name), category, .. }) = entries.pop().filter(|it| it.kind != EntryKind::GaveUp)
@@ -94,8 +112,7 @@ impl State {
         if category.as_deref() == Some(category::STEP_REFUSED) {
             self.stop(Stop::Misuse(format!("step {name:?} cannot be stored in the journal: {reason}")));
         } else {
-            self.suspects += 1;
-            self.queue.push_front(refusal_entry(&name, reason));
+            self.writes.replace_refused(refusal_entry(&name, reason));
         }
         true
     }
@@ -104,21 +121,6 @@ impl State {
         let mut entry = NewEntry::new(EntryKind::Forget).with_value(carried);
         entry.floor = Some(self.journal.next_floor());
         Write { entries: vec![entry], park: None }
-    }
-
-    /// Takes as many queued entries as one write holds.
-    pub fn next_entries(&mut self) -> Vec<NewEntry> {
-        let most = if self.suspects > 0 { 1 } else { WRITE_ENTRIES_MAX };
-        self.suspects = self.suspects.saturating_sub(1);
-        let (mut spawns, mut bytes) = (0, 0);
-        let fitting = self.queue.iter().take(most).take_while(|entry| {
-            let children: usize = entry.child.iter().chain(&entry.undo).map(|child| child.size()).sum();
-            spawns += usize::from(entry.kind == EntryKind::Spawn);
-            bytes += children + entry.bytes().map_or(0, bytes::Bytes::len);
-            spawns <= WRITE_SPAWNS_MAX && bytes <= VALUE_BYTES_MAX
-        });
-        let count = fitting.count().max(1).min(self.queue.len());
-        self.queue.drain(..count).collect()
     }
 
     /// Returns the cause and the remedy if nothing can meet a need.
@@ -140,12 +142,14 @@ impl State {
     /// Returns the park of an idle run whose write has `written` entries, unless the run suspends instead.
     fn park_or_suspend(&mut self, written: usize) -> Option<StepPark> {
         let is_backoff = |need: &Need| matches!(need, Need::One((EntryKind::Error, _)));
-        let waits: Vec<&Need> = self.needs().filter(|need| self.dead_end(need).is_none()).collect();
+        let waits: Vec<&Need> = self.waiters.needs().filter(|need| self.dead_end(need).is_none()).collect();
         if waits.is_empty() {
-            let reason = self.needs().find_map(|need| self.dead_end(need))?;
+            let reason = self.waiters.needs().find_map(|need| self.dead_end(need))?;
             self.stop(Stop::Misuse(reason));
             return None;
         }
+
+        // A suspension must be the only wait. Backoffs are the exception: the run parks for them first.
         if let Some(Need::Suspension(name)) = waits.iter().find(|need| matches!(need, Need::Suspension(_))) {
             if waits.iter().filter(|need| !is_backoff(need)).count() > 1 {
                 let reason = format!("step {name:?} cannot suspend during another wait; move one of them into a child");
@@ -154,17 +158,20 @@ impl State {
             }
             if waits.len() == 1 {
                 if written == 0 {
-                    self.may_suspend = true;
-                    self.wake(None);
+                    self.waiters.allow_suspension();
                 }
                 return None;
             }
         }
+
         let sources = waits.iter().flat_map(|need| need.sources());
         let mut seen = HashSet::new();
         let is_open = |kind, name: &str| kind != EntryKind::Spawn || self.journal.ended_by(name).is_none();
         let open: Vec<_> = sources.filter(|source| is_open(source.0, &source.1) && seen.insert(*source)).collect();
-        let more = if matches!(waits[..], [Need::All(..)]) { open.len() } else { 1 };
+
+        // The engine ends the park when the journal reaches a length. Any new entry may end a wait, except that a lone
+        // `all` needs one for each open child.
+        let more = if matches!(waits[..], [Need::All { .. }]) { open.len() } else { 1 };
         let mut park = StepPark::new(self.journal.length + (written + more) as u64);
         park.wake_at = self.wake_at();
         park.waits_for = open.iter().take(AWAITED_MAX).map(|(kind, name)| Awaited::new(*kind, &**name)).collect();
@@ -176,23 +183,24 @@ impl State {
 mod tests {
     use super::super::journal::tests::journal;
     use super::*;
+    use leasehold_core::steps::WRITE_SPAWNS_MAX;
     use std::task::Waker;
 
-    fn state(lines: &str, needs: impl IntoIterator<Item = Need>) -> State {
-        let mut state = State::new(journal(lines));
+    fn state(lines: &str, needs: impl IntoIterator<Item = Need>) -> RunState {
+        let mut state = RunState::new(journal(lines), None);
         for need in needs {
-            state.block(need, Waker::noop().clone());
+            state.waiters.block(need, Waker::noop().clone(), std::panic::Location::caller());
         }
         state
     }
 
-    fn write(state: &mut State) -> Write {
-        let Move::Write(write) = state.plan(true) else { panic!("no write") };
+    fn write(state: &mut RunState) -> Write {
+        let Move::Write(write) = state.plan(Activity::Quiet) else { panic!("no write") };
         write
     }
 
     fn all(names: &[&str]) -> Need {
-        Need::All(names.iter().map(|name| (EntryKind::Spawn, (*name).into())).collect(), 0)
+        Need::All { children: names.iter().map(|name| (EntryKind::Spawn, (*name).into())).collect(), first_open: 0 }
     }
 
     const CHILDREN: &str = r#""kind":"spawn","name":"a"
@@ -213,20 +221,20 @@ mod tests {
 
     #[test]
     fn a_run_parks_only_when_no_branch_can_move() {
-        assert!(matches!(state(CHILDREN, [all(&["a"])]).plan(false), Move::Rest));
-        assert!(matches!(state(CHILDREN, [all(&["a"]), Need::Write("w".into())]).plan(true), Move::Rest));
+        assert!(matches!(state(CHILDREN, [all(&["a"])]).plan(Activity::Busy), Move::Rest));
+        assert!(matches!(state(CHILDREN, [all(&["a"]), Need::Write("w".into())]).plan(Activity::Quiet), Move::Rest));
         let mut refused = state("", [all(&["a"])]);
-        refused.queue.push_back(refusal_entry("a", "no such lane"));
+        refused.writes.push(refusal_entry("a", "no such lane"));
         assert_eq!(write(&mut refused).park, None);
         let mut running = state(CHILDREN, [all(&["a"])]);
-        running.begin_body();
-        assert!(matches!(running.plan(true), Move::Rest));
+        running.bodies.begin();
+        assert!(matches!(running.plan(Activity::Quiet), Move::Rest));
     }
 
     #[test]
     fn only_the_last_write_of_many_spawns_parks() {
         let mut state = state("", [all(&["a"])]);
-        state.queue.extend(std::iter::repeat_n(NewEntry::named(EntryKind::Spawn, "a"), WRITE_SPAWNS_MAX + 1));
+        state.writes.extend(std::iter::repeat_n(NewEntry::named(EntryKind::Spawn, "a"), WRITE_SPAWNS_MAX + 1));
         let writes = [write(&mut state), write(&mut state)].map(|write| (write.entries.len(), write.park.is_some()));
         assert_eq!(writes, [(WRITE_SPAWNS_MAX, false), (1, true)]);
     }
@@ -235,18 +243,18 @@ mod tests {
     fn a_suspension_begins_after_backoffs_and_beside_no_other_wait() {
         let suspension = || Need::Suspension("ask".into());
         let mut alone = state("", [suspension()]);
-        assert!(matches!(alone.plan(true), Move::Rest) && alone.may_suspend);
+        assert!(matches!(alone.plan(Activity::Quiet), Move::Rest) && alone.waiters.take_suspension());
         let mut retrying = state("", [suspension(), Need::One((EntryKind::Error, "a".into()))]);
-        assert!(write(&mut retrying).park.is_some() && !retrying.may_suspend);
-        assert!(matches!(state("", [suspension(), all(&["a"])]).plan(true), Move::End(Stop::Misuse(_))));
+        assert!(write(&mut retrying).park.is_some() && !retrying.waiters.take_suspension());
+        assert!(matches!(state("", [suspension(), all(&["a"])]).plan(Activity::Quiet), Move::End(Stop::Misuse(_))));
     }
 
     #[test]
     fn a_refused_entry_fails_only_its_own_step() {
         let mut state = state("", []);
-        state.queue.extend(["a", "bad", "c"].map(|name| NewEntry::named(EntryKind::Spawn, name)));
+        state.writes.extend(["a", "bad", "c"].map(|name| NewEntry::named(EntryKind::Spawn, name)));
         let mut stored = Vec::new();
-        while let Move::Write(Write { entries, .. }) = state.plan(true) {
+        while let Move::Write(Write { entries, .. }) = state.plan(Activity::Quiet) {
             if entries.iter().any(|entry| (entry.kind, entry.name.as_deref()) == (EntryKind::Spawn, Some("bad"))) {
                 assert!(state.refuse(entries, "no such budget"));
             } else {

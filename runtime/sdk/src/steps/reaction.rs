@@ -2,12 +2,12 @@
 
 use super::options::OnError;
 use super::site::{Shared, Site};
-use super::state::State;
+use super::state::RunState;
 use crate::worker::HandlerError;
 use leasehold_core::backoff::FailureClass;
 
 impl Site {
-    /// Returns the error that a reaction makes of that of a body.
+    /// Applies `on_error` to a body's error, and returns the error that counts.
     pub async fn react(&self, on_error: fn(&HandlerError) -> OnError, error: HandlerError) -> HandlerError {
         if !error.is_of_handler() {
             return error;
@@ -29,9 +29,9 @@ impl Site {
     }
 }
 
-/// Logs the second delay with which a handler answers one final error. No delay makes that step run again.
-pub(super) fn note_delay(run: &Shared, state: &mut State) {
-    let Some(step) = state.failed.first() else { return };
+/// Warns when a handler delays for the second time after the same final error. A delay does not retry that step.
+pub(super) fn note_delay(run: &Shared, state: &mut RunState) {
+    let Some(step) = state.failures.seen().first() else { return };
     let Some(seq) = state.journal.ended_by(step) else { return };
     let delays = state.journal.delays.entry(seq).or_default();
     *delays += 1;

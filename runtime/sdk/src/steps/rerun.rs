@@ -3,11 +3,12 @@
 use super::failed::StepFailed;
 use super::site::{Shared, Site};
 use super::state::Stop;
+use std::sync::atomic::Ordering;
 
 impl Shared {
     /// Makes this run end once it has stored the result of a body.
     pub fn enable_rerun(&self) {
-        self.state().reruns = true;
+        self.reruns.store(true, Ordering::Relaxed);
     }
 }
 
@@ -17,7 +18,7 @@ impl Site {
         let reruns = {
             let state = self.run.state();
             // Ending beside another body would repeat that body, or let the loser of a race finish.
-            state.reruns && state.bodies.is_empty() && !state.bodies.has_stalled()
+            self.run.reruns.load(Ordering::Relaxed) && state.bodies.is_empty() && !state.bodies.has_stalled()
         };
         if reruns { Box::pin(self.end(Stop::Leave)).await } else { Ok(()) }
     }

@@ -5,6 +5,7 @@
 //! know about marks. So a mark is empty after text, which readers concatenate, and repeats the last value after JSON,
 //! which they parse.
 
+use super::bodies::BodyKind;
 use super::current::RUN;
 use super::site::Site;
 use crate::worker::Coded;
@@ -22,21 +23,21 @@ const APPEND_BYTES_MAX: usize = 128 << 10;
 const MAILBOX_MARK: &str = r#"{"step":""#;
 
 tokio::task_local! {
-    static TRY: Arc<Try>;
+    static TRY: Arc<TryOutput>;
 }
 
-/// One try of a body.
-pub(super) struct Try {
+/// The frames that one try of a body has written.
+pub(super) struct TryOutput {
     label: String,
-    /// True in a later attempt of a message. Its readers may rely on marks alone.
-    /// Also true after a park for this step's bug: the try before was final, so it has not withdrawn its frames.
+    /// True if a mark must precede its first frame. That holds in a later attempt of a message, whose readers may rely
+    /// on marks alone. It also holds after a park for this step's bug, because a final try withdraws nothing.
     owes_mark: bool,
     has_emitted: AtomicBool,
     /// The payload of its mark outside a mailbox. It stays empty once a frame was not JSON.
     mark_payload: Mutex<Option<String>>,
 }
 
-impl Try {
+impl TryOutput {
     /// Observes the frames of a body.
     pub fn observe<'a, T: 'a>(site: &Site, body: BoxFuture<'a, T>) -> (Arc<Self>, BoxFuture<'a, T>) {
         let label = site.run.state().journal.label(&site.name);
@@ -63,13 +64,13 @@ impl Try {
         mark(context, &self.label, self.mark_payload().as_deref().unwrap_or_default())
     }
 
-    /// Announces that another try follows.
-    pub async fn retract(&self, site: &Site) {
+    /// Tells readers to discard the frames of this try, because another try follows.
+    pub async fn withdraw(&self, site: &Site) {
         let context = &site.run.context;
         let has_output = context.actor().is_some() || self.mark_payload().is_some();
         if self.has_emitted.load(Ordering::Relaxed)
             && has_output
-            && let Err(error) = site.as_body(false, append(context, vec![self.mark(context)])).await
+            && let Err(error) = site.as_body(BodyKind::Plain, append(context, vec![self.mark(context)])).await
         {
             site.warn(&format!("could not write the retry marker to the output stream: {error}"));
         }
@@ -96,11 +97,13 @@ pub(crate) async fn append_marked(context: &Coded, mut frames: Vec<Frame>) -> En
     let Ok(this) = TRY.try_with(Arc::clone) else { return append(context, frames).await };
     this.note(&frames);
     if !this.has_emitted.swap(true, Ordering::Relaxed) {
-        RUN.try_with(|run| run.state().void_labels.retain(|label| *label != this.label)).unwrap_or_default();
+        RUN.try_with(|run| run.state().stale_output.note_rewritten(&this.label)).unwrap_or_default();
         if this.owes_mark {
             append(context, vec![this.mark(context)]).await?;
         }
     }
+
+    // Labels add bytes. If only they push the frames over the limit, the frames go in two appends.
     let fitted_before = fitting(&frames)? == frames.len();
     for frame in &mut frames {
         frame.correlation_id.get_or_insert_with(|| this.label.clone());
@@ -130,15 +133,15 @@ fn fitting(frames: &[Frame]) -> EngineResult<usize> {
 fn append(context: &Coded, frames: Vec<Frame>) -> BoxFuture<'_, EngineResult<AppendFrameOutcome>> {
     Box::pin(async move {
         let count = frames.len() as u64;
-        let has_void = RUN.try_with(|run| !run.state().void_labels.is_empty()).unwrap_or_default();
-        let may_mark = has_void && (context.actor().is_some() || !frames.iter().all(is_json));
+        let has_stale = RUN.try_with(|run| !run.state().stale_output.is_empty()).unwrap_or_default();
+        let may_mark = has_stale && (context.actor().is_some() || !frames.iter().all(is_json));
 
         let outcome = context.append_frames(frames).await?;
         if outcome.frame_count == count {
-            RUN.try_with(|run| run.state().has_opened_stream = true).unwrap_or_default();
+            RUN.try_with(|run| run.state().stale_output.note_stream_opened()).unwrap_or_default();
         }
         if may_mark {
-            while let Some(labels) = take_void_labels() {
+            while let Some(labels) = take_stale_labels() {
                 context.append_frames(labels.iter().map(|label| mark(context, label, "")).collect()).await?;
             }
         }
@@ -146,8 +149,6 @@ fn append(context: &Coded, frames: Vec<Frame>) -> BoxFuture<'_, EngineResult<App
     })
 }
 
-fn take_void_labels() -> Option<Vec<String>> {
-    let run = RUN.try_with(Arc::clone).ok().filter(|run| run.state().has_opened_stream)?;
-    let labels = &mut run.state().void_labels;
-    (!labels.is_empty()).then(|| labels.split_off(labels.len().saturating_sub(APPEND_FRAMES_MAX)))
+fn take_stale_labels() -> Option<Vec<String>> {
+    RUN.try_with(|run| run.state().stale_output.take_labels(APPEND_FRAMES_MAX)).ok()?
 }

@@ -3,10 +3,12 @@
 use super::Name;
 use super::failed::StepFailed;
 use super::journal::{Failure, Journal, Stored};
-use super::name::KeySeed;
+use super::keys::KeySeed;
 use super::options::{OnBug, StepDefaults};
-use super::order::{OutcomePosition, QueuedStep};
-use super::state::{Need, State, Stop, Ticket};
+use super::order::{Order, OutcomePosition, Turn, TurnKind};
+use super::stale_output::StaleOutput;
+use super::state::{RunState, Stop};
+use super::waiters::{Need, Ticket};
 use crate::worker::Coded;
 use crate::worker::category;
 use bytes::Bytes;
@@ -25,7 +27,7 @@ tokio::task_local! {
     pub(super) static BODY: Option<u64>;
 }
 
-/// One run of a handler with steps.
+/// One run of a handler with steps. The driver and all calls of steps share it.
 pub(crate) struct Shared {
     pub(super) context: Coded,
     pub(super) task: Task,
@@ -38,19 +40,25 @@ pub(crate) struct Shared {
     pub(super) has_given_up: bool,
     /// True if the handler takes `Steps`. A method has a run without them too.
     pub(super) is_taken: AtomicBool,
-    state: Mutex<State>,
+    /// True if a test wants the handler to start again after each step.
+    pub(super) reruns: AtomicBool,
+    state: Mutex<RunState>,
 }
 
 impl Shared {
     pub(super) fn new(context: Coded, task: Task, journal: Journal, defaults: StepDefaults, on_bug: OnBug) -> Self {
-        let (half_time, has_given_up) = (super::link::half_time(&context, &task), !journal.given_up.is_empty());
-        let mut state = State::new(journal);
-        state.has_version_2 = context.steps().is_some_and(|steps| steps.version >= Some(2));
-        state.meets_mailboxes = context.actor().is_some();
-        if task.claimed.attempt_index.0 > 0 {
-            state.void_labels = state.journal.void_labels();
-            state.order.inherited = context.steps().map_or(0, |steps| steps.length);
+        let half_time = super::reads::half_time(&context, &task);
+        let has_given_up = !journal.given_up.is_empty();
+
+        let mut state = RunState::new(journal, context.steps());
+        if context.actor().is_some() {
+            state.actor.note_mailbox();
         }
+        if task.claimed.attempt_index.0 > 0 {
+            state.stale_output = StaleOutput::new(state.journal.void_labels());
+            state.order = Order::inheriting(context.steps().map_or(0, |steps| steps.length));
+        }
+
         let key_seed = context.steps().and_then(|steps| KeySeed::of(steps, &task.payload));
         Self {
             context,
@@ -61,11 +69,12 @@ impl Shared {
             half_time,
             has_given_up,
             is_taken: false.into(),
+            reruns: false.into(),
             state: Mutex::new(state),
         }
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(super) fn state(&self) -> MutexGuard<'_, RunState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -102,7 +111,9 @@ impl Blocked {
     }
 }
 
-/// One call of a step.
+/// The call site of a step: one call in one run, with its full name and its source line.
+///
+/// Every kind of step uses it to wait for the journal ([`Self::until`]) and to return in order ([`Self::deliver`]).
 #[derive(Clone)]
 pub(super) struct Site {
     pub run: Arc<Shared>,
@@ -116,13 +127,13 @@ struct Waiting<'a>(&'a Shared, Option<Ticket>);
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         if let Some(ticket) = self.1.take() {
-            self.0.state().unblock(&ticket);
+            self.0.state().waiters.unblock(&ticket);
         }
     }
 }
 
 /// Withdraws the turn of a branch that is dropped.
-struct Queueing<'a>(&'a Shared, Option<QueuedStep>);
+struct Queueing<'a>(&'a Shared, Option<Turn>);
 
 impl Drop for Queueing<'_> {
     fn drop(&mut self) {
@@ -136,32 +147,34 @@ impl Site {
     /// Reserves a name for this call.
     pub fn claim(&self, name: &Name) {
         let mut state = self.run.state();
-        self.check_place(&mut state);
-        state.give_up();
-        state.unstarted.insert(self.name.clone());
-        if let Some(defaults) = state.defaults.take() {
-            state.queue.push_back(defaults);
-            state.must_write = true;
+        self.check_caller(&mut state);
+        state.record_abandoned();
+        state.names.note_created(self.name.clone());
+        if let Some(defaults) = state.actor.take_defaults() {
+            state.writes.push_before_bodies(defaults);
         }
+
         if name.is_empty() || name.len() > NAME_BYTES_MAX {
             let reason = format!("the step name must be 1 to {NAME_BYTES_MAX} bytes long, got {}", name.len());
             self.misuse(&mut state, &reason);
-        } else if !state.named.insert(name.clone()) {
+        } else if !state.names.reserve(name.clone()) {
             let reason = format!("the name {name:?} is used twice in one run; add an id, as in (\"page\", id)");
             self.misuse(&mut state, &reason);
         }
     }
 
-    pub fn misuse(&self, state: &mut State, reason: &str) {
+    pub fn misuse(&self, state: &mut RunState, reason: &str) {
         let name = fitted(&self.name, NAME_BYTES_MAX);
         state.stop(Stop::Misuse(format!("step {name:?} at {}: {reason}", self.line)));
     }
 
     /// Repeats `check` whenever its need may be met. Never returns once the run is stopping.
-    pub async fn until<T>(&self, mut check: impl FnMut(&mut State) -> Result<T, Blocked>) -> Result<T, StepFailed> {
-        let (mut waiting, mut value) = (Waiting(&self.run, None), None);
+    pub async fn until<T>(&self, mut check: impl FnMut(&mut RunState) -> Result<T, Blocked>) -> Result<T, StepFailed> {
+        let mut waiting = Waiting(&self.run, None);
+        let mut value = None;
         std::future::poll_fn(|cx| {
-            let mut erased = |state: &mut State| check(state).map(|checked| value = Some(checked));
+            // The value leaves through a variable, so that `Self::poll` is compiled once and not for each `T`.
+            let mut erased = |state: &mut RunState| check(state).map(|checked| value = Some(checked));
             let failed = std::task::ready!(self.poll(&mut waiting, cx, &mut erased)).err();
             failed.map(Err).or_else(|| value.take().map(Ok)).map_or(Poll::Pending, Poll::Ready)
         })
@@ -169,7 +182,7 @@ impl Site {
     }
 
     /// Acts as [`Self::until`], and then waits for the turn of this step's outcome.
-    pub async fn outcome<T>(&self, check: impl FnMut(&mut State) -> Result<T, Blocked>) -> Result<T, StepFailed> {
+    pub async fn outcome<T>(&self, check: impl FnMut(&mut RunState) -> Result<T, Blocked>) -> Result<T, StepFailed> {
         let outcome = self.until(check).await;
         self.deliver(self.place(), outcome).await
     }
@@ -181,47 +194,30 @@ impl Site {
 
     /// Returns an outcome in its turn.
     pub async fn deliver<T>(&self, place: OutcomePosition, outcome: Result<T, StepFailed>) -> Result<T, StepFailed> {
-        self.turn(place, outcome.is_err()).await?;
+        self.turn(place, if outcome.is_ok() { TurnKind::Normal } else { TurnKind::Failure }).await?;
         outcome.map_err(|mut failed| {
             let mut state = self.run.state();
-            state.failed.extend(failed.names());
-            if state.meets_mailboxes {
+            state.failures.note_seen(failed.names());
+            if state.actor.can_see_rejections() {
                 failed.read_rejection();
             }
             failed
         })
     }
 
-    /// Waits until the handler is quiet, and has all awaited outcomes before `place`.
-    pub fn turn(&self, place: OutcomePosition, is_failure: bool) -> impl Future<Output = Result<(), StepFailed>> {
-        self.queue(place, is_failure, false)
-    }
-
-    /// Waits until a shielded body may start.
-    pub fn shielded_start(&self) -> impl Future<Output = Result<(), StepFailed>> {
-        self.queue(OutcomePosition::START, false, true)
-    }
-
-    fn queue(
-        &self,
-        place: OutcomePosition,
-        is_failure: bool,
-        is_shielded: bool,
-    ) -> impl Future<Output = Result<(), StepFailed>> {
+    /// Waits for a [turn](super::order): until the handler is quiet, and has all awaited outcomes before `place`.
+    pub fn turn(&self, place: OutcomePosition, kind: TurnKind) -> impl Future<Output = Result<(), StepFailed>> {
         let mut queueing = Queueing(&self.run, None);
         std::future::poll_fn(move |cx| {
             let mut state = queueing.0.state();
             std::task::ready!(self.enter(&mut state))?;
-            let turn = *queueing.1.get_or_insert_with(|| QueuedStep {
-                place,
-                number: state.number(),
-                is_failure,
-                is_shielded,
-            });
+            let turn = *queueing.1.get_or_insert_with(|| state.order.new_turn(place, kind));
             if !state.order.take(turn, cx.waker()) {
                 return Poll::Pending;
             }
-            (queueing.1, state.bodies.may_have_stalled) = (None, true);
+
+            queueing.1 = None;
+            state.bodies.suspect_stall();
             Poll::Ready(Ok(()))
         })
     }
@@ -269,19 +265,21 @@ impl Site {
         failed
     }
 
+    /// Runs one check of [`Self::until`], and registers the branch as blocked if its need is not met.
     fn poll(
         &self,
         waiting: &mut Waiting<'_>,
         cx: &Context<'_>,
-        check: &mut dyn FnMut(&mut State) -> Result<(), Blocked>,
+        check: &mut dyn FnMut(&mut RunState) -> Result<(), Blocked>,
     ) -> Poll<Result<(), StepFailed>> {
         let mut state = self.run.state();
         if let Some(ticket) = waiting.1.take() {
-            state.unblock(&ticket);
+            state.waiters.unblock(&ticket);
         } else {
-            state.bodies.may_have_stalled = true;
+            state.bodies.suspect_stall();
         }
         std::task::ready!(self.enter(&mut state))?;
+
         let need = match check(&mut state) {
             Ok(()) => return Poll::Ready(Ok(())),
             Err(Blocked::Failed(failed)) => return Poll::Ready(Err(*failed)),
@@ -291,22 +289,21 @@ impl Site {
                 return Poll::Pending;
             }
         };
-        state.line = Some(self.line);
-        waiting.1 = Some(state.block(need, cx.waker().clone()));
+        waiting.1 = Some(state.waiters.block(need, cx.waker().clone(), self.line));
         Poll::Pending
     }
 
     /// Returns `Ready(Ok)` if a step may go on here and now.
-    pub fn enter(&self, state: &mut State) -> Poll<Result<(), StepFailed>> {
-        if !self.check_place(state) {
+    pub fn enter(&self, state: &mut RunState) -> Poll<Result<(), StepFailed>> {
+        if !self.check_caller(state) {
             // A park cannot drop that task, so it must end by itself.
             return Poll::Ready(Err(StepFailed::new(&self.name, "called in a spawned task", category::STEP_MISUSED)));
         }
-        if state.stop.is_some() { Poll::Pending } else { Poll::Ready(Ok(())) }
+        if state.is_stopping() { Poll::Pending } else { Poll::Ready(Ok(())) }
     }
 
     /// Stops the run if the call is in a body or outside the handler's task. Returns false for the latter.
-    fn check_place(&self, state: &mut State) -> bool {
+    fn check_caller(&self, state: &mut RunState) -> bool {
         match BODY.try_with(|body| *body) {
             Ok(None) => true,
             Ok(Some(body)) => {

@@ -1,13 +1,17 @@
 //! Stores the outcome of a [`Wait`] as a step.
 
+use super::api::Steps;
+use super::bodies::BodyKind;
+use super::entries::SAVED_WAIT;
 use super::failed::StepFailed;
-use super::handle::Steps;
 use super::journal::Stored;
-use super::name::{Step, StepName};
+use super::keys::Step;
+use super::names::StepName;
 use super::options::StepDefaults;
-use super::run::{Next, RENAME, result_entry, storable};
 use super::site::{Blocked, Shared, Site};
-use super::state::{Need, Stop};
+use super::state::Stop;
+use super::tries::{Next, RENAME, result_entry, storable};
+use super::waiters::Need;
 use crate::waits::{Halt, Resumed, Tell, Wait, WaitCalls};
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::SuspensionView;
@@ -27,6 +31,10 @@ impl Steps {
     ///
     /// The wait starts once no other step is running. It cannot run in parallel with a sleep, a child or another wait:
     /// move one of them into a child. With a single waitpoint, a failed notification is a failed try of this step.
+    ///
+    /// If new code adds a wait before the one at which the workflow is suspended, the original wait keeps its votes
+    /// until the handler reaches it. Votes also survive a failure and a replay, but a workflow that was cancelled or
+    /// expired before it read them asks again.
     #[track_caller]
     pub fn wait<'a, T: Tell + 'a>(
         &self,
@@ -43,40 +51,48 @@ impl Steps {
     }
 }
 
+/// Returns the outcome of a wait, and suspends if there is none yet.
+///
+/// The step's key is the suspension's pointer. That is how the next run knows that the last suspension is this step's.
 async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
-    let (mut queued, mut begin) = (None, Some(begin));
+    let mut queued = None;
+    let mut begin = Some(begin);
     let calls = || WaitCalls(site.run.context.clone());
     let key = site.step(&site.run.state().journal, 0).key();
-    site.run.state().waited.insert(key.clone(), site.name.clone());
+    site.run.state().saved_waits.add(key.clone(), site.name.clone());
+
     loop {
-        let step = match site.next_try(queued, false).await? {
+        let step = match site.next_try(queued, BodyKind::Plain).await? {
             Next::Return(value) => return site.decode(value, RENAME).await,
             Next::Try(step) => step,
         };
-        // A wait is used up by its try. The next run has a new one.
+        // A try consumes the `Wait`, so a second try needs another run, in which the handler builds it again.
         let Some(begin) = begin.take() else { return site.end(Stop::Leave).await };
+
         let last = match site.run.task.suspension.as_deref() {
             Some(last) => Ok(Some(last.clone())),
-            None => site.as_body(false, calls().read_suspension()).await,
+            None => site.as_body(BodyKind::Plain, calls().read_suspension()).await,
         };
         let is_interrupted =
             |last: &&SuspensionView| last.closed.is_none() && last.continuation_metadata_pointer == Some(step.key());
         let interrupted = last.iter().flatten().find(is_interrupted).map(|last| last.suspension_id);
 
+        // The outcome may already exist: saved by an earlier run, or in the last suspension.
         let saved = site.run.state().journal.stored(&saved_name(&key)).cloned();
         let known = match (saved, last) {
             (Some(Stored::Result { value, .. }), _) => Some(Ok(site.decode(value, RENAME).await?)),
             (_, Ok(Some(last))) => {
                 let saved = saved_outcome(&site.run, &last);
-                site.run.state().queue.extend(saved);
+                site.run.state().writes.extend(saved);
                 resumed(Some(last), &step).map(Ok)
             }
             (_, last) => last.err().map(Err),
         };
         if known.is_none() {
             let alone = || Blocked::Need(Need::Suspension(site.name.clone()));
-            site.until(|state| std::mem::take(&mut state.may_suspend).then_some(()).ok_or_else(alone)).await?;
+            site.until(|state| state.waiters.take_suspension().then_some(()).ok_or_else(alone)).await?;
         }
+
         let tried = async {
             let outcome = match known {
                 Some(known) => known,
@@ -90,7 +106,7 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
             }
             result_entry(&step, &outcome?, &site.run.context.codec)
         };
-        queued = Some(site.attempt(&step, StepDefaults::new(), false, tried.boxed()).await?);
+        queued = Some(site.try_once(&step, StepDefaults::new(), BodyKind::Plain, tried.boxed()).await?);
     }
 }
 
@@ -120,7 +136,7 @@ pub(super) async fn unread_wait(run: &Shared) -> Option<NewEntry> {
         Ok(last) => {
             // The handler may have failed after it reached the wait, and before the outcome was stored.
             let state = &mut *run.state();
-            state.waited.retain(|_, name| state.journal.stored(name).is_some());
+            state.saved_waits.keep_only_stored(&state.journal);
             last
         }
         Err(error) => {
@@ -137,8 +153,6 @@ fn resumed(last: Option<SuspensionView>, step: &Step) -> Option<Resumed> {
     Resumed::of(last.filter(|last| last.continuation_metadata_pointer == Some(step.key()))?)
 }
 
-pub(super) const SAVED_WAIT: &str = "leasehold.wait/";
-
 /// Returns the name under which the outcome of a suspension waits for the step with this key.
 fn saved_name(key: &str) -> String {
     format!("{SAVED_WAIT}{key}")
@@ -148,13 +162,14 @@ fn saved_name(key: &str) -> String {
 fn saved_outcome(run: &Shared, last: &SuspensionView) -> Option<NewEntry> {
     // The pointer of a wait that is not a step holds something else.
     let key = last.continuation_metadata_pointer.as_ref().filter(|key| Uuid::try_parse(key).is_ok())?;
-    let (mut state, name) = (run.state(), saved_name(key));
+    let mut state = run.state();
+    let name = saved_name(key);
     let is_unread = state.journal.reset_at < Some(last.closed?.at)
         && state.journal.stored(&name).is_none()
-        && !state.waited.contains_key(key);
+        && !state.saved_waits.contains(key);
 
     let resumed = Resumed::of(last.clone()).filter(|_| is_unread)?;
-    state.waited.insert(key.clone(), name.as_str().into());
+    state.saved_waits.add(key.clone(), name.as_str().into());
     let value = storable(&resumed, &run.context.codec).ok()?;
     Some(NewEntry::named(EntryKind::Result, name).with_value(value))
 }

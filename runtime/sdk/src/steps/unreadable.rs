@@ -1,7 +1,7 @@
-//! Lets a task wait that this worker cannot run, or whose journal or values it cannot read.
+//! Postpones a task that this worker cannot run, or whose journal or values it cannot read.
 
-use super::link::engine_time;
 use super::plan::Write;
+use super::reads::engine_time;
 use crate::codec::undecoded;
 use crate::worker::Coded;
 use leasehold_contract::{EngineError, EngineResult, EntryKind, Task};
@@ -17,6 +17,13 @@ const GIVE_BACK_MS: u64 = 5_000;
 /// The longest time for which a task is given back that waits for its codec.
 const CODEC_WAIT_MS_MAX: u64 = 300_000;
 
+/// Says whether the handler of a task takes steps.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HandlerKind {
+    WithSteps,
+    Plain,
+}
+
 /// Gives a task back for 5 s. That uses no retry.
 pub(crate) fn give_back(context: &Coded, task: &Task, reason: &str) -> HandlerOutcome {
     HandlerOutcome::Delay(give_back_until(context, task, reason))
@@ -28,16 +35,26 @@ pub(super) fn give_back_until(context: &Coded, task: &Task, reason: &str) -> Tim
     engine_time(context, task).plus(GIVE_BACK_MS)
 }
 
-/// A value that cannot be decoded parks as a misuse does, unless a journal would keep a plain handler from running.
-pub(crate) async fn unreadable(context: &Coded, task: &Task, error: &EngineError, takes_steps: bool) -> HandlerOutcome {
+/// Postpones a task whose data cannot be read.
+///
+/// If the handler takes steps, a value that cannot be decoded parks the execution as a misuse does. Any other task is
+/// only given back, because a park would create a journal, and then no handler without steps would run the task.
+pub(crate) async fn unreadable(
+    context: &Coded,
+    task: &Task,
+    error: &EngineError,
+    handler: HandlerKind,
+) -> HandlerOutcome {
     if let Some(reason) = undecoded(error) {
         context.show(reason).await;
     }
     let reason = match (undecoded(error), context.steps()) {
-        (Some(reason), Some(steps)) if takes_steps => match park(context, steps.length, reason).await {
-            Ok(()) => match context.leave().await {},
-            Err(refusal) => format!("could not park the execution: {refusal}"),
-        },
+        (Some(reason), Some(steps)) if handler == HandlerKind::WithSteps => {
+            match park(context, steps.length, reason).await {
+                Ok(()) => match context.leave().await {},
+                Err(refusal) => format!("could not park the execution: {refusal}"),
+            }
+        }
         (Some(_), _) => "this worker's codec cannot decode the execution's data".to_owned(),
         (None, None) => "this server does not support steps; upgrade all nodes, and run `leasehold migrate`".to_owned(),
         (None, Some(_)) => format!("could not read the journal: {error}"),
@@ -45,7 +62,9 @@ pub(crate) async fn unreadable(context: &Coded, task: &Task, error: &EngineError
     if undecoded(error).is_none() {
         return give_back(context, task, &reason);
     }
-    // Each return is a claim, which uses the rate of a quota. Each claim has a new epoch, and an attempt needs one.
+
+    // The delay doubles, because every new claim counts toward a quota's rate. Each claim raises the lease epoch, so
+    // the epoch minus the number of attempts says how often the task was given back.
     let returns = task.claimed.lease_epoch.0.saturating_sub(u64::from(task.claimed.attempt_index.0) + 1);
     let wait_ms = (GIVE_BACK_MS << returns.min(DOUBLINGS_MAX)).min(CODEC_WAIT_MS_MAX);
     tracing::warn!(execution = %context.execution_id(), reason, "requeuing a task to run in {} s", wait_ms / 1000);

@@ -7,7 +7,7 @@ use super::outcome::{IntoOutcome, in_mailbox, with_clock};
 use super::{Coded, category};
 use crate::codec::Codec;
 use crate::durable::{Registered, Serving};
-use crate::steps::{self, Cache, OnBug, StepDefaults};
+use crate::steps::{self, Cache, HandlerKind, OnBug, StepDefaults};
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::{EngineError, EngineResult, OnFailure, Task};
 use leasehold_core::backoff::FailureClass;
@@ -142,7 +142,8 @@ impl Handlers {
                 && let Err(error) = context.while_leased(|| this.codec.open_task(&mut call.task)).await
             {
                 context.leave_if_lost().await;
-                return Box::pin(steps::unreadable(&context, &call.task, &error, takes_steps)).await;
+                let handler = if takes_steps { HandlerKind::WithSteps } else { HandlerKind::Plain };
+                return Box::pin(steps::unreadable(&context, &call.task, &error, handler)).await;
             }
             context.leave_if_lost().await;
             let running = AssertUnwindSafe(async { this.dispatch(call).await }).catch_unwind();
@@ -188,7 +189,9 @@ impl Handlers {
         context.leave_if_lost().await;
         let (actor, is_stale) = match opened {
             Ok(opened) => opened,
-            Err(error) => return Box::pin(steps::unreadable(context, &call.task, &error, true)).await,
+            Err(error) => {
+                return Box::pin(steps::unreadable(context, &call.task, &error, HandlerKind::WithSteps)).await;
+            }
         };
         let step_options = self.step_options(&method.options, &call);
         let call = Arc::new(call);

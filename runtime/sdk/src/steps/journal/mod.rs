@@ -82,7 +82,7 @@ pub(super) struct Generation {
     pub count: u64,
 }
 
-/// A journal from its floor up to `length`.
+/// A journal from its floor up to `length`. The floor is the first entry that a restart has not deleted.
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     /// The `seq` of the last known entry.
@@ -98,8 +98,8 @@ pub(super) struct Journal {
     pub carried: Option<Bytes>,
     /// The `seq` of the last stored step, or 0.
     pub last_step: u64,
-    /// The number of results that a run on this worker took before its first branch, since the last replay.
-    pub straight_results: u64,
+    /// The number of [sequential results](super::order) that a run on this worker has counted since the last replay.
+    pub sequential_results: u64,
     /// The number of runs on this worker that have delayed after a final error, by the `seq` of that error.
     pub delays: BTreeMap<u64, u32>,
     pub given_up: HashMap<Name, GivenUp>,
@@ -150,7 +150,8 @@ impl Journal {
 
     /// Applies the entries that follow `length` without a gap. Returns the names whose state has changed.
     pub fn extend(&mut self, entries: &[StepEntry]) -> Vec<Name> {
-        let (mut changed, mut last) = (Vec::new(), None);
+        let mut changed = Vec::new();
+        let mut last = None;
         for entry in entries {
             if entry.seq == self.length + 1 {
                 self.length = entry.seq;
@@ -253,12 +254,14 @@ impl Journal {
         }
     }
 
-    /// Returns the name that the entry is about.
+    /// Applies one entry. Returns the name of the step whose waiters must look again.
     fn apply(&mut self, entry: &StepEntry) -> Option<Name> {
         let timer = entry.wake_at.map(|wake_at| Timer { wake_at, ended_by: None });
+        // These entries make steps run again, so the handler may branch at another point.
         if entry.kind == EntryKind::Forget || entry.undoes.is_some() || entry.by_parent {
-            self.straight_results = 0;
+            self.sequential_results = 0;
         }
+
         match (entry.kind, entry.name.as_deref()) {
             (EntryKind::Result, Some(name)) => {
                 self.undoable.extend(entry.undo.as_ref().map(|_| entry.seq));
@@ -285,6 +288,7 @@ impl Journal {
                 // No spawn can adopt a child that was undone.
                 self.orphans.remove(name);
             }
+            // The undo has failed, so the result counts again.
             (EntryKind::Kept, Some(name)) if self.record(name).is_none() => {
                 let (record, generation) = self.undone.remove(&entry.undoes?)?;
                 self.forgotten.insert(name.into(), generation);
@@ -324,19 +328,23 @@ impl Journal {
                 for name in entry.names.iter().flatten() {
                     self.forget(name);
                 }
-                let from = entry.from?;
-                let later = self.records.iter().filter(|(_, record)| record.seq >= from);
-                for name in later.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-                    self.forget(&name);
-                }
-                self.given_up.retain(|_, given_up| given_up.seq < from);
-                self.closed.retain(|_, seq| *seq < from);
-                self.orphans.retain(|_, seq| *seq < from);
+                self.forget_from(entry.from?);
                 self.reset_at = Some(entry.at);
             }
             _ => {}
         }
         None
+    }
+
+    /// Forgets everything from `from` on, for a replay from a step.
+    fn forget_from(&mut self, from: u64) {
+        let later = self.records.iter().filter(|(_, record)| record.seq >= from);
+        for name in later.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.forget(&name);
+        }
+        self.given_up.retain(|_, given_up| given_up.seq < from);
+        self.closed.retain(|_, seq| *seq < from);
+        self.orphans.retain(|_, seq| *seq < from);
     }
 
     fn count_misuse(&mut self) {
@@ -421,7 +429,8 @@ impl Journal {
         let Self { length, mut messages, untaken, .. } = std::mem::take(self);
         messages.retain(|seq, (topic, _)| untaken.contains(&(topic.clone(), *seq)));
         let kept: usize = messages.values().map(|(_, value)| ENTRY_BYTES + value.as_ref().map_or(0, Bytes::len)).sum();
-        let (bytes, carried) = (kept + entry.size(), entry.bytes().cloned());
+        let bytes = kept + entry.size();
+        let carried = entry.bytes().cloned();
         *self = Self { length, bytes, is_begun: true, carried, restart: length, messages, untaken, ..Self::default() };
         self.reset_at = Some(entry.at);
     }

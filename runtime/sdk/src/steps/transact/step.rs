@@ -4,10 +4,12 @@ use super::database::{Database, lacks_table};
 use super::proof::Proof;
 use super::sql;
 use super::tables::execution_text;
-use crate::steps::handle::Steps;
-use crate::steps::name::{Step, StepName};
-use crate::steps::run::{RENAME, Run, panicked, storable};
+use crate::steps::api::Steps;
+use crate::steps::keys::Step;
+use crate::steps::names::StepName;
+use crate::steps::one_try::panicked;
 use crate::steps::site::Site;
+use crate::steps::tries::{RENAME, Run, storable};
 use crate::steps::unreadable::give_back_until;
 use crate::worker::{HandlerError, category};
 use futures::{FutureExt, TryFutureExt};
@@ -80,6 +82,16 @@ impl Steps {
     ///
     /// The workflow parks until you fix the problem if the tables are missing, the connection does not start a
     /// transaction, or the committed value can no longer be decoded.
+    ///
+    /// If you cancel the execution and the transaction still commits within the grace period, the step's undo runs.
+    /// Make this the last step if no later step should be able to fail the execution after your changes commit.
+    ///
+    /// The step can fail although its changes were committed: if the worker dies after the commit, and no retry can
+    /// reach the database. A replay then finds the committed result. Give the step enough retries to survive a database
+    /// outage.
+    ///
+    /// On SQLite, a worker that freezes inside the transaction holds the write lock until it resumes or dies. Other
+    /// steps then fail after SQLite's `busy_timeout`, and each failure uses a retry.
     #[track_caller]
     pub fn transact<'a, DB, T, E, Fut>(
         &self,
@@ -93,9 +105,12 @@ impl Steps {
         T: Serialize + DeserializeOwned + Send + 'a,
         E: Into<HandlerError> + 'a,
     {
-        let (site, pool, body) = (self.site(name.into()), pool.clone(), Arc::new(Mutex::new(body)));
+        let site = self.site(name.into());
+        let pool = pool.clone();
+        let body = Arc::new(Mutex::new(body));
         Run::new(self, site.clone(), move |step| {
-            let (one, body) = (Try { site: site.clone(), pool: pool.clone(), step }, body.clone());
+            let one = Try { site: site.clone(), pool: pool.clone(), step };
+            let body = body.clone();
             async move {
                 let mut body = body.lock().await;
                 one.commit(move |tx| body(tx).map_err(Into::into)).await
@@ -128,7 +143,8 @@ impl<DB: Database> Try<DB> {
         T: Serialize + DeserializeOwned,
         Fut: Future<Output = Result<T, HandlerError>>,
     {
-        let (context, mut pause) = (&self.site.run.context, Duration::from_millis(5));
+        let context = &self.site.run.context;
+        let mut pause = Duration::from_millis(5);
         for _ in 0..CONFLICTS_MAX {
             match self.commit_once(&mut body).await {
                 Err(error) if error.is_conflict() && !context.token().is_cancelled() => {}
@@ -154,6 +170,7 @@ impl<DB: Database> Try<DB> {
             }
             Err(error) => return Err(failed(&error)),
         };
+
         proof.mark::<DB>(&mut transaction).await.map_err(|error| failed(&error))?;
         let transaction = Arc::new(Mutex::new(transaction));
         self.trace("body");
@@ -162,6 +179,8 @@ impl<DB: Database> Try<DB> {
         let Some(mut transaction) = Arc::into_inner(transaction).map(Mutex::into_inner) else {
             return Err(self.misuse("the transaction outlived the step's body; use it only inside the body"));
         };
+
+        // This check precedes the body's own error, because a body that has committed by itself must not be retried.
         let is_intact = proof.is_intact::<DB>(&mut transaction).await;
         if !matches!(is_intact, Ok(true)) {
             drop(transaction);
@@ -172,6 +191,7 @@ impl<DB: Database> Try<DB> {
             // This rolls back. An error after the cancellation uses no retry.
             return Err(HandlerError::transient("the handler was cancelled before the transaction committed"));
         }
+
         let json = String::from_utf8(storable(&value, &self.site.run.context.codec)?.into())?;
         self.trace("record");
         proof.record::<DB>(&mut transaction, &json).await.map_err(|error| failed(&error))?;
@@ -184,7 +204,8 @@ impl<DB: Database> Try<DB> {
         Ok(value)
     }
 
-    /// Returns the error of a try whose transaction has ended, or has given the error `doubt` when asked.
+    /// Returns the error of a try whose transaction is no longer usable. `failure` is the body's error, and `doubt`
+    /// that of the query which checked the transaction.
     async fn judge(&self, proof: &Proof, failure: Option<HandlerError>, doubt: Option<sqlx::Error>) -> HandlerError {
         let has_committed = proof.has_committed(&self.pool).await.unwrap_or_else(|error| {
             tracing::warn!(
@@ -205,7 +226,8 @@ impl<DB: Database> Try<DB> {
 
     /// Raises the fence, and reads the step's row. The fence first waits for any transaction that could still add it.
     async fn find(&self) -> sqlx::Result<Found<DB>> {
-        let (claimed, random) = (&self.site.run.task.claimed, self.site.run.context.engine().entropy().uuid());
+        let claimed = &self.site.run.task.claimed;
+        let random = self.site.run.context.engine().entropy().uuid();
         let mut proof = Proof::new(self.execution(), self.step.key(), random);
         self.trace("begin");
         let mut transaction = self.pool.begin_with(DB::BEGIN).await?;
@@ -213,12 +235,14 @@ impl<DB: Database> Try<DB> {
             self.trace("limit");
             proof.identify::<DB>(&mut transaction, claimed.lease_ttl_ms).await?;
         }
+
         self.trace("fence");
         let epoch = i64::try_from(claimed.lease_epoch.0).unwrap_or(i64::MAX);
         if DB::rows(&mut transaction, sql::RAISE_FENCE, &[&proof.execution], Some(epoch)).await?.is_empty() {
             self.trace("fenced");
             return Ok(Found::Fenced);
         }
+
         self.trace("find");
         let Some(json) = proof.find::<DB>(&mut transaction).await? else { return Ok(Found::Open(transaction, proof)) };
         // Only the fence is at stake. An error here must not fail a step that has committed.
@@ -264,7 +288,8 @@ impl<DB: Database> Try<DB> {
 
     /// Ends the run without an entry. After a restored backup the lease may be valid; later claims then catch up.
     fn fenced(&self) -> HandlerError {
-        let (run, reason) = (&self.site.run, "leasehold_fences has a newer lease for this execution");
+        let run = &self.site.run;
+        let reason = "leasehold_fences has a newer lease for this execution";
         HandlerError::transient(reason).delayed(give_back_until(&run.context, &run.task, reason))
     }
 

@@ -36,9 +36,13 @@ pub async fn create_tables<DB: Database>(pool: &Pool<DB>) -> sqlx::Result<()> {
 ///
 /// Pass `client.engine()`. It must be the only engine whose workers use these tables, because an execution that it
 /// does not know counts as removed. A call that fails or is dropped can be repeated.
+///
+/// It keeps the rows of failed executions, because a replay may need them. If a frozen worker resumes after its
+/// execution's rows have been pruned, it may commit a step a second time.
 pub async fn prune<DB: Database>(engine: &dyn Engine, pool: &Pool<DB>) -> Result<u64, PruneError> {
     let horizon = engine.server_time_ms().await.map_err(PruneError::Engine)?.minus(KEPT_MS);
-    let (mut after, mut pruned) = (String::new(), 0);
+    let mut after = String::new();
+    let mut pruned = 0;
     loop {
         let mut connection = pool.acquire().await?;
         let rows = DB::rows(&mut connection, sql::LIST_FENCES, &[&after], None).await?;

@@ -1,4 +1,4 @@
-//! Names steps, and derives the key that a step passes to outside services.
+//! Derives the idempotency key that a step passes to outside services. All SDKs must get the same results.
 
 use super::Name;
 use super::journal::Generation;
@@ -8,43 +8,9 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::steps::TaskSteps;
 use leasehold_core::time::TimestampMs;
 use sha1::{Digest, Sha1};
-use std::fmt::{self, Debug, Display};
+use std::fmt::{self, Debug};
 use std::sync::{Arc, OnceLock};
 use uuid::Uuid;
-
-/// The name of a step: a text, or a text and one or two ids. `("page", 7)` is `page/7`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StepName(pub(super) String);
-
-impl From<&str> for StepName {
-    fn from(name: &str) -> Self {
-        Self(name.to_owned())
-    }
-}
-
-impl From<String> for StepName {
-    fn from(name: String) -> Self {
-        Self(name)
-    }
-}
-
-impl From<&String> for StepName {
-    fn from(name: &String) -> Self {
-        Self(name.clone())
-    }
-}
-
-impl<A: Display> From<(&str, A)> for StepName {
-    fn from((name, id): (&str, A)) -> Self {
-        Self(format!("{name}/{id}"))
-    }
-}
-
-impl<A: Display, B: Display> From<(&str, A, B)> for StepName {
-    fn from((name, first, second): (&str, A, B)) -> Self {
-        Self(format!("{name}/{first}/{second}"))
-    }
-}
 
 /// The part of an execution's idempotency keys that is the same for all steps.
 pub(super) struct KeySeed {

@@ -1,37 +1,34 @@
 //! Runs the body of a step until it has a result or a final error.
+//!
+//! Each round asks the journal what to do ([`Site::next_try`]), and then runs [one try](super::one_try). A try only
+//! queues its entry. The handler gets the outcome from the journal, so the first run sees the same as all later runs.
 
+use super::api::{Steps, encode};
+use super::bodies::BodyKind;
 use super::child::Child;
 use super::failed::StepFailed;
-use super::handle::{Steps, encode};
-use super::journal::bugs::BUG_PREFIX;
 use super::journal::{Journal, Record, Stored};
-use super::name::{Step, StepName};
-use super::options::{OnBug, OnError, StepDefaults};
-use super::order::OutcomePosition;
-use super::retry_mark::Try;
+use super::keys::Step;
+use super::names::StepName;
+use super::one_try::Queued;
+use super::options::{OnError, StepDefaults};
+use super::order::{OutcomePosition, TurnKind};
 use super::site::{Blocked, Site};
-use super::state::{Need, Stop, error_entry};
+use super::waiters::Need;
 use crate::codec::Codec;
-use crate::worker::{HandlerError, IntoOutcome, category};
+use crate::worker::{HandlerError, category};
 use bytes::Bytes;
-use futures::future::{BoxFuture, FutureExt, TryFutureExt};
-use leasehold_core::backoff::{FailureClass, delay_ms, should_retry};
+use futures::future::{BoxFuture, FutureExt};
 use leasehold_core::policy::{Backoff, RetryPolicy};
 use leasehold_core::steps::{EntryKind, NewEntry};
-use leasehold_fleet::{HandlerOutcome, panic_message};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tracing::Instrument;
 
 /// The remedy for a stored result that does not decode.
 pub(super) const RENAME: &str = "give the changed step a new name, or keep its type compatible";
-
-/// A timeout from this length on means none. Adding it to a time could overflow.
-const ENDLESS: Duration = Duration::from_hours(100 * 365 * 24);
 
 type Body<'a, T> = Box<dyn FnMut(Step) -> BoxFuture<'a, Result<T, HandlerError>> + Send + 'a>;
 
@@ -41,15 +38,21 @@ type Undo<'a, T> = Box<dyn FnOnce(&T) -> Child + Send + 'a>;
 #[derive(Debug, Default)]
 struct RunOptions {
     tries: StepDefaults,
-    /// True for a body that has an undo or a transaction, or that reverses a step.
-    is_shielded: bool,
+    kind: BodyKind,
     /// The full names of the steps that it reverses.
     undoes: Vec<String>,
 }
 
 /// A step with a body; see [`Steps::run`]. Set its options, and then await it.
+///
+/// Once a step is stored, later runs ignore its arguments. Parallel steps are stored in batches. During a backoff of 5
+/// s or more, the workflow parks.
+///
+/// A server outage, a full store, a revoked API key and a shutdown neither fail a step nor use a retry. A result, an
+/// undo or frames that the worker's API key may not store fail the step with `step_refused`.
 #[must_use = "a step does nothing until it is awaited"]
 pub struct Run<'a, T> {
+    /// Taken by the first poll, which creates `running`.
     call: Option<(Site, Body<'a, T>)>,
     /// The scopes of its name.
     scope: String,
@@ -97,7 +100,7 @@ impl<'a, T> Run<'a, T> {
 
     /// Lets its body end after a cancel or a timeout, so that its result is stored.
     pub(super) const fn shielded(mut self) -> Self {
-        self.options.is_shielded = true;
+        self.options.kind = BodyKind::Shielded;
         self
     }
 
@@ -122,6 +125,9 @@ impl<'a, T> Run<'a, T> {
     /// Limits the time of each try. A try that exceeds it is dropped, and fails with the category `step_timeout`.
     ///
     /// A body with an undo or a transaction also gets the worker's `cancel_grace`. Its result in that time counts.
+    ///
+    /// A timeout uses a retry. The side effect may still happen, so before a fallback, void that effect in a step that
+    /// uses the same idempotency key.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.options.tries.timeout = Some(timeout);
         self
@@ -138,6 +144,12 @@ impl<'a, T> Run<'a, T> {
     /// Names the child that reverses this step if the execution ends without success.
     ///
     /// It is stored with the result, so the engine starts it without this handler. It has at most 64 KiB.
+    ///
+    /// An `Ok` result is stored even after a cancellation, so that the step can be undone. A body that stops early must
+    /// therefore return an error. After a timeout, the body gets `cancel_grace` to finish before the try fails, so the
+    /// task's timeout must leave room for both. Dropping the future loses the undo, and the worker logs that.
+    ///
+    /// An undo does not inherit budgets. It inherits the lane, unless its task sets one.
     pub fn undo(mut self, undo: impl FnOnce(&T) -> Child + Send + 'a) -> Self {
         self.undo = Some(Box::new(undo));
         self.shielded()
@@ -147,6 +159,9 @@ impl<'a, T> Run<'a, T> {
     /// this result, so a later failure does not reverse it twice.
     ///
     /// It is [misuse](super#misuse) beside [`Self::undo`], or if this run has no result of that step.
+    ///
+    /// Once this step has succeeded, a step that failed after the reversed step stays failed, also in a parallel
+    /// branch. To retry only such a branch, replay `--from` its failed step.
     pub fn undoes(mut self, step: impl Into<StepName>) -> Self {
         self.options.undoes.push(format!("{}{}", self.scope, step.into().0));
         self.shielded()
@@ -158,10 +173,12 @@ impl<'a, T: Serialize + DeserializeOwned + Send + 'a> Future for Run<'a, T> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         if let Some((site, body)) = self.call.take() {
-            if let Some(Ok(value)) = site.straight_result().map(|json| serde_json::from_slice(&json)) {
+            if let Some(Ok(value)) = site.result_without_turn().map(|json| serde_json::from_slice(&json)) {
                 return Poll::Ready(Ok(value));
             }
-            let (options, undo) = (std::mem::take(&mut self.options), self.undo.take());
+
+            let options = std::mem::take(&mut self.options);
+            let undo = self.undo.take();
             self.running = async move { site.awaiting().await?.end(run(&site, body, &options, undo).await) }.boxed();
         }
         self.running.as_mut().poll(cx)
@@ -174,16 +191,17 @@ impl<T> std::fmt::Debug for Run<'_, T> {
     }
 }
 
+/// Tries the body until the journal has the outcome of the step, and returns that outcome.
 async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
     site: &Site,
     mut body: Body<'a, T>,
     options: &RunOptions,
     mut undo: Option<Undo<'a, T>>,
 ) -> Result<T, StepFailed> {
-    let RunOptions { tries, is_shielded, undoes } = options;
+    let RunOptions { tries, kind, undoes } = options;
     let mut queued = None;
     loop {
-        let step = match site.next_try(queued, *is_shielded).await? {
+        let step = match site.next_try(queued, *kind).await? {
             Next::Return(value) => {
                 if queued.is_some() {
                     site.rerun_if_enabled().await?;
@@ -193,9 +211,15 @@ async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
             }
             Next::Try(step) => step,
         };
+
         if !undoes.is_empty() {
-            Box::pin(site.check_undoes(undoes, undo.is_some())).await?;
+            if undo.is_some() {
+                let mistake = "a step cannot have both undo and undoes; use only one";
+                Box::pin(site.until::<()>(|_| Err(Blocked::Misuse(mistake.to_owned())))).await?;
+            }
+            Box::pin(site.check_undoes(undoes)).await?;
         }
+
         let tried = async {
             let value = body(step.clone()).await?;
             let codec = &site.run.context.codec;
@@ -205,7 +229,7 @@ async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
             Ok(entry)
         };
         // The box keeps the future of a stored step small.
-        queued = Some(Box::pin(site.attempt(&step, tries.or(&site.run.defaults), *is_shielded, tried.boxed())).await?);
+        queued = Some(Box::pin(site.try_once(&step, tries.or(&site.run.defaults), *kind, tried.boxed())).await?);
     }
 }
 
@@ -227,71 +251,51 @@ pub(super) fn storable<T: Serialize + DeserializeOwned>(value: &T, codec: &Codec
     }
 }
 
-/// Turns the panic of a body into a failed try.
-pub(super) fn panicked<T>(panic: Box<dyn std::any::Any + Send>) -> Result<T, HandlerError> {
-    Err(HandlerError::panicked(panic_message(&*panic)))
-}
-
 fn unstorable(reason: String) -> HandlerError {
     HandlerError::permanent(reason).with_category(category::STEP_REFUSED)
 }
 
+/// The next thing to do for a step with a body.
 pub(super) enum Next {
     Return(Option<Bytes>),
     Try(Step),
 }
 
-/// An entry that a try has queued.
-#[derive(Clone, Copy)]
-pub(super) struct Queued {
-    /// The `seq` of the step's entry before it.
-    after: Option<u64>,
-    backoff: Option<Duration>,
-    took: Duration,
-}
-
-/// The error of one try.
-struct FailedTry {
-    reason: String,
-    category: String,
-    class: FailureClass,
-    /// The least pause before the next try.
-    least_ms: u64,
-    is_panic: bool,
-}
-
 impl Site {
-    /// Returns the stored result if an earlier run has shown that it needs no [turn](super::order).
-    fn straight_result(&self) -> Option<Bytes> {
+    /// Starts the step, and returns its stored result at once if that is a [sequential result](super::order).
+    ///
+    /// Every run passes all earlier steps again, so this shortcut matters for a long workflow.
+    fn result_without_turn(&self) -> Option<Bytes> {
         let mut state = self.run.state();
         state.note_start(&self.name);
-        let is_known = state.order.results < state.journal.straight_results && !state.order.has_branched;
-        if !is_known || self.run.has_given_up || !matches!(self.enter(&mut state), Poll::Ready(Ok(()))) {
+        let may_skip_turn = state.order.may_skip_turn(state.journal.sequential_results) && !self.run.has_given_up;
+        if !may_skip_turn || !matches!(self.enter(&mut state), Poll::Ready(Ok(()))) {
             return None;
         }
+
         let Stored::Result { value, of: None } = state.journal.stored(&self.name)? else { return None };
-        value.clone().inspect(|_| state.order.results += 1)
+        value.clone().inspect(|_| state.order.count_result())
     }
 
+    /// Counts a result that has had its turn, and tells later runs if they can take it without one.
     fn count_result(&self) {
         let mut state = self.run.state();
-        state.order.results += 1;
-        if !state.order.has_branched {
-            state.journal.straight_results = state.order.results;
+        state.order.count_result();
+        if let Some(count) = state.order.sequential_results() {
+            state.journal.sequential_results = count;
         }
     }
 
     /// Ends the run before a body reverses a step whose undo could not be dropped.
-    async fn check_undoes(&self, undoes: &[String], has_undo: bool) -> Result<(), StepFailed> {
+    async fn check_undoes(&self, undoes: &[String]) -> Result<(), StepFailed> {
         let is_served = self.run.context.steps().is_some_and(|steps| steps.version >= Some(3));
         self.until(|state| {
             let is_done = |name: &str| {
                 let stored = state.journal.stored(name);
-                state.named.contains(name)
+                state.names.contains(name)
                     && matches!(stored, Some(Stored::Result { .. } | Stored::Child { end: Some((_, Ok(_))), .. }))
             };
             let mistake = match undoes.iter().find(|name| !is_done(name)) {
-                _ if has_undo => "a step cannot have both undo and undoes; use only one".to_owned(),
                 Some(name) => format!("it undoes {name:?}, which has no result in this run; await that step first"),
                 None if is_served => return Ok(()),
                 None => {
@@ -303,21 +307,25 @@ impl Site {
         .await
     }
 
-    /// Waits for the turn of the step's outcome, or for that of its next try.
-    pub async fn next_try(&self, queued: Option<Queued>, is_shielded: bool) -> Result<Next, StepFailed> {
-        let (name, mut place) = (&self.name, OutcomePosition::START);
+    /// Waits until the step may return its outcome or start its next try. `queued` comes from this run's last try.
+    pub async fn next_try(&self, queued: Option<Queued>, kind: BodyKind) -> Result<Next, StepFailed> {
+        let name = &self.name;
+        let mut place = OutcomePosition::START;
         let backoff = || Blocked::Need(Need::One((EntryKind::Error, name.clone())));
         let _holding = queued.and_then(|queued| self.run.wait_out(queued.backoff?, queued.took));
+
         let next = self.until(|state| {
             let record = state.journal.record(name);
             if let Some(queued) = queued.filter(|queued| queued.after == record.map(|record| record.seq)) {
-                // A backoff is a wait at once, so that its entry and the park share a write.
+                // The last try's entry is not stored yet. A backoff already counts as a wait, so that its entry and
+                // the park can share a write.
                 return Err(if queued.backoff.is_some() {
                     backoff()
                 } else {
                     Blocked::Need(Need::Write(name.clone()))
                 });
             }
+
             let retry_count = match record {
                 None => 0,
                 Some(Record { stored: Stored::Result { value, of: None }, seq, .. }) => {
@@ -334,19 +342,24 @@ impl Site {
                 }
                 Some(other) => return Err(Blocked::other(name, &other.stored)),
             };
-            // After a cancel the engine waits only for the bodies of an execution that has a journal.
-            state.must_write |= is_shielded && state.has_version_2 && !state.has_journal;
-            state.mark_fallbacks();
+
+            // After a cancel, the engine waits only for the bodies of an execution that has a journal.
+            if kind == BodyKind::Shielded && state.has_version_2() {
+                state.writes.require_journal();
+            }
+            state.fallbacks.mark(&state.journal, &mut state.writes);
             let earlier_tries = state.journal.bugs.tries_before_park(name).unwrap_or(0);
             Ok(Next::Try(self.step(&state.journal, earlier_tries + retry_count)))
         });
+
         let next = next.await;
-        if is_shielded && matches!(next, Ok(Next::Try(_))) {
-            return self.shielded_start().await.and(next);
+        if kind == BodyKind::Shielded && matches!(next, Ok(Next::Try(_))) {
+            return self.turn(OutcomePosition::START, TurnKind::ShieldedStart).await.and(next);
         }
         self.deliver(place, next).await
     }
 
+    /// Describes a try of this step to its body.
     pub fn step(&self, journal: &Journal, retry_count: u32) -> Step {
         let task = &self.run.task;
         Step {
@@ -357,109 +370,5 @@ impl Site {
             generation: journal.generation(&self.name),
             retry_count,
         }
-    }
-
-    /// Waits until a try has used its time, and returns its error.
-    async fn time_out(&self, timeout: Option<Duration>, is_shielded: bool) -> HandlerError {
-        let Some(timeout) = timeout.filter(|timeout| *timeout < ENDLESS) else { return std::future::pending().await };
-        let grace = if is_shielded { self.run.context.cancel_grace() } else { Duration::ZERO };
-        self.run.context.engine().clock().sleep(timeout + grace).await;
-        HandlerError::transient(format!("the step timed out after {timeout:?}")).with_category(category::STEP_TIMEOUT)
-    }
-
-    /// Returns the `error` of a try: with a backoff while retries are left, and else final or marked as a bug.
-    fn failure_entry(&self, step: &Step, policy: &RetryPolicy, failure: &FailedTry) -> NewEntry {
-        let FailedTry { reason, category, class, least_ms, is_panic } = failure;
-        let allows_retry = |retries_used| should_retry(Some(policy), retries_used, Some(*class), category);
-        let earlier_tries = self.run.state().journal.bugs.tries_before_park(&self.name);
-        // Code that has fixed a bug gets all retries again.
-        let retries_used = step.retry_count.saturating_sub(earlier_tries.unwrap_or(0));
-
-        let is_bug = self.run.on_bug == OnBug::Park && *is_panic && allows_retry(0);
-        if is_bug && (earlier_tries.is_some() || !allows_retry(retries_used)) {
-            return error_entry(Some(step.name()), &format!("{BUG_PREFIX}{reason}"), category);
-        }
-
-        let mut entry = error_entry(Some(step.name()), reason, category);
-        if allows_retry(retries_used) {
-            let backoff_ms = delay_ms(&policy.backoff, retries_used, self.run.context.engine().entropy().unit());
-            entry.sleep_ms = Some(backoff_ms.max(*least_ms));
-        }
-        entry
-    }
-
-    /// Runs one try, and queues its `result` or its `error`.
-    pub async fn attempt(
-        &self,
-        step: &Step,
-        options: StepDefaults,
-        is_shielded: bool,
-        body: BoxFuture<'_, Result<NewEntry, HandlerError>>,
-    ) -> Result<Queued, StepFailed> {
-        let context = &self.run.context;
-        context.leave_after_dropped_wait().await;
-        if !context.may_begin_step() {
-            return self.end(Stop::Leave).await;
-        }
-        let begun = self.run.now();
-        let span = leasehold_fleet::step_span(step.name());
-        let body = match options.on_error {
-            Some(react) => body.or_else(move |error| self.react(react, error).map(Err)).boxed(),
-            None => body,
-        };
-        let (observed, body) = Try::observe(self, body);
-        let body = super::current::STEP.scope(step.clone(), body);
-        let tried = tokio::select! {
-            biased;
-            tried = self.as_body(is_shielded, AssertUnwindSafe(body).catch_unwind().instrument(span.clone())) => tried,
-            error = self.time_out(options.timeout, is_shielded) => Ok(Err(error)),
-        };
-        let tried = tried.unwrap_or_else(panicked);
-        // The error of a body that was cancelled or misused must not use up a retry.
-        let counts = !context.token().is_cancelled() && !matches!(self.run.state().stop, Some(Stop::Misuse(_)));
-        let least_ms = tried.as_ref().err().map_or(0, HandlerError::retry_after_ms);
-        let is_panic = tried.as_ref().is_err_and(HandlerError::is_panic);
-        let entry = match tried.map_err(IntoOutcome::into_outcome) {
-            // A body that watches the token may have returned with half of its work done.
-            // The result of a shielded body still counts, or nothing would undo its effect.
-            Ok(_) if !is_shielded && context.may_have_stopped_early() => Err(Stop::Leave),
-            Ok(entry) => Ok(entry),
-            Err(HandlerOutcome::Fail { reason, category, class }) if counts => {
-                leasehold_fleet::mark_failed(&span);
-                tracing::warn!(parent: &span, step = step.name(), category, reason, "a try of a step failed");
-                let failure = FailedTry { reason, category, class, least_ms, is_panic };
-                Ok(self.failure_entry(step, &options.into_policy(), &failure))
-            }
-            Err(HandlerOutcome::Fail { reason, .. }) => {
-                if is_shielded && context.is_lease_lost() {
-                    self.warn(&format!(
-                        "a step failed after the worker lost its lease, so the failure is not recorded and the \
-                         step's undo will not run: {reason}"
-                    ));
-                }
-                Err(Stop::Leave)
-            }
-            // A spent budget or `on_error` delays the whole execution.
-            Err(delay) => {
-                Box::pin(observed.retract(self)).await;
-                Err(Stop::Report(delay))
-            }
-        };
-        let mut entry = match entry {
-            Ok(entry) => entry,
-            Err(stop) => return self.end(stop).await,
-        };
-        let (took, backoff) = (self.run.now().saturating_sub(begun), entry.sleep_ms.map(Duration::from_millis));
-        entry.took_ms = u64::try_from(took.as_millis()).ok();
-        if backoff.is_some() {
-            Box::pin(observed.retract(self)).await;
-        }
-        let mut state = self.run.state();
-        if entry.kind == EntryKind::Error && backoff.is_none() {
-            state.final_errors.push(entry);
-        } else {
-            state.queue.push_back(entry);
-        }
-        Ok(Queued { after: state.journal.record(&self.name).map(|record| record.seq), backoff, took })
     }
 }

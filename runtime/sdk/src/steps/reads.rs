@@ -1,4 +1,4 @@
-//! Reads times and journals from the engine, and of a journal only the entries that a worker lacks.
+//! Reads journals and times from the engine. Of a journal it reads only the entries that the worker lacks.
 
 use super::cache::{Cache, Key};
 use super::journal::Journal;
@@ -25,6 +25,8 @@ pub(super) async fn load(context: &Coded, cache: &Cache, key: Key) -> EngineResu
     if let Some(parking) = cache.announced(key) {
         parking.run_until_cancelled(context.engine().clock().sleep(HANDOVER_MAX)).await;
     }
+
+    // A cached journal counts only if the engine still has its last entry.
     let mut journal = Journal::from_floor(steps.floor);
     if let Some(cached) = cache.take(key).filter(|cached| (steps.floor..=steps.length).contains(&cached.length)) {
         let overlaps = items.iter().any(|entry| entry.seq == cached.length);
@@ -39,12 +41,15 @@ pub(super) async fn load(context: &Coded, cache: &Cache, key: Key) -> EngineResu
             journal.extend(&read);
         }
     }
+
+    // The claim brings the newest entries, and reads fill any gap before them.
     let items = &since(context, items, journal.length + 1).await?;
     journal.extend(items);
     while journal.length < steps.length {
         journal.extend(&next_page(context, journal.length).await?);
         journal.extend(items);
     }
+
     // The reads have outlasted the lease, so another worker may have the task.
     if context.is_lease_presumed_lost() {
         match context.leave().await {}
@@ -90,11 +95,13 @@ pub(super) async fn date_delays(context: &Coded, entries: &mut Cow<'_, [NewEntry
     Ok(())
 }
 
-/// Puts the values of a write into its answer. All entries in it that are no news are this write's, in order.
+/// Puts the values of a write into its answer, which omits them. Apart from news, the answer has exactly the entries
+/// of this write, in order.
 pub(super) fn restore_values(items: &mut [StepEntry], written: Vec<NewEntry>) {
     let own = items.iter_mut().filter(|item| !item.kind.is_news());
     for (item, entry) in own.zip(written.into_iter().filter(|entry| !entry.kind.is_news())) {
-        (item.value, item.value_base64) = (entry.value, entry.value_base64);
+        item.value = entry.value;
+        item.value_base64 = entry.value_base64;
     }
 }
 

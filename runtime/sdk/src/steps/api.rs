@@ -1,7 +1,7 @@
 //! Defines the argument through which a handler calls steps.
 
 use super::failed::StepFailed;
-use super::name::StepName;
+use super::names::StepName;
 use super::site::{Shared, Site};
 use super::state::Stop;
 use crate::codec::Codec;
@@ -76,6 +76,9 @@ impl Steps {
     ///
     /// The future never returns, so write `return steps.restart(&value).await;`.
     /// Untaken messages stay. Open children become detached, and undos lapse.
+    ///
+    /// Steps get new idempotency keys, and the retry count is reset. The journal keeps every entry from the oldest
+    /// untaken message on.
     #[track_caller]
     pub fn restart<T: 'static>(&self, carried: &impl Serialize) -> BoxFuture<'static, T> {
         let site = self.unnamed("restart");

@@ -1,7 +1,8 @@
 //! Polls one body, and logs a shielded one that is dropped.
 
+use super::bodies::BodyKind;
+use super::poller::WakeFlag;
 use super::site::{BODY, Site};
-use super::turns::Bell;
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -9,14 +10,16 @@ use std::task::Poll;
 struct Running<'a> {
     site: &'a Site,
     number: u64,
-    /// The body's own waker. A copy that it leaves in a connection thus does not look like a wait of the handler.
-    bell: Arc<Bell>,
+    /// The body's own waker. If the body left a copy of the handler's waker behind, say in a pooled connection, the
+    /// driver would think that the handler still awaits something.
+    flag: Arc<WakeFlag>,
+    /// True while a shielded body has not returned.
     warns: bool,
 }
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        self.bell.detach();
+        self.flag.detach();
         self.site.run.state().bodies.end(self.number);
         if self.warns {
             self.site.warn(
@@ -29,13 +32,13 @@ impl Drop for Running<'_> {
 
 impl Site {
     /// Runs a future as a body. The drop of a shielded one is logged.
-    pub async fn as_body<T>(&self, is_shielded: bool, body: impl Future<Output = T>) -> T {
-        let number = self.run.state().begin_body();
-        let mut running = Running { site: self, number, bell: Bell::rung(), warns: is_shielded };
+    pub async fn as_body<T>(&self, kind: BodyKind, body: impl Future<Output = T>) -> T {
+        let number = self.run.state().bodies.begin();
+        let mut running = Running { site: self, number, flag: WakeFlag::set(), warns: kind == BodyKind::Shielded };
         let mut body = std::pin::pin!(BODY.scope(Some(number), body));
         std::future::poll_fn(|cx| {
             self.run.state().bodies.polled(number, cx.waker());
-            let polled = running.bell.poll(body.as_mut(), cx).unwrap_or(Poll::Pending);
+            let polled = running.flag.poll(body.as_mut(), cx).unwrap_or(Poll::Pending);
             running.warns &= polled.is_pending();
             polled
         })

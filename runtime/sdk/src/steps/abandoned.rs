@@ -1,0 +1,50 @@
+//! Tracks the steps that the handler has stopped waiting for, such as the loser of a `select!`.
+//!
+//! The journal records each with a `gave_up` entry. The step then stays pending in later runs, even if its outcome
+//! arrives, so they take the same path. A `forget` entry can *lift* a `gave_up`, after which the step returns as usual.
+
+use super::Name;
+use super::journal::Journal;
+
+/// A step that the handler has awaited and then dropped.
+pub(super) struct AbandonedStep {
+    pub name: Name,
+    /// The failed step that the handler had just seen, as in `try_join!`.
+    pub cause: Option<String>,
+}
+
+/// The steps that this run has abandoned.
+#[derive(Default)]
+pub(super) struct Abandoned {
+    steps: Vec<AbandonedStep>,
+    /// The number of `steps` that [`Self::next_unrecorded`] has returned.
+    recorded: usize,
+    /// The `seq` of each `gave_up` that this run has last lifted. The journal may not show that yet.
+    lifted: Vec<u64>,
+}
+
+impl Abandoned {
+    pub fn add(&mut self, step: AbandonedStep) {
+        self.steps.push(step);
+    }
+
+    pub fn steps(&self) -> impl Iterator<Item = &AbandonedStep> {
+        self.steps.iter()
+    }
+
+    /// Returns each step once, so that the caller can queue its `gave_up`.
+    pub fn next_unrecorded(&mut self) -> Option<Name> {
+        let name = self.steps.get(self.recorded)?.name.clone();
+        self.recorded += 1;
+        Some(name)
+    }
+
+    pub fn note_lifted(&mut self, seqs: Vec<u64>) {
+        self.lifted = seqs;
+    }
+
+    /// Returns the `seq` of a step's stored `gave_up`, unless this run is lifting it.
+    pub fn stored_at(&self, journal: &Journal, name: &str) -> Option<u64> {
+        journal.given_up.get(name).map(|given_up| given_up.seq).filter(|seq| !self.lifted.contains(seq))
+    }
+}

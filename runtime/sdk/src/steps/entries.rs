@@ -1,0 +1,59 @@
+//! Builds the journal entries that several modules write, and names those that the SDK stores for itself.
+
+use crate::worker::category;
+use leasehold_core::command::{KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};
+use leasehold_core::steps::{EntryKind, FORGET_NAMES_MAX, NewEntry};
+use std::collections::BTreeSet;
+
+/// The name of the `result` that keeps the generated defaults of an actor's state, such as a random id.
+pub(super) const DEFAULTS: &str = "leasehold.defaults";
+
+/// Begins the name under which a wait's outcome is stored before the handler has reached that wait.
+pub(super) const SAVED_WAIT: &str = "leasehold.wait/";
+
+/// Begins the name of a [fallback's marker](super::fallbacks). Released SDKs ignore results under `leasehold.wait/`.
+pub(super) const FALLBACK: &str = "leasehold.wait/fallback/";
+
+/// Returns true if an entry with this name is the marker of a fallback.
+pub(crate) fn is_fallback_marker(name: &str) -> bool {
+    name.starts_with(FALLBACK)
+}
+
+/// Returns true for an `error` that no further try follows.
+pub(super) fn is_final_error(entry: &NewEntry) -> bool {
+    entry.kind == EntryKind::Error && entry.sleep_ms.is_none()
+}
+
+/// Returns an `error`, with its texts shortened to the engine's limits.
+pub(super) fn error_entry(name: Option<&str>, reason: &str, category: &str) -> NewEntry {
+    let mut entry = NewEntry::new(EntryKind::Error);
+    entry.name = name.map(str::to_owned);
+    entry.reason = Some(fitted(reason, REASON_BYTES_MAX));
+    entry.category = Some(fitted(category, KIND_BYTES_MAX));
+    entry
+}
+
+/// Returns the final error of a step whose entry cannot be stored.
+pub(super) fn refusal_entry(name: &str, reason: &str) -> NewEntry {
+    tracing::warn!(step = name, reason, "a step failed because it could not be stored");
+    error_entry(Some(name), reason, category::STEP_REFUSED)
+}
+
+/// Returns the entries that make these steps run again.
+pub(super) fn forget_entries(names: BTreeSet<String>) -> Vec<NewEntry> {
+    let names: Vec<_> = names.into_iter().collect();
+    names.chunks(FORGET_NAMES_MAX).map(|names| forget_entry(names.to_vec())).collect()
+}
+
+/// Returns the entry that lifts (cancels) the `gave_up` at `seq`, so that its step can return again.
+pub(super) fn lift_entry(seq: u64) -> NewEntry {
+    let mut entry = NewEntry::new(EntryKind::Forget);
+    entry.of = Some(seq);
+    entry
+}
+
+pub(super) fn forget_entry(names: Vec<String>) -> NewEntry {
+    let mut entry = NewEntry::new(EntryKind::Forget);
+    entry.names = Some(names);
+    entry
+}

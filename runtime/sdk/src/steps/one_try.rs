@@ -1,0 +1,181 @@
+//! Runs one try of a body within its time limit, and queues its `result` or its `error`.
+
+use super::bodies::BodyKind;
+use super::entries::{error_entry, is_final_error};
+use super::failed::StepFailed;
+use super::journal::bugs::BUG_PREFIX;
+use super::keys::Step;
+use super::options::{OnBug, StepDefaults};
+use super::retry_mark::TryOutput;
+use super::site::Site;
+use super::state::Stop;
+use crate::worker::{HandlerError, IntoOutcome, category};
+use futures::future::{BoxFuture, FutureExt, TryFutureExt};
+use leasehold_core::backoff::{FailureClass, delay_ms, should_retry};
+use leasehold_core::policy::RetryPolicy;
+use leasehold_core::steps::NewEntry;
+use leasehold_fleet::{HandlerOutcome, panic_message};
+use std::panic::AssertUnwindSafe;
+use std::time::Duration;
+use tracing::{Instrument, Span};
+
+/// A timeout from this length on means none. Adding it to a time could overflow.
+const ENDLESS: Duration = Duration::from_hours(100 * 365 * 24);
+
+/// Describes the entry that a try has queued.
+#[derive(Clone, Copy)]
+pub(super) struct Queued {
+    /// The `seq` of the step's previous entry. Once the journal has another, the queued entry is stored.
+    pub after: Option<u64>,
+    /// The pause before the next try, if one follows.
+    pub backoff: Option<Duration>,
+    pub took: Duration,
+}
+
+/// The consequence of a try.
+enum Verdict {
+    /// The run stores this `result` or `error`.
+    Store(Box<NewEntry>),
+    /// A spent budget or `on_error` delays the whole execution. The step uses no retry.
+    Delay(HandlerOutcome),
+    /// The run is ending, so the try does not count.
+    Discard,
+}
+
+/// The error of one try.
+struct FailedTry {
+    reason: String,
+    category: String,
+    class: FailureClass,
+    /// The least pause before the next try.
+    least_ms: u64,
+    is_panic: bool,
+}
+
+/// Turns the panic of a body into a failed try.
+pub(super) fn panicked<T>(panic: Box<dyn std::any::Any + Send>) -> Result<T, HandlerError> {
+    Err(HandlerError::panicked(panic_message(&*panic)))
+}
+
+impl Site {
+    /// Runs one try, and queues its `result` or its `error`. Never returns if the try ends the run.
+    pub async fn try_once(
+        &self,
+        step: &Step,
+        options: StepDefaults,
+        kind: BodyKind,
+        body: BoxFuture<'_, Result<NewEntry, HandlerError>>,
+    ) -> Result<Queued, StepFailed> {
+        let context = &self.run.context;
+        context.leave_after_dropped_wait().await;
+        if !context.may_begin_step() {
+            return self.end(Stop::Leave).await;
+        }
+
+        let begun = self.run.now();
+        let span = leasehold_fleet::step_span(step.name());
+        let body = match options.on_error {
+            Some(react) => body.or_else(move |error| self.react(react, error).map(Err)).boxed(),
+            None => body,
+        };
+        let (output, body) = TryOutput::observe(self, body);
+        let body = super::current::STEP.scope(step.clone(), body);
+        let tried = tokio::select! {
+            biased;
+            tried = self.as_body(kind, AssertUnwindSafe(body).catch_unwind().instrument(span.clone())) => tried,
+            error = self.time_out(options.timeout, kind) => Ok(Err(error)),
+        };
+
+        let mut entry = match self.classify(tried.unwrap_or_else(panicked), step, options, kind, &span) {
+            Verdict::Store(entry) => *entry,
+            Verdict::Discard => return self.end(Stop::Leave).await,
+            Verdict::Delay(delay) => {
+                Box::pin(output.withdraw(self)).await;
+                return self.end(Stop::Report(delay)).await;
+            }
+        };
+        let took = self.run.now().saturating_sub(begun);
+        let backoff = entry.sleep_ms.map(Duration::from_millis);
+        entry.took_ms = u64::try_from(took.as_millis()).ok();
+        // This comes before the entry is queued, because the write of a backoff may park and so end the lease.
+        if backoff.is_some() {
+            Box::pin(output.withdraw(self)).await;
+        }
+
+        let mut state = self.run.state();
+        if is_final_error(&entry) {
+            state.failures.hold_back(entry);
+        } else {
+            state.writes.push(entry);
+        }
+        Ok(Queued { after: state.journal.record(&self.name).map(|record| record.seq), backoff, took })
+    }
+
+    /// Decides and logs the consequence of a try. It changes no state of the run.
+    fn classify(
+        &self,
+        tried: Result<NewEntry, HandlerError>,
+        step: &Step,
+        options: StepDefaults,
+        kind: BodyKind,
+        span: &Span,
+    ) -> Verdict {
+        let context = &self.run.context;
+        // The error of a body that was cancelled or misused must not use up a retry.
+        let counts = !context.token().is_cancelled() && !matches!(self.run.state().stop_cause(), Some(Stop::Misuse(_)));
+        let least_ms = tried.as_ref().err().map_or(0, HandlerError::retry_after_ms);
+        let is_panic = tried.as_ref().is_err_and(HandlerError::is_panic);
+
+        match tried.map_err(IntoOutcome::into_outcome) {
+            // A body that watches the token may have returned with half of its work done.
+            // The result of a shielded body still counts, or nothing would undo its effect.
+            Ok(_) if kind == BodyKind::Plain && context.may_have_stopped_early() => Verdict::Discard,
+            Ok(entry) => Verdict::Store(Box::new(entry)),
+            Err(HandlerOutcome::Fail { reason, category, class }) if counts => {
+                leasehold_fleet::mark_failed(span);
+                tracing::warn!(parent: span, step = step.name(), category, reason, "a try of a step failed");
+                let failure = FailedTry { reason, category, class, least_ms, is_panic };
+                Verdict::Store(Box::new(self.failure_entry(step, &options.into_policy(), &failure)))
+            }
+            Err(HandlerOutcome::Fail { reason, .. }) => {
+                if kind == BodyKind::Shielded && context.is_lease_lost() {
+                    self.warn(&format!(
+                        "a step failed after the worker lost its lease, so the failure is not recorded and the \
+                         step's undo will not run: {reason}"
+                    ));
+                }
+                Verdict::Discard
+            }
+            Err(delay) => Verdict::Delay(delay),
+        }
+    }
+
+    /// Waits until a try has used its time, and returns its error.
+    async fn time_out(&self, timeout: Option<Duration>, kind: BodyKind) -> HandlerError {
+        let Some(timeout) = timeout.filter(|timeout| *timeout < ENDLESS) else { return std::future::pending().await };
+        let grace = if kind == BodyKind::Shielded { self.run.context.cancel_grace() } else { Duration::ZERO };
+        self.run.context.engine().clock().sleep(timeout + grace).await;
+        HandlerError::transient(format!("the step timed out after {timeout:?}")).with_category(category::STEP_TIMEOUT)
+    }
+
+    /// Returns the `error` of a try: with a backoff while retries are left, and else final or marked as a bug.
+    fn failure_entry(&self, step: &Step, policy: &RetryPolicy, failure: &FailedTry) -> NewEntry {
+        let FailedTry { reason, category, class, least_ms, is_panic } = failure;
+        let allows_retry = |retries_used| should_retry(Some(policy), retries_used, Some(*class), category);
+        let earlier_tries = self.run.state().journal.bugs.tries_before_park(&self.name);
+        // Code that has fixed a bug gets all retries again.
+        let retries_used = step.retry_count.saturating_sub(earlier_tries.unwrap_or(0));
+
+        let is_bug = self.run.on_bug == OnBug::Park && *is_panic && allows_retry(0);
+        if is_bug && (earlier_tries.is_some() || !allows_retry(retries_used)) {
+            return error_entry(Some(step.name()), &format!("{BUG_PREFIX}{reason}"), category);
+        }
+
+        let mut entry = error_entry(Some(step.name()), reason, category);
+        if allows_retry(retries_used) {
+            let backoff_ms = delay_ms(&policy.backoff, retries_used, self.run.context.engine().entropy().unit());
+            entry.sleep_ms = Some(backoff_ms.max(*least_ms));
+        }
+        entry
+    }
+}

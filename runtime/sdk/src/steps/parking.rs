@@ -1,0 +1,77 @@
+//! Keeps a run from parking while one of its branches can still go on.
+
+use super::api::Steps;
+use super::holds::Hold;
+use super::poller::OtherAwaits;
+use super::site::Shared;
+use std::time::Duration;
+
+/// The longest time for which a run waits on its own, where it could park.
+pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Ends its hold when it is dropped.
+pub(super) struct Holding<'a>(&'a Shared, u64);
+
+impl Drop for Holding<'_> {
+    fn drop(&mut self) {
+        self.0.state().holds.release(self.1);
+    }
+}
+
+impl Steps {
+    /// Awaits a future that is not a step, and keeps the workflow from parking meanwhile. Every run repeats the future.
+    ///
+    /// Without `busy`, the workflow parks when another branch waits, which drops both branches. The worker logs once
+    /// which source line made it park, unless that line runs inside `FuturesUnordered` or a large `join_all`.
+    ///
+    /// Calls on the handler's context, such as progress and frames, do not need it. Do not use `busy` or such calls in
+    /// a race, because the order in which they finish is not stored.
+    pub async fn busy<T>(&self, future: impl Future<Output = T>) -> T {
+        let _holding = self.run.hold(Hold::Busy);
+        future.await
+    }
+}
+
+impl Shared {
+    pub(super) fn hold(&self, hold: Hold) -> Holding<'_> {
+        let number = self.state().holds.add(hold);
+        Holding(self, number)
+    }
+
+    pub(super) fn now(&self) -> Duration {
+        self.context.engine().clock().monotonic()
+    }
+
+    /// Returns the time until which a run may wait without parking, if the wait begins now.
+    pub(super) fn patience(&self) -> Duration {
+        // A test's clock skips time only while no handler runs, so it needs the park. An older server does not send
+        // the attempt timeout, so waiting here could exceed it.
+        if self.context.engine().clock().skips() || self.context.terms().is_none() {
+            return Duration::ZERO;
+        }
+        (self.now() + PATIENCE).min(self.half_time)
+    }
+
+    /// Holds the run for a short backoff, if another try of the same length fits behind it.
+    pub(super) fn wait_out(&self, backoff: Duration, took: Duration) -> Option<Holding<'_>> {
+        // With a backoff of zero, a park is quicker than asking for the engine's time.
+        let fits = !backoff.is_zero() && backoff < PATIENCE && self.now() + backoff + took < self.half_time;
+        fits.then(|| self.hold(Hold::Until(self.patience())))
+    }
+
+    /// Returns true if a timer of the handler could still give a pending step up again.
+    pub(super) fn expects_timer(&self) -> bool {
+        self.state().holds.all().any(|hold| matches!(*hold, Hold::Timer(until) if self.now() < until))
+    }
+
+    /// Returns true if the run must not park now. `further` is a hold of the driver's own.
+    pub(super) fn is_held(&self, further: Option<Hold>, other_awaits: OtherAwaits) -> bool {
+        let lasts = |until| self.now() < until && self.context.may_begin_step();
+        self.context.is_calling()
+            || self.state().holds.all().chain(&further).any(|hold| match *hold {
+                Hold::Busy => true,
+                Hold::Until(until) => lasts(until),
+                Hold::Timer(until) => other_awaits != OtherAwaits::No && lasts(until.min(self.half_time)),
+            })
+    }
+}

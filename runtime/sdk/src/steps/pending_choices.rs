@@ -1,0 +1,29 @@
+//! Tracks the choices of `receive` and `first` that are on their way to the handler.
+
+use super::Name;
+use std::collections::HashSet;
+
+/// The steps that have queued their choice, and have not returned it yet.
+///
+/// A choice may take a message. If the handler never gets the choice, it must be forgotten to free that message.
+#[derive(Default)]
+pub(super) struct PendingChoices(HashSet<Name>);
+
+impl PendingChoices {
+    pub fn add(&mut self, step: Name) {
+        self.0.insert(step);
+    }
+
+    /// Returns true if this step had a pending choice.
+    pub fn remove(&mut self, step: &str) -> bool {
+        self.0.remove(step)
+    }
+
+    pub fn steps(&self) -> impl Iterator<Item = String> {
+        self.0.iter().map(ToString::to_string)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
