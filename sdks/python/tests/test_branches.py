@@ -11,7 +11,7 @@ import pytest
 from conftest import PATIENCE, eventually, journal, start, working
 
 from leasehold import Client, Permanent, StepFailed, Worker
-from leasehold.steps.driver import _Driver
+from leasehold.steps.writes import Writes
 
 
 async def never(_=None):
@@ -416,8 +416,8 @@ def test_a_thread_has_its_hooks_and_a_stalled_run_is_logged(leasehold, caplog, m
 
 
 def test_the_driver_rests_while_a_gather_takes_its_stored_results(leasehold, monkeypatch):
-    rounds, next_entries = [], _Driver._next_entries
-    monkeypatch.setattr(_Driver, "_next_entries", lambda self: rounds.append(1) or next_entries(self))
+    rounds, take_batch = [], Writes.take_batch
+    monkeypatch.setattr(Writes, "take_batch", lambda self: rounds.append(1) or take_batch(self))
 
     async def handler(steps):
         rounds.clear()

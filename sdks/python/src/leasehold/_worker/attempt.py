@@ -21,7 +21,7 @@ from ..steps.cache import Cache
 from ..steps.driver import drive
 from ..steps.entries import Misuse, Rerun, StepBug
 from ..steps.journal import Journal
-from ..steps.run import Run, Settings
+from ..steps.state import RunState, Settings
 from ..task import Backoff, OnBug
 from . import coding, failures
 from .catalogue import UnknownKinds, check_terms
@@ -52,7 +52,7 @@ def _awaits_carried(error: BaseException) -> bool:
     return bool(re.search(r"await [\w.]+\.carried\(", traceback.extract_tb(error.__traceback__)[-1].line or ""))
 
 
-def _reason_to_park(run: Run, error: BaseException, report: Report, *, is_retried: bool) -> Misuse | None:
+def _reason_to_park(run: RunState, error: BaseException, report: Report, *, is_retried: bool) -> Misuse | None:
     """Returns the reason why a workflow whose handler has failed waits for new code, if it does."""
     if isinstance(error, Undecodable) and run.journal.is_begun:
         return Misuse(f"the handler's arguments no longer match the stored payload: {error}")
@@ -63,16 +63,18 @@ def _reason_to_park(run: Run, error: BaseException, report: Report, *, is_retrie
 
     reason = report.arguments["failure_reason"]
     if is_uncaught_step_bug(run, error):
-        return StepBug(reason, run.outcomes.failed)
+        return StepBug(reason, run.failures.seen)
     # A first wait is not in the journal until it is read. The server sends null only if there is no such wait.
     has_waited = run.lease.has_steps_4 and run.lease.task.get("suspension", {}) is not None
-    has_steps = has_waited or run.journal.is_begun or run.queue or run.late
+    has_steps = has_waited or run.journal.is_begun or run.writes or run.bodies.has_late
     if has_steps and not any(map(is_deliberate, leaves(error))):
         return Misuse(f"the handler failed outside a step: {reason}")
     return None
 
 
-def _after_failure(lease: Lease, handler: Handler, run: Run | None, error: BaseException, report: Report) -> Report:
+def _after_failure(
+    lease: Lease, handler: Handler, run: RunState | None, error: BaseException, report: Report
+) -> Report:
     """Decides whether a failed handler's task returns to the queue, parks or fails."""
     failures.match_retry_on(lease, handler, error, report)
 
@@ -86,11 +88,11 @@ def _after_failure(lease: Lease, handler: Handler, run: Run | None, error: BaseE
         failures.log_failure(lease, report, is_last=False)
         run.end(cause)
     elif run:
-        run.outcomes.fail(raised_steps(error))
+        run.note_handler_failed(raised_steps(error))
     return report
 
 
-def _unwind(run: Run, handler: asyncio.Task[Report]) -> None:
+def _unwind(run: RunState, handler: asyncio.Task[Report]) -> None:
     run.lease.outlast(handler)  # It may hang between two steps.
     run.close()
 
@@ -239,7 +241,7 @@ class Attempts:
             lease.frames.void_labels = journal.void_labels()
         try:
             while ending is None or isinstance(ending, Rerun):
-                run = Run(
+                run = RunState(
                     lease, journal, self.settings, defaults | handler.task.step_defaults, parks_on_bug=parks_on_bug
                 )
                 task = run.start(self._handle(lease, handler, run))
@@ -247,7 +249,7 @@ class Attempts:
                 ending = await drive(run)
                 has_failed = isinstance(ending, Report) and ending.operation == "fail"
                 # A failure starts the undos too, and a thread may have outlasted its step's timeout.
-                if lease.lingers or run.late or run.queue or (has_failed and journal.has_undos()):
+                if lease.lingers or run.bodies.has_late or run.writes or (has_failed and journal.has_undos()):
                     lease.outlast(task)
                     await let_go(lease, self.settings.grace, run)
                 if lease.reason != "parked" and not task.done():
@@ -257,7 +259,7 @@ class Attempts:
             lease.task["steps"]["length"] = journal.length  # For a further run after a stale finish.
         return ending if isinstance(ending, Report) else None
 
-    async def _handle(self, lease: Lease, handler: Handler, run: Run | None) -> Report:
+    async def _handle(self, lease: Lease, handler: Handler, run: RunState | None) -> Report:
         try:
             lease.begin_handler()
             lease.check()
@@ -279,7 +281,7 @@ class Attempts:
                     )
                 return GIVE_BACK
             report = failed_under(lease, error)
-            if run and handler.actor and not run.activation and isinstance(error, Unreadable):
+            if run and handler.actor and not run.actor.activation and isinstance(error, Unreadable):
                 run.end(Misuse(str(error)))
             elif report.operation == "fail":
                 report = _after_failure(lease, handler, run, error, report)
@@ -291,9 +293,9 @@ class Attempts:
                 self.starts.note_finished_run()
         return report
 
-    def _check_delay(self, run: Run) -> None:
+    def _check_delay(self, run: RunState) -> None:
         """Warns of a handler that answers a final error with `Delay`, because no later run calls that body again."""
-        for name in run.outcomes.failed:
+        for name in run.failures.seen:
             if not self._delayed_on.is_new((run.lease.id, run.journal.place(name))):
                 remedy = "raise Delay in the step's body, or return it from on_error"
                 text = f"%s delays again on the stored error of step %r, but that step will not be retried; {remedy}"

@@ -16,7 +16,7 @@ from ..context import Context, SyncContext
 from ..errors import Permanent, Transient
 from ..steps.api import Steps
 from ..steps.blocking import SyncSteps
-from ..steps.run import Run
+from ..steps.state import RunState
 from ..task import Task, as_task
 from .earning import timing_thread
 from .lease import Lease
@@ -93,9 +93,9 @@ class Handler:
             reason = f"invalid payload for {self.kind!r}: {error}"
             raise Undecodable(reason, category="extractor_payload_decode") from None
 
-    def _publish(self, run: Run | None, steps: object, ctx: object) -> None:
+    def _publish(self, run: RunState | None, steps: object, ctx: object) -> None:
         """Shows the arguments to libraries. A pure method has none, because its followers share its task."""
-        if not (run and run.activation and run.activation.method.is_pure):
+        if not (run and run.actor.activation and run.actor.activation.method.is_pure):
             _current.ctx.set(ctx)
             _current.steps.set(steps if self._gets_steps else None)
 
@@ -103,12 +103,12 @@ class Handler:
         return self.function
 
     async def report(
-        self, lease: Lease, run: Run | None, middleware: Sequence[Middleware], handlers: Mapping[str, Handler]
+        self, lease: Lease, run: RunState | None, middleware: Sequence[Middleware], handlers: Mapping[str, Handler]
     ) -> Report:
         """Runs the handler, and returns the call that stores its result."""
         return completed(await self._value(lease, run, middleware), self.types[1], lease.codec)
 
-    async def _value(self, lease: Lease, run: Run | None, middleware: Sequence[Middleware]) -> Any:
+    async def _value(self, lease: Lease, run: RunState | None, middleware: Sequence[Middleware]) -> Any:
         payload = self._decode(data := lease.payload)
         if self._gets_steps and self._payload and data and (field := varying_field(data, payload, self.types[0])):
             remedy = "include the field in the payload, or compute it in a step"
@@ -136,7 +136,12 @@ class Handler:
             return await self._bound(ctx)(*positional, **named)
 
     async def _in_thread(
-        self, payload: Any, steps: SyncSteps | None, ctx: SyncContext, run: Run | None, middleware: Sequence[Middleware]
+        self,
+        payload: Any,
+        steps: SyncSteps | None,
+        ctx: SyncContext,
+        run: RunState | None,
+        middleware: Sequence[Middleware],
     ) -> Any:
         self._publish(run, steps, ctx)
         positional, named = self._arguments(payload, steps, ctx)

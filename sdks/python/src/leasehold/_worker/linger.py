@@ -13,7 +13,7 @@ from ..errors import LeaseholdError
 from ..steps.cache import read
 from ..steps.entries import Entry
 from ..steps.journal import TIMED_OUT, Journal
-from ..steps.run import Run
+from ..steps.state import RunState
 from .keeper_process import LINGER_MS_MAX
 from .lease import Lease, LeaseLost
 
@@ -21,7 +21,7 @@ UNWIND_TIME = 0.02
 """The seconds in which most handlers unwind, so that they need no write."""
 
 
-async def let_go(lease: Lease, grace: float, run: Run | None = None) -> None:
+async def let_go(lease: Lease, grace: float, run: RunState | None = None) -> None:
     """Waits for the lease's work, stores the results, and gives the lease back.
 
     The wait ends with the grace, unless other work waits for this lease and a supervisor is going to kill the process.
@@ -32,13 +32,13 @@ async def let_go(lease: Lease, grace: float, run: Run | None = None) -> None:
     while True:
         if lease.work:
             await asyncio.wait(lease.work, timeout=max(min(pause, end - time.monotonic()), UNWIND_TIME))
-        if is_kept and (lease.work or (run and run.queue)):
+        if is_kept and (lease.work or (run and run.writes)):
             is_kept = await _keep(lease, run)
             end = grace_end + (lease.kill_wait if is_kept else 0)
-        if not (run and run.late) and (not lease.work or time.monotonic() >= end):
+        if not (run and run.bodies.has_late) and (not lease.work or time.monotonic() >= end):
             break
         pause = min(lease.task["lease_ttl_ms"], LINGER_MS_MAX) / 3000
-    if run and (lost := [entry.members["name"] for entry in run.queue if "undo" in entry.members]):
+    if run and (lost := [entry.members["name"] for entry in run.writes if "undo" in entry.members]):
         lease.log.warning(
             "%s lost its lease before these steps were stored, so their undos may not run: %s", lease.id, lost
         )
@@ -50,17 +50,17 @@ async def let_go(lease: Lease, grace: float, run: Run | None = None) -> None:
         lease.lingers = False
 
 
-async def _keep(lease: Lease, run: Run | None) -> bool:
+async def _keep(lease: Lease, run: RunState | None) -> bool:
     """Renews the lease, and stores the queued results. Returns false if it does not linger."""
     try:
         await _write(lease, [])
         # A write without an answer may have been stored, and a second result would be undone twice.
-        while run and run.queue and (entries := await read(lease, run.journal.length)):
+        while run and run.writes and (entries := await read(lease, run.journal.length)):
             run.journal.extend(entries)
-        while run and run.queue:
-            if _is_owed(run.queue[0], run.journal):
-                await _write(lease, [run.queue[0]])
-            run.queue.popleft()
+        while run and run.writes:
+            if _is_owed(run.writes.first(), run.journal):
+                await _write(lease, [run.writes.first()])
+            run.writes.drop_first()
     except (LeaseLost, LeaseholdError) as error:
         lease.log.debug("cannot keep the lease of %s open for unfinished work: %r", lease.id, error)
         return False

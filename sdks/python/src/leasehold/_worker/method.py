@@ -18,7 +18,7 @@ from ..actors.definition import Method
 from ..actors.state import STATE_BYTES_MAX, Stored
 from ..context import Context, SyncContext
 from ..errors import Permanent
-from ..steps.run import Run
+from ..steps.state import RunState
 from .handler import Handler, Middleware
 from .lease import Lease
 from .outcome import Report, failed, is_rejection
@@ -58,7 +58,7 @@ class MethodHandler(Handler):
         return partial(self.function, activation.state.actor)
 
     async def report(
-        self, lease: Lease, run: Run | None, middleware: Sequence[Middleware], handlers: Mapping[str, Handler]
+        self, lease: Lease, run: RunState | None, middleware: Sequence[Middleware], handlers: Mapping[str, Handler]
     ) -> Report:
         assert run
         if (part := lease.mailbox).get("name") != self.actor or part.get("ordered"):
@@ -79,7 +79,7 @@ class MethodHandler(Handler):
         size = lease.codec._size(len(after.data or b"")) + sum(_size(run, end) for end in ends)
         return Report("finish_messages", finish, size)
 
-    async def _end(self, run: Run, message: Json, stored: Stored, call: Callable[[], Any]) -> Ended:
+    async def _end(self, run: RunState, message: Json, stored: Stored, call: Callable[[], Any]) -> Ended:
         """Runs one message. The rejection of a pure one is an outcome too, so that its batch goes on."""
         try:
             if self.method.is_pure and run.settings.reruns:
@@ -92,8 +92,8 @@ class MethodHandler(Handler):
             rejected = {"reason": failure["failure_reason"], "category": failure["failure_category"]}
             return Ended(Composed({"execution_id": message["execution_id"], "rejected": rejected}), stored)
 
-    async def _activate(self, run: Run, message: Json, stored: Stored, call: Callable[[], Any]) -> Ended:
-        activation = run.activation = Activation(self.method, stored, run, message.get("sent_at"))
+    async def _activate(self, run: RunState, message: Json, stored: Stored, call: Callable[[], Any]) -> Ended:
+        activation = run.actor.activation = Activation(self.method, stored, run, message.get("sent_at"))
         token = current.set(activation)
         try:
             value = await call()
@@ -107,13 +107,13 @@ class MethodHandler(Handler):
             raise activation.fault
         return activation.end(message["execution_id"], value)
 
-    async def _call_follower(self, run: Run, payload: Any) -> Any:
+    async def _call_follower(self, run: RunState, payload: Any) -> Any:
         """Runs on the event loop in both styles, because a pure method does not block."""
         if payload is None and self.method.has_default:
             raise LookupError("cannot batch a null payload, which may mean either None or the default argument")
-        assert run.activation
+        assert run.actor.activation
         arguments, _ = self._arguments(self._decode(to_json(payload)), None, None)
-        value = self.function(run.activation.state.actor, *arguments)
+        value = self.function(run.actor.activation.state.actor, *arguments)
         return await value if inspect.isawaitable(value) else value
 
 
@@ -126,15 +126,15 @@ def _needs_new_key(lease: Lease, ends: list[Ended]) -> bool:
     )
 
 
-def _size(run: Run, end: Ended) -> int:
+def _size(run: RunState, end: Ended) -> int:
     return run.lease.codec._inline_size(len(end.message.data)) + end.tells * TELL_BYTES_MIN
 
 
-def _items(run: Run, end: Ended) -> int:
+def _items(run: RunState, end: Ended) -> int:
     return end.reminders if _older.is_newer_message(run.lease.mailbox) else end.reminders + end.tells
 
 
-async def _follow(run: Run, ends: list[Ended], followers: list[Json], handlers: Mapping[str, Handler]) -> None:
+async def _follow(run: RunState, ends: list[Ended], followers: list[Json], handlers: Mapping[str, Handler]) -> None:
     """Appends the outcomes of followers, up to the first that must run as a front."""
     until, items, size = time.monotonic() + BATCH_TIME, _items(run, ends[0]), _size(run, ends[0])
     for follower in followers:

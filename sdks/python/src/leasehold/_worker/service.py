@@ -17,7 +17,7 @@ from .._transport import PATIENCE, Transport, advised_pause, is_outage
 from .._values import Json, present
 from ..errors import LeaseholdError
 from ..steps.cache import Cache
-from ..steps.run import Settings
+from ..steps.state import Settings
 from .attempt import Attempts
 from .batch import Batcher
 from .catalogue import keep_declared

@@ -18,7 +18,7 @@ from .state import STATE_BYTES_MAX, State, Stored, dump
 
 if TYPE_CHECKING:
     from ..context import Context, SyncContext
-    from ..steps.run import Run
+    from ..steps.state import RunState
 
 _OUTSIDE = "which is skipped when the method resumes; return a value from the step, and make the change outside it"
 
@@ -36,26 +36,34 @@ class Ended(NamedTuple):
 
 
 class Activation:
-    def __init__(self, method: Method, stored: Stored, run: Run, sent_at: int | None) -> None:
+    """One call of an actor's method. Its tells, reminders and state are stored together when the method returns."""
+
+    def __init__(self, method: Method, stored: Stored, run: RunState, sent_at: int | None) -> None:
         lease = run.lease
-        self.method, self.lease = method, lease
+        self.method = method
+        self.lease = lease
         self.address = Address(method.actor.model, lease.task["actor"]["key"])
         self.sent_at: int = lease.mailbox["now"] if sent_at is None else sent_at
         self._journal = run.journal
+
         drawn = run.journal.records.get(DEFAULTS)
         self.state = State(method.actor, stored, drawn.value if drawn else None)
         self._has_checked_defaults = drawn is not None
         self._has_queued_defaults = False
+
         self._told: set[Address[Any]] = set()
         self.ctx: Context | SyncContext | None = None
         self.fault: Permanent | None = None
         """The first misuse. It fails the message, also if the method catches it."""
-        self.is_over = self._tells_itself = self._forgets_all = False
+        self.is_over = False
+        self._tells_itself = False
+        self._forgets_all = False
         self._tells: list[Json] = []
         self._reminders: list[Composed] = []
         self._mark: bytes | None = None
-        """The state that running bodies must leave alone, while only they can change it."""
+        """A snapshot of the state, kept while only bodies run. Later runs skip a body, so a change is misuse."""
         self._describe: Callable[[Any], bytes] = dump
+
         object.__setattr__(self.state.actor, "__activation__", self)
         if unknown := ", ".join(self.state.unknown):
             lease.warn_once(
@@ -65,7 +73,8 @@ class Activation:
             )
 
     def context(self) -> Context | SyncContext:
-        if not self.ctx:  # A follower has no lease, so it is left out and runs as the next front.
+        if not self.ctx:
+            # Only the first message of a batch has a lease. This one leaves the batch, and starts the next.
             raise self.misuse("ctx is not available in a batched call")
         return self.ctx
 
@@ -75,7 +84,7 @@ class Activation:
         return self.fault
 
     def tell(self, request: Request, to: Address[Any] | None = None) -> None:
-        self._check_place("tells")
+        self._check_caller("tells")
         self._tells.append(request.body())
         self._tells_itself |= to == self.address
         if to:
@@ -86,8 +95,8 @@ class Activation:
             remedy = "tells are only sent when the method returns, so use two asks or two tells if the order matters"
             self.lease.warn_once(to.name, f"%s asks %s after a tell, but the ask arrives first; {remedy}", to)
 
-    def keep_defaults(self, run: Run) -> None:
-        """Queues the defaults that another run would draw anew, ahead of the first step that may use them."""
+    def keep_defaults(self, run: RunState) -> None:
+        """Queues the defaults that another run would generate differently, before the first step can use them."""
         if not self._has_checked_defaults:
             self._has_checked_defaults = True
             if drawn := self.state.unstable_defaults():
@@ -98,17 +107,18 @@ class Activation:
         return Need("write") if self._has_queued_defaults and DEFAULTS not in self._journal.records else None
 
     def remind(self, change: Json, request: Request | None) -> None:
-        self._check_place("changes a reminder")
+        self._check_caller("changes a reminder")
         new = Composed(change | present(message=request and request.body()))
         if not self._reminders or self._reminders[-1].data != new.data:
             self._reminders.append(new)
 
     def delete(self) -> None:
-        self._check_place("deletes the state")
+        self._check_caller("deletes the state")
         self.state.reset()
-        self._reminders, self._forgets_all = [], True
+        self._reminders = []
+        self._forgets_all = True
 
-    def _check_place(self, deed: str) -> None:
+    def _check_caller(self, deed: str) -> None:
         if self.is_over:
             raise RuntimeError(
                 f"{self.method.kind} {deed} after the method has returned; await that work in the method"
@@ -129,6 +139,7 @@ class Activation:
             )
 
     def mark(self) -> None:
+        """Takes the snapshot with which `end_body` compares the state."""
         self._mark = self._snapshot()
 
     def unmark(self) -> None:
@@ -136,9 +147,10 @@ class Activation:
 
     def compare_by(self, describe: Callable[[Any], bytes] | None) -> None:
         """Limits the check of the state to a part of it, for bodies whose other changes are stored with their step."""
-        self._describe, self._mark = describe or dump, None
+        self._describe = describe or dump
+        self._mark = None
 
-    def end_body(self, run: Run, name: str, line: str) -> None:
+    def end_body(self, run: RunState, name: str, line: str) -> None:
         if self._mark is not None and self._mark != self._snapshot():
             self.misuse(f'the state changes in the body of step "{name}", {_OUTSIDE}', line)
         if self.fault:
@@ -152,7 +164,8 @@ class Activation:
 
     def end(self, id: str, value: Any) -> Ended:
         """Raises `Permanent` if the result or the state cannot be stored."""
-        subject, codec = "result", self.lease.codec
+        subject = "result"
+        codec = self.lease.codec
         try:
             result = encode(value, self.method.task.output)
             if not result.is_json:
@@ -167,12 +180,14 @@ class Activation:
         except Misfit as error:
             reason = f"the {subject} of {self.method.kind} cannot be stored: {error}"
             raise Permanent(reason, category="handler_result") from None
+
         if (size := codec._size(len(stored.data or b""))) > STATE_BYTES_MAX // 2:
             text = (
                 f"%s stores %d bytes of state in %s, over half of the limit of {STATE_BYTES_MAX}; "
                 "split the state across more actor keys"
             )
             self.lease.warn_once(self.address, text, size, self.address)
+
         message = present(
             execution_id=id,
             result=None if value is None else Verbatim(result.data),

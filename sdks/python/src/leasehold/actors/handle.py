@@ -145,21 +145,27 @@ class AsyncActorHandle(Generic[A]):
         request = self.address._message(self._client._transport.codec, method, arguments, options, SendOptions)
         if "within" in request.options:
             return await self._send_within(request, is_ask=verb != "tell"), {}
+
         item = request.body()
         refuses_different = item.pop("refuse_different", False)
-        policy, is_keyed = item["policy"], "idempotency_key" in item
+        policy = item["policy"]
+        is_keyed = "idempotency_key" in item
         item |= present(
             method=item.pop("execution_kind").removeprefix(f"{self.address.name}."),
             ask=verb != "tell",
             on_failure=policy.pop("mailbox").get("on_failure"),
         )
         if not is_keyed:
-            item["idempotency_key"], policy["dedup_window_ms"] = uuid4().hex, REPEAT_WINDOW_MS
+            # A generated key makes it safe to repeat the request after a lost response.
+            item["idempotency_key"] = uuid4().hex
+            policy["dedup_window_ms"] = REPEAT_WINDOW_MS
         if trace := _tracing.current():
             policy.setdefault("trace_context", trace)
+
         create = Create(item, len(request.payload.data), mailbox=self.address.key, wait_ms=patience_ms)
         (sent,) = await self._client._sends_to(self.address.name).send([create])
         await self._client._check_limits(request.task, policy)
+
         id = re.sub(r"^\{fp:(\d+)\}:", r"fp\1-", sent["execution_id"])  # The spelling that needs no quotes.
         is_duplicate = is_keyed and sent.get("duplicate", False)
         execution: AsyncExecution[Any] = AsyncExecution(

@@ -1,4 +1,4 @@
-"""Reads the stored state of an actor, and checks a new one. Nothing is ever reset or cut.
+"""Reads the stored state of an actor, and checks a new one. A state that does not fit is an error, never reset.
 
 A changing default such as `uuid4` is safe in a top-level field of an actor's state. The SDK detects it, and stores the
 generated value before the method's first step.
@@ -38,13 +38,11 @@ class Stored(NamedTuple):
 def read(definition: Definition, stored: Stored, drawn: bytes | None = None) -> Actor:
     """Returns a state in the present schema, or the default. Raises `Unreadable`.
 
-    `drawn` has the defaults of an earlier run, for the fields that the state lacks.
+    `drawn` has the defaults that an earlier run has generated, for the fields that the state lacks.
     """
-    data, schema, subject = (
-        stored.data or b"{}",
-        stored.schema or definition.schema,
-        f"the state of {definition.name!r}",
-    )
+    data = stored.data or b"{}"
+    schema = stored.schema or definition.schema
+    subject = f"the state of {definition.name!r}"
     if schema > definition.schema:
         raise Unreadable(
             f"{subject} has schema version {schema}, but this code only supports {definition.schema}; "
@@ -80,15 +78,21 @@ class State:
     """The state during one run of a method."""
 
     def __init__(self, definition: Definition, stored: Stored, drawn: bytes | None = None) -> None:
-        self._definition, self._stored = definition, stored
+        self._definition = definition
+        self._stored = stored
         self.actor = read(definition, stored, drawn)
-        self._begun, self._is_deleted = dump(self.actor), False
+        self._begun = dump(self.actor)
+        """The JSON of the state before the method changed it. `reset` sets it again."""
         self._first = self._begun
+        """The same, but `reset` leaves it alone."""
+        self._is_deleted = False
         self._given = _count_given(self.actor)
         self.unknown: Json = {}
         """The top-level members that other code has stored under this schema."""
+
         if stored.data and stored.data != self._begun and stored.schema == definition.schema:
-            found, kept = from_json(stored.data), from_json(self._begun)
+            found = from_json(stored.data)
+            kept = from_json(self._begun)
             self.unknown = {name: value for name, value in found.items() if name not in kept}
             if lost := _lost(found, kept | self.unknown):
                 remedy = (
@@ -99,7 +103,9 @@ class State:
 
     def reset(self) -> None:
         self.actor.__setstate__(read(self._definition, Stored()).__getstate__())
-        self._begun, self._is_deleted, self.unknown = dump(self.actor), True, {}
+        self._begun = dump(self.actor)
+        self._is_deleted = True
+        self.unknown = {}
         self._given = _count_given(self.actor)
 
     def unstable_defaults(self) -> bytes | None:
@@ -121,6 +127,7 @@ class State:
             return Stored()
         if is_untouched and self._is_stable():
             return self._stored
+
         if self.unknown:
             data = to_json(self.unknown | from_json(data))
         if (size := codec._size(len(data))) > STATE_BYTES_MAX:
@@ -129,6 +136,7 @@ class State:
             raise Misfit(
                 f"payload_too_large: {fault}; split the state across more actor keys, or store that field elsewhere"
             )
+
         back = decode(data, self._definition.model)
         fields = (name for name, field in type(back).model_fields.items() if not field.exclude)
         for name in (*fields, *(back.model_extra or ())):
@@ -155,7 +163,8 @@ def _count_given(model: BaseModel) -> int:
 def _lost(found: Any, kept: Any) -> str | None:
     """Returns the path of a member that `kept` lacks. Languages differ on whether they write a null."""
     if isinstance(found, list) and isinstance(kept, list):
-        found, kept = dict(enumerate(found[: len(kept)])), dict(enumerate(kept))
+        found = dict(enumerate(found[: len(kept)]))
+        kept = dict(enumerate(kept))
     if isinstance(found, dict) and isinstance(kept, dict):
         for name, value in found.items():
             if value is not None and (rest := _lost(value, kept[name]) if name in kept else "") is not None:

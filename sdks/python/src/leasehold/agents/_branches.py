@@ -9,7 +9,7 @@ from typing import Any
 
 from ..steps.awaits import _chain, _module
 from ..steps.positions import Position
-from ..steps.run import Run
+from ..steps.state import RunState
 from ._context import Watch
 from ._names import digest_of
 
@@ -23,11 +23,11 @@ Ancestry = dict[str, str]
 """The ids of a branch and of its creators, each with a digest of its function and arguments."""
 
 
-def open_branches(run: Run) -> set[asyncio.Task[Any]]:
+def open_branches(run: RunState) -> set[asyncio.Task[Any]]:
     return {task for task in run.branches.tasks if not task.get_name().startswith(_HELPERS)}
 
 
-def line(run: Run, task: asyncio.Task[Any] | None) -> Iterator[asyncio.Task[Any]]:
+def line(run: RunState, task: asyncio.Task[Any] | None) -> Iterator[asyncio.Task[Any]]:
     """Yields a task and its creators."""
     while task and task in run.branches.tasks:
         yield task
@@ -41,7 +41,7 @@ def awaits_step(task: asyncio.Task[Any]) -> bool:
 class Branch:
     """The branch that runs the caller."""
 
-    def __init__(self, run: Run) -> None:
+    def __init__(self, run: RunState) -> None:
         branches = open_branches(run)
         own = [task for task in line(run, asyncio.current_task()) if task in branches]
         self._run = run

@@ -15,7 +15,7 @@ from .._worker.frames import Output, Words
 from ..context import Context, SyncContext
 from ..errors import Permanent, StepFailed, Transient
 from ..steps.api import Name, Steps
-from ..steps.run import Run
+from ..steps.state import RunState
 from ..steps.tries import Step, StepOptions
 from ..task import STEP_RETRIES
 from ..wait import Wait
@@ -75,7 +75,7 @@ def checked(options: AgentOptions) -> AgentOptions:
 class Shared:
     """The state that all agents in one run of a handler share."""
 
-    run: Run
+    run: RunState
     id: object = field(default_factory=object)
     names: Names = field(default_factory=Names)
     finder: Runs = field(default_factory=Runs)
@@ -206,7 +206,7 @@ class Calls:
         if not self._steps:
             return False
         run = self._steps._run
-        return any(name.startswith(self._steps._prefix) and name not in run.named for name in run.journal.records)
+        return any(name.startswith(self._steps._prefix) and name not in run.names for name in run.journal.records)
 
     async def run(self, label: str, body: Body, options: StepOptions | None = None, meter: Meter | None = None) -> Any:
         """Runs a step. Its final error is a `StepFailed` that also has the class which the body has raised."""

@@ -18,7 +18,7 @@ from .._values import decode, encode
 from ..errors import Permanent
 from ..steps.entries import INNER, Entry, Misuse, Need
 from ..steps.positions import Position
-from ..steps.run import Run
+from ..steps.state import RunState
 from ..steps.tries import Step
 from ._branches import UNORDERED, branch_id
 from ._names import clean, digest_of, numbered
@@ -42,7 +42,7 @@ class Agent(NamedTuple):
 class UnkeyedStep(Step):
     """A call whose key is in doubt. The execution parks only if the tool asks for that key."""
 
-    _run: Run = field(repr=False, compare=False)
+    _run: RunState = field(repr=False, compare=False)
 
     def key(self) -> NoReturn:
         fault = f"the idempotency key of {self.name!r} may belong to another inner agent of an earlier try"
@@ -54,7 +54,7 @@ class UnkeyedStep(Step):
 class InnerNames:
     """The calls in one try of a step. The tools of an agent that is not durable may call it from threads."""
 
-    def __init__(self, run: Run, outer: Step) -> None:
+    def __init__(self, run: RunState, outer: Step) -> None:
         self._run = run
         self._outer_key = Step.key(outer)
         self._tasks = run.branches.in_bodies[outer.name, outer.retry_count]
@@ -88,7 +88,7 @@ class InnerNames:
         run = self._run
         for name in list(self._queued):
             while name not in run.journal.records and not run.is_over:
-                await run._block(Need("write", name))
+                await run.waiters.block(Need("write", name))
 
     def _record(self, name: str, agent: Agent) -> None:
         if not self._owner(name) and self._entry(name) not in self._queued:
@@ -140,7 +140,7 @@ def _branch(position: Position) -> str:
     return branch_id(own) if own else ""
 
 
-def _on_loop(run: Run, work: Callable[[], None]) -> None:
+def _on_loop(run: RunState, work: Callable[[], None]) -> None:
     if asyncio._get_running_loop() is run.loop:
         work()
     else:

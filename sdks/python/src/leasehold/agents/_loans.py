@@ -16,7 +16,7 @@ class Loans:
 
     @contextmanager
     def lend(self, steps: Steps | None, watch: Watch) -> Iterator[None]:
-        activation = steps._run.activation if steps else None
+        activation = steps._run.actor.activation if steps else None
         if not (activation and (parts := watch.parts_in(activation.state.actor))):
             yield
             return

@@ -21,7 +21,7 @@ from .._values import Json, decode
 from ..steps.api import Steps
 from ..steps.entries import Misuse
 from ..steps.order import START
-from ..steps.run import Run
+from ..steps.state import RunState
 from ._branches import UNORDERED, Ancestry, Branch, awaits_step, has_arguments, line, open_branches
 from ._names import clean, numbered
 
@@ -132,7 +132,7 @@ class _Stored:
 class _Claim:
     """A run of an agent that is looking for its number."""
 
-    run: Run
+    run: RunState
     name: str
     digests: Json
     branch: Branch
@@ -400,7 +400,7 @@ class Runs:
         claim.run.lease.warn_once(claim.name, f"{fault}; {_NAME_IT}", claim.name)
         return own[0]
 
-    async def _may_others_come(self, run: Run) -> bool:
+    async def _may_others_come(self, run: RunState) -> bool:
         """Lets the other branches catch up. Returns true if one may still be on its way to its run."""
         task = asyncio.current_task()
         self._waiting[task] = None
@@ -436,7 +436,7 @@ async def _let_branches_reach(claim: _Claim, stored: _Stored) -> None:
     await claim.run.order.turn(0, lambda: (stored.seq + 0.5, distance))
 
 
-def _stored_runs(run: Run, name: str) -> dict[int, _Stored]:
+def _stored_runs(run: RunState, name: str) -> dict[int, _Stored]:
     pattern, records = re.compile(rf"{re.escape(name)}(?:#(\d+))?/"), run.journal.records
     stored = {}
     for number in sorted({int(found[1] or 1) for found in map(pattern.match, records) if found}):

@@ -16,10 +16,11 @@ from .._worker.threads import invoke, users_line
 from ..errors import Permanent
 from ..wait import Resumed, Wait
 from .children import ChildSteps, Name, Spawned
-from .choice import Branch, Choice, Won, close, has_timed_out, new_sleeps, slept, timer
-from .entries import HOLDS_KEY, Restart
+from .choice import Branch, Choice, Won, has_timed_out, new_sleeps, slept, timer
+from .close import close
+from .entries import Restart
 from .suspend import Suspension
-from .transaction import Transaction
+from .transact import Transaction
 from .tries import RENAME, Step, StepOptions, Tries, result_of, storable
 
 __all__ = ["Name", "Spawned", "Steps"]
@@ -73,8 +74,9 @@ class Steps(ChildSteps, CurrentSteps):
         Every run gets the stored form: of the type `returns`, or else plain JSON. `StepOptions` has retries and `undo`.
         """
         self._check_body(name, body)
-        run, full = self._run, self._claim(name)
-        if record := run.plain_result(full):
+        run = self._run
+        full = self._claim(name)
+        if record := run.stored_result(full):
             if run.has_branches:
                 await run.outcomes.deliver(full, _at_once, partial(run.journal.place, full))
             return await run.decode(full, record.value, returns, RENAME)
@@ -124,7 +126,8 @@ class Steps(ChildSteps, CurrentSteps):
 
     async def sleep(self, name: Name, when: When) -> None:
         """Sleeps for a duration or until a time. The run holds no slot meanwhile."""
-        run, full = self._run, self._full(name)
+        run = self._run
+        full = self._full(name)
         entries = new_sleeps(run.journal, {full: timer(when)})
         run.claim(full)
         if entries:
@@ -150,7 +153,8 @@ class Steps(ChildSteps, CurrentSteps):
         A message without a value returns `None`, so pass another `default` to tell it from a timeout. A message that
         does not match `returns` is consumed too, and raises `StepFailed`.
         """
-        run, full = self._run, self._full(name)
+        run = self._run
+        full = self._full(name)
         is_new = full not in run.journal.records
         if timeout is None and has_timed_out(run.journal, full):
             timeout = 0  # Earlier code had one, and the stored outcome stays.
@@ -173,7 +177,8 @@ class Steps(ChildSteps, CurrentSteps):
 
         A message that does not fit `returns` is skipped, or parks the execution under `on_bug="park"`.
         """
-        run, full = self._run, self._claim(name)
+        run = self._run
+        full = self._claim(name)
         values = await run.outcomes.deliver(
             full, lambda: close(run, full, topic, returns), lambda: run.journal.place(full)
         )
@@ -210,7 +215,7 @@ class Steps(ChildSteps, CurrentSteps):
 
     async def wait(self, name: Name, wait: Wait) -> Resumed:
         """Suspends the execution until approvals or signals have come. Nothing else may be awaited beside it."""
-        self._run.forbid_in_method(HOLDS_KEY, unless_held=True)
+        self._run.actor.check_holds_key()
         return await Suspension(self._run, self._claim(name), wait).outcome()
 
     def carried(self, default: Any = None, *, returns: Any = Any) -> Any:
@@ -228,7 +233,7 @@ class Steps(ChildSteps, CurrentSteps):
 
     async def restart(self, value: Any = None) -> NoReturn:
         """Runs the handler from its first line, with an empty journal and this value as `carried`."""
-        self._run.forbid_in_method(
+        self._run.actor.forbid(
             "steps.restart would block the actor's other messages; keep the value in the state, and use self.tell"
         )
         await self._run.until("restart", lambda: None)

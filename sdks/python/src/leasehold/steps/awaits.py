@@ -32,14 +32,18 @@ def frames_of(link: object) -> Iterator[tuple[object, FrameType]]:
     """Yields the coroutines with their frames, from the outermost to the call of a step or to the innermost."""
     while link is not None:
         if isinstance(link, CoroutineType):
-            frame, inner = link.cr_frame, link.cr_await
+            frame = link.cr_frame
+            inner = link.cr_await
         elif isinstance(link, AsyncGeneratorType):
-            frame, inner = link.ag_frame, link.ag_await
+            frame = link.ag_frame
+            inner = link.ag_await
         elif isinstance(link, GeneratorType):
-            frame, inner = link.gi_frame, link.gi_yieldfrom
+            frame = link.gi_frame
+            inner = link.gi_yieldfrom
         else:
             wrapped = (held for held in gc.get_referents(link) if isinstance(held, CoroutineType | AsyncGeneratorType))
-            frame, inner = None, next(wrapped, None)
+            frame = None
+            inner = next(wrapped, None)
         if frame:
             yield link, frame
             if _module(frame).startswith("leasehold.steps"):
@@ -53,12 +57,14 @@ def _module(frame: FrameType) -> str:
 
 def awaited_by(task: asyncio.Task[Any]) -> Literal["run", "sleep", "outside"]:
     """Returns `run` for a step or for other tasks, and `outside` for a thread, a socket or the task's next turn."""
-    frames, waiter = [frame for _, frame in _chain(task)], getattr(task, "_fut_waiter", None)
+    frames = [frame for _, frame in _chain(task)]
+    waiter = getattr(task, "_fut_waiter", None)
     if task.done():
         return "run"
     if not frames or waiter is None or waiter.done():
         return "outside"
-    module, function = _module(frames[-1]), frames[-1].f_code.co_name
+    module = _module(frames[-1])
+    function = frames[-1].f_code.co_name
     if (module, function) == ("asyncio.tasks", "sleep"):
         return "sleep"
     if module.startswith(("asyncio.", "anyio.")) and function in _JOINS:

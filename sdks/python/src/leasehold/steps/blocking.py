@@ -18,7 +18,7 @@ from ..errors import Interrupted
 from ..task import ChildOptions, In, Out, Task
 from .api import Name, Spawned, Steps
 from .choice import Branch, Won
-from .run import Run
+from .state import RunState
 from .tries import Step, StepOptions
 
 T = TypeVar("T")
@@ -26,7 +26,7 @@ D = TypeVar("D")
 
 
 class _OnLoop:
-    def __init__(self, run: Run) -> None:
+    def __init__(self, run: RunState) -> None:
         self._run = run
 
     def _await(self, work: Coroutine[Any, Any, T]) -> T:

@@ -11,71 +11,91 @@ from .._worker.lease import Shield, shield
 from .._worker.threads import detach, is_called_from_thread
 from .branches import current_body
 from .entries import Ending, Entry
-from .run import Run
+from .state import RunState
 
 Outcome = Entry | Ending
+"""The consequence of a try: a `result` or an `error` to store, or a reason to end the run."""
 
 
 class Body:
-    """A body with a time limit, or a shielded one. Only that has `on_late`.
+    """One running body. It needs a task of its own if it has a time limit or is shielded.
 
-    It gets the outcome that nothing awaits, or none if the body is cut off.
+    A body is *shielded* if its result must be stored: it has an undo or a transaction, or it reverses a step. When the
+    caller of a shielded body is cancelled, the body becomes *late*, and goes on for the worker's grace period.
     """
 
-    def __init__(self, run: Run, name: str, on_late: Callable[[Outcome | None], None] | None) -> None:
-        self._run, self._name, self._on_late = run, name, on_late
+    def __init__(self, run: RunState, name: str, on_late: Callable[[Outcome | None], None] | None) -> None:
+        """Passing `on_late` shields the body. It gets a late body's outcome, or `None` if that was cut off."""
+        self._run = run
+        self._name = name
+        self._on_late = on_late
         self._shield = Shield(is_on=on_late is not None)
 
     @property
     def is_late(self) -> bool:
-        return self._end in self._run.late
+        return self._run.bodies.is_late(self)
 
     async def outcome(self, work: Coroutine[Any, Any, Outcome], timeout: float | None) -> Outcome | None:
-        """Returns none once the time limit or the run is over. A shielded body gets the grace period on top."""
+        """Runs `work` in a new task. Returns `None` if the timeout passes or the run ends first.
+
+        The timeout of a shielded body is extended by the grace period.
+        """
         if timeout is not None and self._on_late:
             timeout += self._run.settings.grace
+
         context = copy_context()
         context.run(current_body.set, self)
         context.run(shield.set, self._shield)
         context.run(detach, has_own_thread=timeout is not None)
         self._task = asyncio.create_task(work, context=context)
+
         try:
             await asyncio.wait([self._task], timeout=timeout)
         except asyncio.CancelledError:
-            self._leave(has_grace=True)
-            if timeout is None and is_called_from_thread():  # The caller's thread runs the body.
-                self._run.outcomes.give_up(self._name)
+            self._stop_awaiting(has_grace=True)
+            # In a blocking handler, a body without a timeout runs in the caller's thread. That caller cannot go on
+            # before the body has ended, so the step is given up here.
+            if timeout is None and is_called_from_thread():
+                self._run.abandoned.give_up(self._name)
                 await asyncio.wait([self._task])
             raise
+
         if self._task.done() and not self._run.is_over:
             return self._task.result()
-        self._leave(has_grace=self._run.is_over)
+        # A body that has timed out has already had its grace period.
+        self._stop_awaiting(has_grace=self._run.is_over)
         return None
 
-    def _leave(self, *, has_grace: bool) -> None:
+    def _stop_awaiting(self, *, has_grace: bool) -> None:
+        """Lets a shielded body go on as a late one, and cancels any other. A shutdown leaves no time for that."""
         run = self._run
         if has_grace and self._on_late and run.lease.reason != "shutdown":
-            run.late.add(self._end)
-            self._timer = run.loop.call_later(run.settings.grace, self._end)
-            self._task.add_done_callback(lambda _: self._end())
+            run.bodies.begin_late(self, self._end_late)
+            self._timer = run.loop.call_later(run.settings.grace, self._end_late)
+            self._task.add_done_callback(lambda _: self._end_late())
         run.lease.outlast(self._task)
         if not self.is_late:
             self._cut_off()
 
     def _cut_off(self) -> None:
+        """Cancels the body if it still runs."""
         self._shield.is_on = False
         if self._task.cancel() and self._on_late:
-            lease, remedy = self._run.lease, "its undo may not run; shorten the step, or increase the worker's grace"
+            lease = self._run.lease
+            remedy = "its undo may not run; shorten the step, or increase the worker's grace"
             lease.log.warning(
                 "step %r of %s did not finish within the grace period, so %s", self._name, lease.id, remedy
             )
 
-    def _end(self) -> None:
-        if self.is_late:
-            self._timer.cancel()
-            self._run.late.remove(self._end)
-            if self._on_late:
-                self._on_late(self._task.result() if self._task.done() and not self._task.cancelled() else None)
-            self._cut_off()
-            self._run.wake(self._name)
-            self._run.changed.set()
+    def _end_late(self) -> None:
+        """Runs when a late body ends, when its grace period ends, and at a shutdown. Only the first call counts."""
+        if not self.is_late:
+            return
+        self._timer.cancel()
+        self._run.bodies.end_late(self)
+
+        if self._on_late:
+            self._on_late(self._task.result() if self._task.done() and not self._task.cancelled() else None)
+        self._cut_off()
+        self._run.waiters.wake(self._name)
+        self._run.changed.set()

@@ -51,8 +51,11 @@ class _Factory:
 
 
 class Branches:
+    """The tasks and threads of one run."""
+
     def __init__(self, changed: asyncio.Event) -> None:
-        self._changed, self._loop = changed, asyncio.get_running_loop()
+        self._changed = changed
+        self._loop = asyncio.get_running_loop()
         self.tasks: dict[asyncio.Task[Any], asyncio.Task[Any] | None] = {}
         """The open tasks, each with its creator. The first is the handler's own."""
         self.positions: dict[asyncio.Task[Any] | None, Position] = {}
@@ -63,6 +66,7 @@ class Branches:
         self.holds = 0
         """The open calls of `ctx` and blocks of `steps.busy`."""
         self.moves = 0
+        """Grows whenever the handler does anything. While it stands still, the handler is quiet."""
         self.is_served = False
         """True while outcomes are handed out. The run cannot park then, and the driver is woken afterwards."""
         self._moved = asyncio.Event()

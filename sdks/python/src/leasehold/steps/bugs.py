@@ -1,4 +1,4 @@
-"""Decides which failures of steps park their execution under `on_bug="park"`.
+"""Decides which failures of steps park their execution under `on_bug="park"`, and what that park forgets.
 
 A handler may catch any failure, so the failure is stored and raised first. The journal marks it as a bug, which lets
 any worker park for it after a crash. The parking write forgets it, so the next run tries the step again.
@@ -9,8 +9,9 @@ from __future__ import annotations
 from .._values import fitted
 from .._worker.outcome import NOTE, REASON_BYTES_MAX, decisive, leaves
 from ..errors import Permanent, StepFailed, Transient
+from .entries import Entry, StepBug, forget_entries, lift_entry
 from .journal import BUG_PREFIX
-from .run import Run
+from .state import RunState
 
 PROGRAMMING_ERRORS = (NameError, AttributeError, ImportError, TypeError)
 
@@ -31,13 +32,26 @@ def marked_as_bug(reason: str, error: BaseException) -> str:
     return fitted(BUG_PREFIX + reason.removesuffix(note), REASON_BYTES_MAX - len(note)) + note
 
 
-def is_uncaught_step_bug(run: Run, error: BaseException) -> bool:
+def is_uncaught_step_bug(run: RunState, error: BaseException) -> bool:
     """Returns true if the handler has raised the bug of one of its own steps, and no deliberate failure beside it.
 
     A handler that has called another step since the failure may have compensated for it, and must not succeed later.
     """
     deliberate = [leaf for leaf in leaves(error) if is_deliberate(leaf)]
     return bool(deliberate) and all(
-        isinstance(leaf, StepFailed) and leaf.name in run.outcomes.failed and run.journal.has_bug(leaf.name)
+        isinstance(leaf, StepFailed) and leaf.name in run.failures.seen and run.journal.has_bug(leaf.name)
         for leaf in deliberate
     )
+
+
+def resume_siblings(run: RunState, bug: StepBug) -> list[Entry]:
+    """Returns the entries that let the steps go on which were cancelled only because of this bug."""
+    failed = run.fallbacks.without_handled(set(bug.failed))
+    given_up = run.journal.given_up.items()
+    return [lift_entry(one.seq) for name, one in given_up if run.abandoned.is_caused_by(name, failed)]
+
+
+def forget_bugs(run: RunState, bug: StepBug) -> list[Entry]:
+    """Returns the entries that forget this run's bugs. Other failures stay, as does the timeout of a `receive`."""
+    failed = run.fallbacks.without_handled({*bug.failed, *run.outcomes.undelivered()})
+    return forget_entries(filter(run.journal.has_bug, failed))

@@ -46,10 +46,14 @@ class Cache:
 
     async def take(self, lease: Lease) -> Journal:
         """Returns the journal as of the claim. `put` must follow."""
-        key, steps = _key(lease), lease.task["steps"]
-        floor, length, items = steps["floor"], steps["length"], steps.get("items") or []
+        key = _key(lease)
+        steps = lease.task["steps"]
+        floor = steps["floor"]
+        length = steps["length"]
+        items = steps.get("items") or []
         if (lent := self._lent.get(key)) and lent[0].is_ending:
             await asyncio.wait([lent[1]], timeout=HANDOVER_MAX)
+
         journal = Journal(floor)
         if (cached := self._remove(key)) and floor <= cached.length <= length:
             overlaps = any(entry["seq"] == cached.length for entry in items)
@@ -58,6 +62,7 @@ class Cache:
             if cached.is_continued_by(entries):
                 journal = cached
                 journal.extend(entries)
+
         journal.extend(items := await _since(lease, items, journal.length + 1))
         while journal.length < length:
             journal.extend([*await catch_up(lease, journal), *items])
@@ -82,5 +87,5 @@ class Cache:
 
 
 def _key(lease: Lease) -> tuple[str, int]:
-    """An id may return, so the time of the creation belongs to it."""
+    """Includes the creation time, because an id can be used again after its execution is deleted."""
     return lease.id, lease.task["created_at"]

@@ -15,7 +15,7 @@ from ..task import ChildOptions, In, Out, Request, Task, as_task, child_options
 from .choice import child_result
 from .entries import VALUE_BYTES_MAX, Entry, Misuse, Need, other_kind
 from .journal import NAME_BYTES_MAX
-from .run import Run
+from .state import RunState
 
 Name = str | tuple[object, ...]
 """A text, or a text with ids: `("page", 7)` is `page/7`. Each name is used once in a run."""
@@ -41,8 +41,10 @@ def _child_request(task: Task[Any, Any], payload: Any, options: Mapping[str, Any
 class Spawned(Generic[Out]):
     """A child. Awaiting it waits until the child exists, not until it ends."""
 
-    def __init__(self, run: Run, name: str, output: Any) -> None:
-        self._run, self._name, self._output = run, name, output
+    def __init__(self, run: RunState, name: str, output: Any) -> None:
+        self._run = run
+        self._name = name
+        self._output = output
         self._awaits = 0
 
     def _next_await(self) -> str:
@@ -63,7 +65,8 @@ class Spawned(Generic[Out]):
                 raise other_kind(self._name, record)
             return (record and record.child_id) or Need("write", self._name)
 
-        run, name = self._run, self._name
+        run = self._run
+        name = self._name
         try:
             id = await run.until(name, check)
         except StepFailed:
@@ -71,12 +74,13 @@ class Spawned(Generic[Out]):
             raise
         seq = run.journal.records[name].seq
         await run.outcomes.turn(name, lambda: (seq, math.inf))
-        run.returns()
+        run.actor.note_step_returned()
         return id
 
     async def result(self) -> Out:
         """Waits for the child's result. Raises `StepFailed` for any other end."""
-        run, name = self._run, self._name
+        run = self._run
+        name = self._name
         ended = partial(run.until, name, lambda: child_result(run.journal, name))
         return await self._decode(
             await run.outcomes.deliver(self._next_await(), ended, lambda: run.journal.place(name))
@@ -90,8 +94,9 @@ class Spawned(Generic[Out]):
 class ChildSteps:
     """The part of `Steps` that creates children and waits for them."""
 
-    def __init__(self, run: Run, prefix: str = "") -> None:
-        self._run, self._prefix = run, prefix
+    def __init__(self, run: RunState, prefix: str = "") -> None:
+        self._run = run
+        self._prefix = prefix
 
     def _full(self, name: Name) -> str:
         return self._prefix + ("/".join(map(str, name)) if isinstance(name, tuple) else name)
@@ -131,21 +136,25 @@ class ChildSteps:
         is_message: bool,
     ) -> Spawned[Any]:
         """Builds the requests only for a child that is not stored yet."""
-        run, full = self._run, self._claim(name)
-        run.returns()
+        run = self._run
+        full = self._claim(name)
+        run.actor.note_step_returned()
         if is_message:
-            run.messages.add(full)
+            run.actor.note_message(full)
+
         record = run.journal.records.get(full)
         if record and record.kind != "child" and isinstance(error := other_kind(full, record), Misuse):
             run.misuse(full, error)
         elif not record and not run.ending:
             try:
-                request, undo = build(), build_undo and build_undo().body()
+                request = build()
+                undo = build_undo and build_undo().body()
                 if (size := run.lease.codec._size(len(request.payload.data))) > VALUE_BYTES_MAX:
                     raise ValueError(
                         f"payload_too_large: the payload is {size} bytes, but the limit is {VALUE_BYTES_MAX}; "
                         "store it elsewhere and pass a reference"
                     )
+
                 child: dict[str, Any] = request.body() | ({"detached": True} if detached else {})
                 if trace := _tracing.current():
                     child["policy"] = {"trace_context": trace, **child.get("policy", {})}
@@ -166,7 +175,9 @@ class ChildSteps:
 
     async def all(self, children: Iterable[Spawned[Out]]) -> list[Out]:
         """Waits for every child, and wakes once. Returns the results in order, or raises the first failure."""
-        journal, children, ended = self._run.journal, list(children), 0
+        journal = self._run.journal
+        children = list(children)
+        ended = 0
         sources = [("spawn", child._name) for child in children]
 
         def check() -> list[Any] | Need:
@@ -175,7 +186,9 @@ class ChildSteps:
                 ended += 1
             if ended < len(sources):
                 return Need("all", sources[ended][1], sources)
-            values, failures = [], []
+
+            values = []
+            failures = []
             for _, name in sources:
                 try:
                     values.append(child_result(journal, name))
@@ -241,8 +254,8 @@ class ChildSteps:
                 "an ask with an idempotency_key cannot have an undo, because other callers may rely on its result; "
                 "pass undo=None"
             )
-        if self._run.activation:
-            self._run.activation.check_ask(to)
+        if self._run.actor.activation:
+            self._run.actor.activation.check_ask(to)
         build = partial(to._posted, self._run.lease.codec, arguments=arguments)
         output = to._call(method, arguments)[0].output
         undoing = None if undo is None else partial(build, undo, options=present(lane=options.get("lane")))
@@ -265,9 +278,7 @@ class ChildSteps:
     ) -> Spawned[Any]: ...
     def tell(self, name: Name, to: Address[Any], method: Any, /, *arguments: Any, **options: Any) -> Spawned[Any]:  # type: ignore[misc]
         """Sends an actor a message exactly once, as a detached child. Awaiting it waits until that is stored."""
-        self._run.forbid_in_method(
-            "steps.tell would send the message even if the actor method later fails; use self.tell"
-        )
+        self._run.actor.forbid("steps.tell would send the message even if the actor method later fails; use self.tell")
         # Nobody may await the child, so a wrong argument is raised here.
         build = cache(partial(to._posted, self._run.lease.codec, method, arguments, options))
         if self._full(name) not in self._run.journal.records:

@@ -10,11 +10,10 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from .._values import Json, Misfit, When, decode, encode, instant, wait_ms
-from .._worker.outcome import later
 from ..errors import StepFailed
-from .entries import HOLDS_KEY, Entry, Misuse, Need, Source, other_kind
+from .entries import Entry, Misuse, Need, Source, other_kind
 from .journal import NAME_BYTES_MAX, Journal, Place
-from .run import Run
+from .state import RunState
 
 
 class Won(NamedTuple):
@@ -79,22 +78,26 @@ def child_result(journal: Journal, name: str) -> bytes | Need | None:
 class Choice:
     """One call of `first`. A timer sleeps under the name of the choice, a slash and its label."""
 
-    def __init__(self, run: Run, name: str, branches: Mapping[str, Branch]) -> None:
-        self._run, self._name, self._branches = run, name, branches
+    def __init__(self, run: RunState, name: str, branches: Mapping[str, Branch]) -> None:
+        self._run = run
+        self._name = name
+        self._branches = branches
         self._timers = {f"{name}/{label}": branch for label, branch in branches.items() if branch.kind == "sleep"}
         self._sources: dict[str, Source] = {
             label: (branch.kind, f"{name}/{label}" if branch.kind == "sleep" else branch.name)
             for label, branch in branches.items()
         }
         self._decider = name
-        """The step whose place is that of the choice."""
+        """The step that has decided the choice. The choice takes its turn at that step's place."""
         self._sleeps = [] if name in run.journal.records else new_sleeps(run.journal, self._timers)
+
         for timer in self._timers:
             run.claim(timer)
         if branches and name in run.journal.records:
             return
+
         if any(branch.kind == "message" for branch in branches.values()):
-            run.forbid_in_method(HOLDS_KEY, unless_held=True)
+            run.actor.check_holds_key()
         if not branches or not all(isinstance(label, str) for label in branches):
             run.misuse(name, "steps.first needs at least one branch, and branch names must be strings")
         elif not all(1 <= len(topic.encode()) <= NAME_BYTES_MAX for _, topic in self._sources.values()):
@@ -111,7 +114,8 @@ class Choice:
 
     async def _made(self) -> tuple[str, bytes | None]:
         """Chooses only in its turn, so that the loser of a race takes no message."""
-        run, name = self._run, self._name
+        run = self._run
+        name = self._name
         while name not in run.journal.records:
             await run.until(name, self._await_branch)
             await run.outcomes.turn(name, lambda: ended[0] if (ended := self._earliest()) else (0, 0))
@@ -132,7 +136,7 @@ class Choice:
             raise
 
     def _await_branch(self) -> Need | None:
-        if need := self._run.outcomes.unstored():  # A step that was given up may free a message.
+        if need := self._run.abandoned.unstored():  # A step that was given up may free a message.
             return need
         if self._earliest():
             return None
@@ -142,9 +146,10 @@ class Choice:
 
     def _earliest(self) -> tuple[Place, int, str] | None:
         """Returns the branch whose deciding entry is the earliest. In a tie the earliest timer wins."""
-        journal, ended = self._run.journal, list[tuple[Place, int, str]]()
+        journal = self._run.journal
+        ended = list[tuple[Place, int, str]]()
         for index, (label, (kind, name)) in enumerate(self._sources.items()):
-            if kind == "message" and (seq := journal.oldest_message(name, self._run.taking)):
+            if kind == "message" and (seq := journal.oldest_message(name, self._run.choices)):
                 ended.append(((seq, math.inf), index, label))
             elif kind != "message" and journal.ended_by(name):
                 ended.append((journal.place(name), index, label))
@@ -155,7 +160,7 @@ class Choice:
         entry = Entry({"kind": "result", "name": self._name}, encode(label))
         if self._branches[label].kind == "message":
             entry.members["of"] = seq
-            run.taking.add(seq)
+            run.choices.add(seq)
             try:
                 decode(run.journal.messages[seq][1], self._branches[label].returns)
             except Misfit as error:
@@ -164,7 +169,8 @@ class Choice:
         run.write(entry)
 
     def _stored(self, choice: bytes | None, of: int | None) -> tuple[str, bytes | None] | Need:
-        journal, label = self._run.journal, None
+        journal = self._run.journal
+        label = None
         with suppress(ValueError):
             label = decode(choice)
         match label, self._sources.get(label) if isinstance(label, str) else None:
@@ -183,54 +189,3 @@ class Choice:
             "the branch that this step chose in an earlier run no longer matches any of its branches; "
             "if you changed the branches, give the step a new name"
         )
-
-
-async def close(run: Run, name: str, topic: str, returns: Any) -> list[bytes | None]:
-    """Closes a topic, and takes each of its untaken messages as the step `name/seq`.
-
-    The step of an unreadable message takes nothing, and makes later code skip it too. Under `on_bug="park"` the
-    execution waits for code that can decode the message.
-    """
-    journal = run.journal
-
-    def closed() -> Need | None:
-        if not (record := journal.records.get(name)):
-            return Need("write", name)
-        if record.topic != topic:
-            raise other_kind(name, record)
-        return None
-
-    if name not in journal.records:
-        if not 1 <= len(topic.encode()) <= NAME_BYTES_MAX or len(name.encode()) > NAME_BYTES_MAX - 21:
-            run.misuse(
-                name,
-                f"the topic must be 1 to {NAME_BYTES_MAX} bytes long, "
-                f"and the step name at most {NAME_BYTES_MAX - 21} bytes",
-            )
-        elif not run.lease.has_steps_2:
-            run.end(
-                later(run.lease, "steps.close needs a newer server; upgrade all nodes, and run `leasehold migrate`")
-            )
-        await run.until(name, lambda: run.write(Entry({"kind": "close", "name": name, "topic": topic})))
-    await run.until(name, closed)
-    await run.outcomes.turn(name, lambda: journal.place(name))
-    rest = [seq for seq in journal.untaken(topic) if seq not in run.taking and f"{name}/{seq}" not in journal.records]
-    for seq in rest:
-        entry = Entry({"kind": "result", "name": f"{name}/{seq}"})
-        try:
-            decode(journal.messages[seq][1], returns)
-            entry.members["of"] = seq
-            run.taking.add(seq)
-        except Misfit as error:
-            if run.parks_on_bug:
-                await run.halt(Misuse(f'step "{name}": message {seq} cannot be decoded by this code: {error}'))
-            run.lease.log.warning(
-                "step %r of %s skipped message %d, which cannot be decoded: %s", name, run.lease.id, seq, error
-            )
-        run.write(entry)
-    if rest:
-        await run.outcomes.keep_turn(f"{name}/{rest[-1]}")
-    seqs = (seq for seq, message in journal.messages.items() if message[0] == topic)
-    seen = {seq: one for seq in seqs if (one := journal.records.get(f"{name}/{seq}"))}
-    run.named.update(f"{name}/{seq}" for seq in seen)
-    return [journal.messages[seq][1] for seq, one in seen.items() if one.of == seq]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -12,8 +12,9 @@ from ..errors import StepFailed
 from .journal import Record
 
 VALUE_BYTES_MAX = 8 << 20
+FORGET_NAMES_MAX = 256
 
-EARLIER_WAIT = "leasehold.wait/"
+SAVED_WAIT = "leasehold.wait/"
 """With a step's key, the name of a wait's outcome that was stored before its step."""
 
 DEFAULTS = "leasehold.defaults"
@@ -21,11 +22,6 @@ DEFAULTS = "leasehold.defaults"
 
 INNER = "leasehold.inner/"
 """Begins the names of the results that an agent stores from the body of a step."""
-
-HOLDS_KEY = (
-    "waiting for an approval, signal or topic would block the actor's other messages; "
-    "save the request in the state and handle the reply in another method, or set holds_key"
-)
 
 Source = tuple[str, str]
 """What can end a wait: `sleep`, `error` or `spawn` with the name of a step, or `message` with a topic."""
@@ -35,9 +31,11 @@ Source = tuple[str, str]
 class Need:
     """The reason why a branch cannot go on.
 
-    `write`: its own entry must become durable. `any`, `all`: its sources must end.
-    `suspension`: it must be the only wait. `calm`: bodies must end, or the run is ending.
-    `given_up`: the handler must cancel it, as in an earlier run.
+    * `write`: one of the run's own entries must become durable.
+    * `any`, `all`: one or all of its sources must end.
+    * `suspension`: it wants to suspend the execution, and must be the only wait.
+    * `calm`: it waits for the run itself, until bodies end or a write is answered. In an ending run, it waits for ever.
+    * `given_up`: an earlier run cancelled this step, so the handler must cancel it again.
     """
 
     kind: Literal["write", "any", "all", "suspension", "calm", "given_up"]
@@ -80,6 +78,18 @@ class Entry:
 def error_entry(name: str | None, reason: str, category: str) -> Entry:
     members = {"kind": "error", "reason": fitted(reason, REASON_BYTES_MAX), "category": category}
     return Entry(members | {"name": name} if name else members)
+
+
+def forget_entries(steps: Iterable[str]) -> list[Entry]:
+    """Returns the entries that make these steps run again."""
+    names = sorted(steps)
+    pages = (names[at : at + FORGET_NAMES_MAX] for at in range(0, len(names), FORGET_NAMES_MAX))
+    return [Entry({"kind": "forget", "names": page}) for page in pages]
+
+
+def lift_entry(seq: int) -> Entry:
+    """Returns the entry that lifts (cancels) the `gave_up` at `seq`, so that its step can return again."""
+    return Entry({"kind": "forget", "of": seq})
 
 
 class Misuse(BaseException):

@@ -6,13 +6,14 @@ stored when it ends, so a marker is stored before it starts: a result whose valu
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from .._values import FALLBACK, decode, encode
-from .entries import DEFAULTS, EARLIER_WAIT, INNER, Entry, Need
+from .entries import DEFAULTS, INNER, SAVED_WAIT, Entry, Need
 
 if TYPE_CHECKING:
-    from .run import Run
+    from .state import RunState
 
 
 class _Fallback(NamedTuple):
@@ -23,9 +24,12 @@ class _Fallback(NamedTuple):
 
 
 class Fallbacks:
-    def __init__(self, run: Run) -> None:
-        self._run, self._journal = run, run.journal
-        self._called: list[_Fallback] = []
+    """The fallbacks of a run."""
+
+    def __init__(self, run: RunState) -> None:
+        self._run = run
+        self._journal = run.journal
+        self._unmarked: list[_Fallback] = []
         """The fallbacks that the handler has called since a body last started."""
         self._given_up_at = 0
         """The lowest `seq` that the last `gave_up` can have, until the handler calls another step."""
@@ -33,17 +37,16 @@ class Fallbacks:
         """The names of the markers that this run has queued."""
         self._last_marker: str | None = None
         self._inherited_step = run.journal.last_step
+        """The `seq` of the last step that an earlier run has stored."""
 
-    def note_call(self, name: str) -> None:
-        """Notes that the handler calls this step, and so has handled the latest failures and cancelled steps."""
-        failed = self._run.outcomes.failed
+    def note_call(self, name: str, failed: Sequence[str]) -> None:
+        """Notes that the handler calls this step, which is a fallback after `failed` steps or a cancelled step."""
         if failed and (seq := max(map(self._failed_at, failed))):
-            self._called.append(_Fallback(name, f"{FALLBACK}{seq}", seq))
+            self._unmarked.append(_Fallback(name, f"{FALLBACK}{seq}", seq))
         elif seq := self._given_up_at:
             # Another entry may take that position, so the marker's name also has the number of steps called.
-            self._called.append(_Fallback(name, f"{FALLBACK}{seq}/{len(self._run.named) + 1}", seq))
+            self._unmarked.append(_Fallback(name, f"{FALLBACK}{seq}/{len(self._run.names) + 1}", seq))
         self._given_up_at = 0
-        failed.clear()
 
     def note_give_up(self, name: str) -> None:
         stored = self._journal.given_up.get(name)
@@ -53,24 +56,26 @@ class Fallbacks:
     def mark(self) -> Need | None:
         """Queues a marker for each fallback that the journal does not show yet. The next body must wait for them."""
         records = self._journal.records
-        for name, marker, after in self._called:
+        for name, marker, after in self._unmarked:
             is_shown = (name in records and records[name].seq > after) or name in self._journal.given_up
             if not is_shown and marker not in records and marker not in self._markers:
                 self._run.write(Entry({"kind": "result", "name": marker}, encode(name)))
                 self._markers.add(marker)
                 self._last_marker = marker
-        self._called.clear()
+        self._unmarked.clear()
         return Need("write") if self._last_marker and self._last_marker not in records else None
 
     def last_uncalled_marker(self) -> int:
         """Returns the `seq` of the last marker whose step this run has not called, or 0."""
         markers = (record for name, record in self._journal.records.items() if name.startswith(FALLBACK))
-        return max((one.seq for one in markers if one.value and decode(one.value) not in self._run.named), default=0)
+        return max((one.seq for one in markers if one.value and decode(one.value) not in self._run.names), default=0)
 
     def last_uncalled_step(self) -> int:
         """Returns the `seq` of the last stored or marked step that this run has not called, or 0."""
-        run, records = self._run, self._journal.records
-        uncalled = (name for name in records.keys() - run.named if not name.startswith((EARLIER_WAIT, DEFAULTS, INNER)))
+        run = self._run
+        records = self._journal.records
+        steps = (name for name in records if not name.startswith((SAVED_WAIT, DEFAULTS, INNER)))
+        uncalled = (name for name in steps if name not in run.names)
         return max([self.last_uncalled_marker(), *(records[name].seq for name in uncalled)])
 
     def without_handled(self, failed: set[str]) -> set[str]:

@@ -76,7 +76,7 @@ def value_of(entry: Json) -> bytes | None:
 
 
 class Journal:
-    """A journal from its floor up to `length`."""
+    """A journal from its floor up to `length`. The floor is the first entry that a restart has not deleted."""
 
     def __init__(self, floor: int) -> None:
         self.length = max(floor - 1, 0)
@@ -119,10 +119,13 @@ class Journal:
 
     def extend(self, entries: Iterable[Json]) -> list[str]:
         """Applies the entries that follow `length` without a gap. Returns the names whose state has changed."""
-        changed, last = [], None
+        changed = []
+        last = None
         for entry in entries:
             if entry["seq"] == self.length + 1:
-                self.length, last, value = entry["seq"], entry, value_of(entry)
+                self.length = entry["seq"]
+                last = entry
+                value = value_of(entry)
                 changed += self._pass_time(max(entry["at"], entry.get("until") or 0))
                 if name := self._apply(entry, value):
                     changed.append(name)
@@ -188,7 +191,9 @@ class Journal:
         return ended
 
     def _apply(self, entry: Json, value: bytes | None) -> str | None:
-        seq, name = entry["seq"], entry.get("name")
+        """Applies one entry. Returns the name of the step whose waiters must look again."""
+        seq = entry["seq"]
+        name = entry.get("name")
         match entry["kind"]:
             case "result" if name:
                 self._store(name, _result(entry, value))
@@ -197,7 +202,8 @@ class Journal:
             case "error" if name:
                 self._store(name, Record("backoff", seq, 1, wake_at=entry["wake_at"]))
             case "error":
-                self.is_begun, self.misuses = True, self.misuses + 1
+                self.is_begun = True
+                self.misuses = self.misuses + 1
                 self.parked_steps |= self._forgotten_bugs
             case "sleep" if name:
                 self._store(name, Record("sleep", seq, 0, wake_at=entry["wake_at"]))
@@ -220,7 +226,9 @@ class Journal:
                 self._untaken[entry["topic"]][seq] = None
             case "forget" if entry.get("floor") is not None:
                 self._reset(seq)
-                self.is_begun, self.carried, self.rewound_at = True, value, entry["at"]
+                self.is_begun = True
+                self.carried = value
+                self.rewound_at = entry["at"]
             case "forget":
                 for forgotten in entry.get("names") or ():
                     self._forget(forgotten)
@@ -235,7 +243,8 @@ class Journal:
     def _give_up(self, name: str, seq: int) -> None:
         record = self.records.get(name)
         has_timed_out = record and record.kind == "failed" and record.failure and record.failure[1] == TIMED_OUT
-        self.given_up[name], self.is_begun = GivenUp(seq, record if has_timed_out else None), True
+        self.given_up[name] = GivenUp(seq, record if has_timed_out else None)
+        self.is_begun = True
         if record and record.of is not None:
             self._forget(name)  # The handler has not seen the message, so another step may take it.
 
@@ -292,7 +301,8 @@ class Journal:
             self._forget(name)
         elif name:
             record = self.records[name]
-            record.ended_by, record.value = entry["seq"], value
+            record.ended_by = entry["seq"]
+            record.value = value
             record.failure = None if entry["outcome"] == "completed" else _failure(entry)
         return name
 

@@ -1,10 +1,12 @@
 """Hands outcomes to the branches in the journal's order, so that a race has the same winner on every run.
 
-A branch whose outcome is known takes a turn. The earliest turn is served once the handler is quiet.
-Bodies start when no turn is left and no final error is on its way. A handler without branches takes no turns.
+A branch whose outcome is known queues for a *turn*, the permission to return it. The earliest turn is served whenever
+the handler is *quiet*, meaning that none of its branches can move. Bodies start when no outcome is left and no final
+error is on its way. A handler without branches takes no turns.
 
-A failure waits for running bodies. An earlier attempt may have been lost in that wait, so shielded bodies start
-before a failure that it has left. Their results lie behind that failure, which thus keeps its place in a race.
+A failure waits for running bodies. A failure is *inherited* if an earlier attempt stored it, and that attempt's worker
+may have died in the middle of a shielded body. So shielded bodies start first, and their undos get stored. Their
+results will follow the failure in the journal, so the failure still wins a race.
 """
 
 from __future__ import annotations
@@ -12,7 +14,8 @@ from __future__ import annotations
 import asyncio
 import heapq
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from contextvars import Context
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -23,7 +26,7 @@ from .entries import INNER
 from .journal import Place
 
 if TYPE_CHECKING:
-    from .run import Run
+    from .state import RunState
 
 START: Place = (math.inf, 0)
 """The place of a body that has not begun."""
@@ -38,6 +41,7 @@ LIMIT_MARGIN = 1
 """The seconds before its time limit from which a known outcome is no longer held back."""
 
 PAUSE = 0.005
+"""The seconds between two checks whether a turn that is held back may be served."""
 
 
 class _Turn(NamedTuple):
@@ -52,15 +56,20 @@ class _Turn(NamedTuple):
 
 
 class Order:
-    def __init__(self, run: Run) -> None:
-        self._run, self._branches = run, run.branches
+    """The steps that wait for their turn."""
+
+    def __init__(self, run: RunState) -> None:
+        self._run = run
+        self._branches = run.branches
         self._turns: list[_Turn] = []
         self._serving: asyncio.Task[None] | None = None
-        self.storing: set[str] = set()
+        self._storing: set[str] = set()
         """The choices that are being stored. They keep their turn meanwhile."""
-        self.count = 0
+        self._count = 0
         self._slow_threads = 0
+        """The number of threads that have outlasted `THREAD_PATIENCE`. Later turns do not wait for them again."""
         self._caught_up = 0.0
+        """The part of `CATCH_UP_MAX` that is used."""
         self._inherited = run.journal.length if run.lease.task["attempt_index"] else -1
         """The last `seq` that an earlier attempt may have left."""
         self._shielded: list[asyncio.Future[None]] = []
@@ -69,13 +78,27 @@ class Order:
     def is_empty(self) -> bool:
         return not self._turns
 
+    @property
+    def has_had_turns(self) -> bool:
+        return self._count > 0
+
+    @contextmanager
+    def storing(self, name: str) -> Iterator[None]:
+        """Serves no turn while the choice of this name is being stored."""
+        self._storing.add(name)
+        try:
+            yield
+        finally:
+            self._storing.discard(name)
+            self.advance()
+
     async def turn(
         self, ticket: int, locate: Callable[[], Place], *, is_failure: bool = False, is_shielded: bool = False
     ) -> None:
         """Waits until no earlier outcome is awaited. The lower ticket wins a tie."""
-        self.count += 1
+        self._count += 1
         turn = _Turn(
-            locate(), ticket, self.count, locate, is_failure, asyncio.current_task(), self._run.loop.create_future()
+            locate(), ticket, self._count, locate, is_failure, asyncio.current_task(), self._run.loop.create_future()
         )
         heapq.heappush(self._turns, turn)
         if is_shielded:
@@ -88,7 +111,7 @@ class Order:
 
     def advance(self) -> None:
         if self._turns and not self._serving:
-            # Not by the loop's factory, which may start a task before this assignment.
+            # This bypasses the loop's task factory, because an eager one would run the task before this assignment.
             self._serving = asyncio.Task(self._serve(), context=Context())
 
     def close(self) -> None:
@@ -96,39 +119,50 @@ class Order:
             self._turns.pop().served.cancel()
 
     async def _serve(self) -> None:
-        run, self._branches.is_served = self._run, True
+        """Serves turns until none is left or one is blocked. Whatever unblocks that turn calls `advance`."""
+        run = self._run
+        self._branches.is_served = True
         try:
             while self._turns:
                 await self._settle()
                 turn = self._earliest()
-                if not turn or run.ending or self.storing:
+                if not turn or run.ending or self._storing:
                     return
+
                 is_inherited = turn.is_failure and turn.place[0] <= self._inherited
                 if is_inherited and self._start_shielded():
                     continue
                 # Raising a failure beside a body could cut that sibling short.
                 if turn.is_failure and run.bodies:
                     return
+
                 if turn.place == START:
-                    if run.unraised:
+                    if run.failures.has_unraised:
                         return
                     self._shielded.clear()
                     while self._earliest():
                         heapq.heappop(self._turns).served.set_result(None)
-                elif (
-                    self._follows_a_limit(turn)
-                    or self._follows_a_busy_branch(turn)
-                    or (is_inherited and run.loop.time() < self._shielded_by and self._is_busy())
-                ) and not self._is_urgent():
+                elif self._must_wait(turn, is_inherited=is_inherited):
                     await asyncio.sleep(PAUSE)
                 else:
                     heapq.heappop(self._turns).served.set_result(None)
         finally:
-            self._serving, self._branches.is_served = None, False
+            self._serving = None
+            self._branches.is_served = False
             run.changed.set()
 
+    def _must_wait(self, turn: _Turn, *, is_inherited: bool) -> bool:
+        """Returns true if something that came first in an earlier run may still be on its way in this run."""
+        may_overtake = (
+            self._follows_a_limit(turn)
+            or self._follows_a_busy_branch(turn)
+            or (is_inherited and self._run.loop.time() < self._shielded_by and self._is_busy())
+        )
+        return may_overtake and not self._is_urgent()
+
     def _start_shielded(self) -> bool:
-        waiting, self._shielded = [served for served in self._shielded if not served.done()], []
+        waiting = [served for served in self._shielded if not served.done()]
+        self._shielded = []
         for served in waiting:
             served.set_result(None)
         return bool(waiting)
@@ -143,7 +177,8 @@ class Order:
         return branches.threads > 0 or branches.holds > 0 or "outside" in map(awaited_by, branches.tasks)
 
     async def _settle(self) -> None:
-        branches, clock = self._branches, self._run.loop.time
+        branches = self._branches
+        clock = self._run.loop.time
         await branches.settle()
         end = clock() + THREAD_PATIENCE
         while branches.threads > self._slow_threads and clock() < end:
@@ -164,7 +199,7 @@ class Order:
 
     def _follows_a_limit(self, turn: _Turn) -> bool:
         """Returns true if the time limit of another branch ran out before this outcome, and has not yet in this run."""
-        earlier = (task for task, seq in self._run.outcomes.pending.items() if seq < turn.place[0])
+        earlier = self._run.abandoned.pending_before(turn.place[0])
         return any(self._branches.limits(task) - self._branches.limits(turn.task) for task in earlier)
 
     @cached_property
@@ -178,7 +213,7 @@ class Order:
         uncalled = self._uncalled
         is_idle = self._caught_up > CATCH_UP_MAX
         while uncalled and uncalled[-1][0] < turn.place[0]:
-            if not is_idle and uncalled[-1][1] not in self._run.named:
+            if not is_idle and uncalled[-1][1] not in self._run.names:
                 if self._is_busy():
                     self._caught_up += PAUSE
                     return True
@@ -187,5 +222,6 @@ class Order:
         return False
 
     def _is_urgent(self) -> bool:
+        """Returns true if holding the turns back any longer could let a timeout around one of them expire."""
         soon = self._run.loop.time() + LIMIT_MARGIN
         return any(limit < soon for turn in self._turns for limit in self._branches.limits(turn.task))

@@ -8,7 +8,7 @@ from .._worker.lease import Lease
 from .._worker.outcome import GIVE_BACK
 from .awaits import awaited_by, line_of, timers_of
 from .entries import Misuse
-from .run import Run
+from .state import RunState
 
 HOLD_MAX = 5
 """The seconds for which a branch or a backoff holds the park off."""
@@ -27,24 +27,31 @@ def hold_max(lease: Lease) -> float:
 
 
 class Parking:
-    def __init__(self, run: Run) -> None:
+    """Delays the park while a branch awaits something that is not a step, because the park would cancel that."""
+
+    def __init__(self, run: RunState) -> None:
         self._run = run
-        self._progress, self._end = (-1, -1), 0.0
+        self._progress = (-1, -1)
+        self._end = 0.0
+        """The time until which branches may hold the park off. Each new step extends it."""
         self._watch = run.loop.call_later(STALL, self._log_stall, (0, 0))
 
     def _steps(self) -> tuple[int, int]:
         """Returns a value that changes with each step."""
-        return len(self._run.named), self._run.lease.writes
+        return len(self._run.names), self._run.lease.writes
 
     def is_held(self) -> bool:
         """Returns true if an idle run must not park now. Ends a run that no entry could wake."""
-        run, now = self._run, self._run.loop.time()
+        run = self._run
+        now = self._run.loop.time()
         if self._progress != self._steps():
-            self._progress, self._end = self._steps(), now + hold_max(run.lease)
-        if not run.is_stopping() and any(need.held_until > now for need in run.waits()):
+            self._progress = self._steps()
+            self._end = now + hold_max(run.lease)
+        if not run.is_stopping() and any(need.held_until > now for need in run.waiters.waits()):
             return True
+
         # A step that was given up stays pending until the same timer runs out again, however long that takes.
-        given_up = next(run.waits(("given_up",)), None)
+        given_up = next(run.waiters.waits(("given_up",)), None)
         cut_off = []
         for task in run.branches.tasks:
             due = now if awaited_by(task) == "outside" else min(timers_of(task), default=math.inf)
@@ -54,11 +61,13 @@ class Parking:
                 return True
             if due < math.inf:
                 cut_off.append(line_of(task))
+
         if given_up and not run.is_waiting:
-            if now >= self._end and not run.queue and not run.outcomes.lift_unreplaced():
+            if now >= self._end and not run.writes and not run.abandoned.lift_unreplaced():
                 remedy = "restore the timeout or race around it, or give the step a new name"
                 run.end(Misuse(f'step "{given_up.watched}" is awaited, but an earlier run gave up on it; {remedy}'))
             return True
+
         for line in cut_off:
             remedy = "move the work into a step or `with steps.busy():`, and wait with steps.sleep or a step's timeout"
             run.lease.warn_once(line, f"%s is being parked, which interrupts an await or a timeout%s; {remedy}", line)
@@ -66,7 +75,7 @@ class Parking:
 
     def _waits_for_closed_topics(self) -> bool:
         run = self._run
-        sources = {source for need in run.waits() for source in need.sources}
+        sources = {source for need in run.waiters.waits() for source in need.sources}
         if any(kind != "message" for kind, _ in sources):
             return False
         topics = {topic for _, topic in sources}
@@ -76,7 +85,7 @@ class Parking:
 
     def _log_stall(self, before: tuple[int, int]) -> None:
         run = self._run
-        if run.bodies or run.late or run.is_waiting or before != self._steps():
+        if run.bodies or run.bodies.has_late or run.is_waiting or before != self._steps():
             self._watch = run.loop.call_later(STALL, self._log_stall, self._steps())
         else:
             line = next(filter(None, map(line_of, reversed(run.branches.tasks))), "")

@@ -24,7 +24,9 @@ class NoTransaction(Exception):
 
 class _Proof:
     def __init__(self, sql: Sql, task: Json, key: str) -> None:
-        self.sql, self._task, self._key = sql, task, key
+        self.sql = sql
+        self._task = task
+        self._key = key
         self._execution = f"{task['execution_id']}@{task['created_at']}"
 
     async def mark(self) -> None:

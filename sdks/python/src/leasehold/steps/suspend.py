@@ -13,8 +13,8 @@ from .._worker.outcome import GIVE_BACK, later
 from .._worker.threads import invoke
 from ..errors import LeaseholdError, Permanent, Refused, Transient
 from ..wait import Resumed, Wait, Waitpoint, outcome_of
-from .entries import EARLIER_WAIT, Entry, Need, Parked
-from .run import Run
+from .entries import SAVED_WAIT, Entry, Need, Parked
+from .state import RunState
 from .tries import Halt, Step, Tries, step_of, storable
 
 PENDING_MS = 3_600_000
@@ -39,10 +39,11 @@ async def _read_last(lease: Lease) -> Json | None:
         return None
 
 
-def _save_outcome(run: Run, suspension: Json) -> None:
+def _save_outcome(run: RunState, suspension: Json) -> None:
     """Queues the outcome of a wait that this run has not reached. The next suspension or a replay would drop it."""
     pointer = suspension.get("continuation_metadata_pointer") or ""
-    name, records = EARLIER_WAIT + pointer, run.journal.records
+    name = SAVED_WAIT + pointer
+    records = run.journal.records
     if (
         len(pointer) == KEY_LENGTH
         and (outcome := outcome_of(suspension, pointer))
@@ -53,9 +54,10 @@ def _save_outcome(run: Run, suspension: Json) -> None:
         run.write(Entry({"kind": "result", "name": name}, encode(outcome)))
 
 
-async def save_unread_wait(run: Run, forgets: list[Entry]) -> None:
+async def save_unread_wait(run: RunState, forgets: list[Entry]) -> None:
     """Keeps the votes of a wait that the handler has failed to reach, as after a bad deploy."""
-    # Such a step may precede the wait, and its next outcome may change the question.
+    # A forgotten step that others have followed may come before the wait. Its next outcome may change what the wait
+    # asks for, so the old votes must not count.
     if any(run.fallbacks.was_followed(name) for entry in forgets for name in entry.members.get("names", ())):
         return
 
@@ -71,8 +73,11 @@ async def save_unread_wait(run: Run, forgets: list[Entry]) -> None:
 class Suspension:
     """One call of `wait`. The pointer of its suspension is the step's key."""
 
-    def __init__(self, run: Run, name: str, wait: Wait) -> None:
-        self._run, self._lease, self._name, self._wait = run, run.lease, name, wait
+    def __init__(self, run: RunState, name: str, wait: Wait) -> None:
+        self._run = run
+        self._lease = run.lease
+        self._name = name
+        self._wait = wait
         self._known: Json | None = None
 
     async def outcome(self) -> Resumed:
@@ -81,25 +86,26 @@ class Suspension:
 
     async def _prepare(self, step: Step) -> None:
         """Finds the outcome, or else waits until this is the only wait of the run."""
-        run, task = self._run, self._lease.task
+        run = self._run
+        task = self._lease.task
         if "suspension" not in task:
-            run.bodies[self] = None
+            run.bodies.begin(self, None)  # Like a body, the read must keep the run from parking or ending.
             try:
                 task["suspension"] = await _read_last(self._lease)
             except LeaseholdError as error:
                 run.end(later(self._lease, f"cannot read the execution's suspension: {error}"))
             finally:
                 run.end_body(self)
+
         self._known = outcome_of(task.get("suspension"), step.key())
-        if earlier := run.journal.records.get(EARLIER_WAIT + step.key()):
+        if earlier := run.journal.records.get(SAVED_WAIT + step.key()):
             self._known = self._known or decode(earlier.value)
         if not (self._known or run.ending):
             self._wait._suspension(self._name, 0)  # Refuses a time without a zone.
             _save_outcome(run, task["suspension"] or {})
 
         def alone() -> Need | None:
-            is_allowed, run.may_suspend = run.may_suspend, False
-            return None if is_allowed else Need("suspension", None, [("suspension", self._name)])
+            return None if run.waiters.take_suspension() else Need("suspension", None, [("suspension", self._name)])
 
         await run.until(self._name, (lambda: None) if self._known else alone)
 
@@ -227,7 +233,8 @@ class Suspension:
 
     async def _handle_cancellation(self, request: Json, opened: Json | None) -> None:
         """Finishes a wait that the handler has cancelled. After a shutdown it stays open for the next worker."""
-        lease, run = self._lease, self._run
+        lease = self._lease
+        run = self._run
         if lease.reason or run.is_stopping() or isinstance(run.ending, Parked):
             return
         if not (opened["additional_waitpoints"] if opened else request["waitpoints"][1:]):

@@ -1,4 +1,8 @@
-"""Tries a step until it has a result or a final error."""
+"""Runs the body of a step until it has a result or a final error.
+
+Each round asks the journal what to do, and then runs one try. A try only queues its entry. The handler gets the outcome
+from the journal, so the first run sees the same as all later runs.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +12,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from .. import _current, _tracing
 from .._options import retried_as
@@ -27,7 +31,7 @@ from .entries import VALUE_BYTES_MAX, Ending, Entry, Misuse, Need, Rerun, error_
 from .journal import TIMED_OUT
 from .keys import KeySeed, key_of
 from .parking import hold_max, spare_time
-from .run import Run
+from .state import RunState
 
 RENAME = "give the changed step a new name, or keep its type compatible with stored results"
 
@@ -100,7 +104,7 @@ def result_of(value: Any, returns: Any, lease: Lease, name: str) -> Encoded:
     return encoded
 
 
-def step_of(run: Run, name: str, retry_count: int = 0) -> Step:
+def step_of(run: RunState, name: str, retry_count: int = 0) -> Step:
     task = run.lease.task
     generation = run.journal.generation(name)
     return Step(
@@ -117,24 +121,39 @@ def step_of(run: Run, name: str, retry_count: int = 0) -> Step:
 Try = Callable[[Step], Awaitable[Encoded]]
 
 
+class _Queued(NamedTuple):
+    """Describes the entry that a try has queued."""
+
+    after: int | None
+    """The `seq` of the step's previous entry. Once the journal has another, the queued entry is stored."""
+    need: Need
+    """What the step waits for until then, and during its backoff."""
+
+
 class Tries:
     """One call of a step that has a body."""
 
     def __init__(
-        self, run: Run, name: str, returns: Any, options: Mapping[str, Any], *, is_shielded: bool = False
+        self, run: RunState, name: str, returns: Any, options: Mapping[str, Any], *, is_shielded: bool = False
     ) -> None:
-        self._run, self._name, self._returns, self._options = run, name, returns, options
+        self._run = run
+        self._name = name
+        self._returns = returns
+        self._options = options
         self._is_shielded = is_shielded or "undo" in options or "undoes" in options
-        self._queued: tuple[int | None, Need] | None = None
-        """The `seq` of the name's entry before the queued one, and the need until that changes."""
+        self._queued: _Queued | None = None
         self._body: Body | None = None
         self._output: Output | None = None
-        self._line = users_line() if run.activation else ""
-        self.is_decided = self.is_abandoned = False
+        self._line = users_line() if run.actor.activation else ""
+        self.is_decided = False
+        """True once a try has produced the step's result or its final error."""
+        self.is_abandoned = False
+        """True once the handler has cancelled the call."""
 
     async def outcome(self, body: Try, prepare: Callable[[Step], Awaitable[None]] | None = None) -> Any:
         """Returns the stored result. `prepare` comes before each try, and may wait."""
-        run, name = self._run, self._name
+        run = self._run
+        name = self._name
         found = await run.outcomes.deliver(name, lambda: self._stored(body, prepare), lambda: run.journal.place(name))
         if self._queued and run.settings.reruns:
             await run.halt(Rerun())
@@ -149,14 +168,16 @@ class Tries:
                 if fault := self._fault_of_undoes():
                     run.misuse(self._name, fault)
                     await run.halt(GIVE_BACK)
-                if run.activation:
-                    await run.until(self._name, run.activation.unstored_defaults)
+                if run.actor.activation:
+                    await run.until(self._name, run.actor.activation.unstored_defaults)
+
                 if prepare:
                     run.fallbacks.mark()  # A wait may suspend only when no write is left.
                     await prepare(found)
-                if self._is_shielded and run.lease.has_steps_2 and not run.has_journal:
-                    run.needs_journal = True  # Only the lease of an execution with a journal lingers.
-                    await run.until(self._name, lambda: None if run.has_journal else Need("write"))
+                if self._is_shielded and run.lease.has_steps_2 and not run.writes.has_journal:
+                    # After a cancel, the server waits only for the bodies of an execution that has a journal.
+                    run.writes.require_journal()
+                    await run.until(self._name, lambda: None if run.writes.has_journal else Need("write"))
                 await run.outcomes.start(self._name, is_shielded=self._is_shielded)
                 await self._try(found, body)
         except asyncio.CancelledError:
@@ -165,13 +186,14 @@ class Tries:
         return found
 
     def _fault_of_undoes(self) -> str | None:
-        run, undone = self._run, self._options.get("undoes")
+        run = self._run
+        undone = self._options.get("undoes")
         if undone is None:
             return None
         if "undo" in self._options:
             return "undo and undoes cannot be combined; pass only one"
         record = run.journal.records.get(undone)
-        if not (undone in run.named and record and record.ended_by and not record.failure):
+        if not (undone in run.names and record and record.ended_by and not record.failure):
             return (
                 f"undoes refers to {undone!r}, which has no result in this run; "
                 "name a step in the same scope that has already returned"
@@ -181,7 +203,9 @@ class Tries:
         return None
 
     def _next(self) -> Step | bytes | Need | None:
-        run, name = self._run, self._name
+        """Returns the next try, the stored value, or the reason to wait. Raises the stored final error."""
+        run = self._run
+        name = self._name
         record = (name in run.journal.given_up and run.journal.given_up[name].error) or run.journal.records.get(name)
         if record and record.kind == "result" and record.of is None:
             return record.value
@@ -189,24 +213,27 @@ class Tries:
             raise other_kind(name, record)
         if self.is_decided:
             return Need("write", name)
-        if self._queued and (self._queued[0] == (record and record.seq) or not run.journal.ended_by(name)):
-            return self._queued[1]
+        if self._queued and (self._queued.after == (record and record.seq) or not run.journal.ended_by(name)):
+            return self._queued.need
         if record and not record.ended_by:
             return Need.one("error", name)
         return step_of(run, name, run.journal.parked_steps.get(name, 0) + (record.errors if record else 0))
 
     async def _try(self, step: Step, body: Try) -> None:
         """Runs one try, and queues its `result` or its `error`."""
-        run, self._began = self._run, time.monotonic()
+        run = self._run
+        self._began = time.monotonic()
         if run.is_stopping():
             await run.halt(GIVE_BACK)
+
         limit = ms(self._options.get("timeout", 0), "timeout") / 1000 or None
         self._body = Body(run, step.name, self._end_late if self._is_shielded else None)
         owes_mark = bool(run.lease.mailbox) and run.lease.task["attempt_index"] > 0
         # The try before a park was final, so it has not withdrawn its frames.
         owes_mark |= step.name in run.journal.parked_steps
         self._output = Output(run.journal.label(step.name), owes_mark)
-        run.bodies[self._body] = asyncio.current_task()
+
+        run.bodies.begin(self._body, asyncio.current_task())
         try:
             work = self._call(step, body)
             outcome = await (self._body.outcome(work, limit) if limit or self._is_shielded else work)
@@ -214,6 +241,7 @@ class Tries:
             run.end_body(self._body)
         if run.is_over:
             raise asyncio.CancelledError
+
         outcome = outcome or self._error(step, Transient(f"the step timed out after {limit:g} s", category=TIMED_OUT))
         if not isinstance(outcome, Entry):
             self._withdraw()
@@ -228,10 +256,13 @@ class Tries:
             self._output.is_void = True
 
     async def _call(self, step: Step, body: Try) -> Outcome:
-        run, task, token = self._run, asyncio.current_task(), current_body.set(self._body)
-        outer, shown = output.set(self._output), _current.step.set(step)
-        if run.activation:
-            run.activation.mark()
+        run = self._run
+        task = asyncio.current_task()
+        token = current_body.set(self._body)
+        outer = output.set(self._output)
+        shown = _current.step.set(step)
+        if run.actor.activation:
+            run.actor.activation.mark()
         try:
             with _tracing.step_span(step.name):
                 entry = self._result(await self._mapped(step, body))
@@ -249,8 +280,8 @@ class Tries:
             current_body.reset(token)
             output.reset(outer)
             _current.step.reset(shown)
-            if run.activation and not run.is_over:
-                run.activation.end_body(run, step.name, self._line)
+            if run.actor.activation and not run.is_over:
+                run.actor.activation.end_body(run, step.name, self._line)
 
     async def _mapped(self, step: Step, body: Try) -> Encoded:
         """Calls the body, and raises what `on_error` returns in place of its error."""
@@ -285,22 +316,24 @@ class Tries:
             lease.on_lapse.discard(keep)
 
     def _store(self, entry: Entry) -> None:
-        run, name, took = self._run, self._name, time.monotonic() - self._began
+        run = self._run
+        name = self._name
+        took = time.monotonic() - self._began
         entry.members["took_ms"] = int(took * 1000)
         self.is_decided = "sleep_ms" not in entry.members
         if entry.is_final_error:
-            run.final_errors[name] = entry
-            run.unraised.add(name)
+            run.failures.hold_back(name, entry)
         else:
             run.write(entry)
+
         # A park resets the attempt timeout, so the run stays only if the next try is known to have room too.
         pause = entry.members.get("sleep_ms", 0) / 1000
         may_stay = run.lease.terms and not run.settings.skips_time
         is_short = may_stay and pause < min(hold_max(run.lease), spare_time(run.lease) - took)
-        # A backoff is a wait at once, so that its entry and the park share a write.
+        # A backoff already counts as a wait, so that its entry and the park share a write.
         need = Need("any", name, [("error", name)], run.loop.time() + hold_max(run.lease) if is_short else 0)
         record = run.journal.records.get(name)
-        self._queued = record.seq if record else None, need
+        self._queued = _Queued(after=record.seq if record else None, need=need)
 
     def _end_late(self, outcome: Outcome | None) -> None:
         if outcome:
@@ -323,28 +356,34 @@ class Tries:
         if undo := self._options.get("undo"):
             try:
                 request = undo(decode(value.data, self._returns))._request
-                entry.members["undo"], entry.child_size = request.body(), len(request.payload.data)
+                entry.members["undo"] = request.body()
+                entry.child_size = len(request.payload.data)
             except Exception as error:
                 # Another try would repeat the effect, and fail here again.
                 raise Permanent(f"undo must return a valid Child: {error!r}", category="step_refused") from error
         return entry
 
     def _error(self, step: Step, error: BaseException) -> Outcome:
-        run, options = self._run, self._options
+        """Returns the `error` entry of a failed try, or ends the run if the step is not at fault."""
+        run = self._run
+        options = self._options
         if isinstance(error, LeaseholdError) and error._lease_call:
             if not is_for_content(error):
                 return later(run.lease, f"{error._lease_call} failed in step {step.name!r}: {error}")
             if error._lease_call == "append_frame":
                 error = Permanent(f"the server rejected the step's stream frames: {error}", category="step_refused")
+
         report = failed_under(run.lease, error)
         if report.operation != "fail":
             return report  # A budget without room delays the whole execution.
         if run.is_over or isinstance(run.ending, Misuse):
             return GIVE_BACK
+
         trace = None if isinstance(error, Permanent | Transient) else error
         run.lease.log.warning("step %r of %s failed: %s", step.name, run.lease.id, error, exc_info=trace)
         category = report.arguments["failure_category"]
         entry = error_entry(step.name, report.arguments["failure_reason"], category)
+
         may_retry = report.arguments["failure_class"] == "transient"
         if may_retry and not retried_as(decisive(error), category, options.get("retry_on", ())):
             run.lease.warn_once(

@@ -1,29 +1,33 @@
-"""The state of one run: its journal, the entries that are not stored yet, and the needs of its branches."""
+"""Holds the state of one run. Each part guards its own fields, and the rules here connect several parts."""
 
 from __future__ import annotations
 
 import asyncio
-from collections import Counter, deque
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import Any, NoReturn, TypeVar
 
 from .._values import Json, Misfit, decode, fitted
 from .._worker.lease import Lease
-from .._worker.outcome import GIVE_BACK, failed
+from .._worker.outcome import GIVE_BACK
 from .._worker.threads import in_thread, users_line
-from ..errors import REJECTED, StepFailed
+from ..errors import StepFailed
+from .abandoned import Abandoned
+from .actor_run import ActorRun
+from .bodies import Bodies
 from .branches import Branches, current_body
 from .entries import CALM, Ending, Entry, Misuse, Need, error_entry
+from .failures import Failures
 from .fallbacks import Fallbacks
 from .journal import NAME_BYTES_MAX, Journal, Record
 from .keys import KeySeed
+from .names import Names
 from .order import Order
 from .outcomes import Outcomes
-
-if TYPE_CHECKING:
-    from ..actors.activation import Activation
+from .pending_choices import PendingChoices
+from .waiters import Waiters
+from .writes import Writes
 
 T = TypeVar("T")
 
@@ -46,43 +50,43 @@ def _cancel_once(task: asyncio.Task[Any], _: object) -> None:
         task.cancel()
 
 
-class Run:
+class RunState:
+    """Everything that belongs to one run of a handler with steps."""
+
     def __init__(
         self, lease: Lease, journal: Journal, settings: Settings, step_defaults: Json, *, parks_on_bug: bool
     ) -> None:
-        self.lease, self.journal, self.settings, self.step_defaults = lease, journal, settings, step_defaults
+        self.lease = lease
+        self.journal = journal
+        self.settings = settings
+        self.step_defaults = step_defaults
         self.parks_on_bug = parks_on_bug
         steps = lease.task.get("steps") or {}
         self.key_seed = KeySeed(steps, lease.payload) if steps.get("seed") else None
         self.is_stopping = settings.is_stopping
-        self.queue: deque[Entry] = deque()
-        self.final_errors: dict[str, Entry] = {}
-        """They are queued once no body runs, so that they follow the results of their siblings."""
-        self.unraised: set[str] = set()
-        """The steps whose final error has not reached the handler yet. No body starts meanwhile."""
-        self.taking: set[int] = set()
-        """The messages that this run has chosen, until that is stored."""
-        self.bodies: dict[object, asyncio.Task[Any] | None] = {}
-        """The running bodies, with the tasks that await them."""
-        self.late: set[Callable[[], None]] = set()
-        """For each shielded body that nothing awaits any more, the function that cuts it off."""
+        self.loop = asyncio.get_running_loop()
+        self.changed = asyncio.Event()
+        """Wakes the driver."""
+
         self.ending: Ending | None = None
         """Once it is set, no step returns or begins."""
         self.is_frozen = False
         """True during a write that may park. A body that began then would run without a lease."""
         self.is_over = False
-        self.may_suspend = False
-        self.has_journal, self.needs_journal = journal.is_begun, False
-        self.loop, self.changed = asyncio.get_running_loop(), asyncio.Event()
-        self.named: set[str] = set()
-        self.messages: set[str] = set()
-        """The names of its children in mailboxes."""
-        self.has_checked_adoption = False
-        self.activation: Activation | None = None
+        """True once the handler is being cancelled. Each step then raises `CancelledError`."""
+
         self.branches = Branches(self.changed)
-        self.order, self.outcomes, self.fallbacks = Order(self), Outcomes(self), Fallbacks(self)
-        self._blocked: dict[str | None, dict[asyncio.Future[None], Need]] = {}
-        self._counts: Counter[str] = Counter()
+        self.names = Names()
+        self.writes = Writes(lease, self.changed, has_journal=journal.is_begun)
+        self.waiters = Waiters(self.branches, self.changed)
+        self.order = Order(self)
+        self.outcomes = Outcomes(self)
+        self.bodies = Bodies()
+        self.choices = PendingChoices()
+        self.failures = Failures()
+        self.fallbacks = Fallbacks(self)
+        self.abandoned = Abandoned(self)
+        self.actor = ActorRun(self)
 
     def start(self, handler: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         task = self._handler = self.branches.start(handler)
@@ -100,23 +104,29 @@ class Run:
 
     def close(self) -> None:
         """Unwinds the handler and all its branches."""
-        if not self.is_over:
-            self.is_over = True
-            self.end(GIVE_BACK)
-            for task in filter(None, self.bodies.values()):
-                self.lease.outlast(task)
-                # The handler's end does not reach a task that it has merely created.
-                self._handler.add_done_callback(partial(_cancel_once, task))
-            self.bodies.clear()
-            if self.lease.reason == "shutdown":  # The grace is over.
-                for cut_off in list(self.late):
-                    cut_off()
-            self._handler.cancel()
-            self.order.close()
-            for watched in list(self._blocked):
-                self.wake(watched)
+        if self.is_over:
+            return
+        self.is_over = True
+        self.end(GIVE_BACK)
+
+        for task in self.bodies.end_all():
+            self.lease.outlast(task)
+            # Cancelling the handler does not reach a task that it has created but does not await.
+            self._handler.add_done_callback(partial(_cancel_once, task))
+        if self.lease.reason == "shutdown":  # The grace period is over.
+            self.bodies.cut_off_late()
+
+        self._handler.cancel()
+        self.order.close()
+        self.waiters.wake_all()
+
+    def note_handler_failed(self, raised: list[str]) -> None:
+        """Notes that the handler has failed with the errors of the `raised` steps, so that `forget` runs them again."""
+        if not self.ending:
+            self.failures.note_handler_failed(self.fallbacks.without_handled({*self.failures.seen, *raised}))
 
     async def halt(self, ending: Ending) -> NoReturn:
+        """Ends the run, and waits until the handler is cancelled."""
         self.end(ending)
         while True:
             await self.until("", lambda: CALM)
@@ -124,45 +134,35 @@ class Run:
     def misuse(self, name: str, reason: object) -> None:
         self.end(Misuse(f'step "{fitted(name, NAME_BYTES_MAX)}"{users_line()}: {reason}'))
 
-    def forbid_in_method(self, reason: str, *, unless_held: bool = False) -> None:
-        """Fails an actor's message for good. A park would block its key."""
-        if self.activation and not (unless_held and self.activation.method.holds_key):
-            self.end(failed(self.activation.misuse(reason)))
-
-    def returns(self) -> None:
-        """Notes that a step returns to a method, which may then change its state beside a running body."""
-        if self.activation:
-            self.activation.unmark()
-
     def claim(self, name: str) -> None:
         """Reserves a name for one call."""
-        self._check_place(name)
+        self._check_caller(name)
         self.branches.moves += 1
-        self.fallbacks.note_call(name)
-        if self.activation:
-            self.activation.keep_defaults(self)
-            if self.bodies:
-                self.activation.mark()
+        self.fallbacks.note_call(name, self.failures.seen)
+        self.failures.note_handled()
+        self.actor.note_step_called()
+
+        is_new = self.names.reserve(name)
         if not 1 <= (size := len(name.encode(errors="replace"))) <= NAME_BYTES_MAX or fitted(name, size) != name:
             self.misuse(
                 name,
                 f"the name has {size} bytes; "
                 f"a step name must be 1 to {NAME_BYTES_MAX} bytes of valid UTF-8 without NUL characters",
             )
-        elif name in self.named:
+        elif not is_new:
             self.misuse(name, 'the name is used twice in one run; add an id, as in ("page", id)')
-        self.named.add(name)
 
-    def plain_result(self, name: str) -> Record | None:
-        """Returns a body's stored result if the handler needs at most its turn to have it."""
+    def stored_result(self, name: str) -> Record | None:
+        """Returns a body's stored result if it can be returned as it is. This is the fast path of later runs."""
         if self.ending or self.is_frozen or name in self.journal.given_up:
             return None
         record = self.journal.records.get(name)
         if not self.has_branches:
-            self.outcomes.last_failure = ()
+            self.failures.note_success()
         return record if record and record.kind == "result" and record.of is None else None
 
-    def _check_place(self, name: str) -> None:
+    def _check_caller(self, name: str) -> None:
+        """Refuses a call after the end of the run, or from the body of another step."""
         if self.is_over:
             raise asyncio.CancelledError
         if body := current_body.get():
@@ -170,9 +170,9 @@ class Run:
             self.end_body(body)  # That body never ends.
 
     def write(self, entry: Entry) -> None:
-        self.outcomes.flush()
-        self.queue.append(entry)
-        self.changed.set()
+        """Queues an entry. It follows the `gave_up` of each step that the handler has abandoned so far."""
+        self.abandoned.record()
+        self.writes.extend([entry])
 
     def refuse(self, name: str, reason: object) -> Entry:
         """Returns the final error of a step whose entry cannot be stored."""
@@ -182,7 +182,7 @@ class Run:
     async def until(self, name: str, check: Callable[[], T | Need]) -> T:
         """Repeats `check` whenever its need may be met. It may also raise `StepFailed` or `Misuse`."""
         while True:
-            self._check_place(name)
+            self._check_caller(name)
             self.branches.moves += 1
             try:
                 outcome = CALM if self.ending or self.is_frozen else check()
@@ -190,13 +190,11 @@ class Run:
                 self.misuse(name, misuse)
                 outcome = CALM
             except StepFailed as failure:
-                for one in failure, *failure.others:
-                    if (self.lease.mailbox or one.name in self.messages) and one.category.startswith(REJECTED):
-                        one.category, one._is_rejection = one.category.removeprefix(REJECTED), True
+                self.actor.read_rejections(failure)
                 raise
             if not isinstance(outcome, Need):
                 return outcome
-            await self._block(outcome)
+            await self.waiters.block(outcome)
 
     async def calm(self) -> None:
         """Waits until no body runs."""
@@ -210,42 +208,20 @@ class Run:
             self.misuse(name, f"the stored value does not match its type ({error}); {remedy}")
         return await self.halt(GIVE_BACK)
 
-    async def _block(self, need: Need) -> None:
-        woken: asyncio.Future[None] = self.loop.create_future()
-        waiting = self._blocked.setdefault(need.watched, {})
-        waiting[woken] = need
-        self._counts[need.kind] += 1
-        self.changed.set()
-        try:
-            await woken
-        finally:
-            if waiting.pop(woken, None):
-                self._counts[need.kind] -= 1
-                self.changed.set()
-
-    def wake(self, watched: str | None) -> None:
-        """Wakes the branches that watch a name, or those that watch none."""
-        waiting = self._blocked.pop(watched, {})
-        self.branches.moves += len(waiting)
-        for woken, need in waiting.items():
-            self._counts[need.kind] -= 1
-            if not woken.done():
-                woken.set_result(None)
-        waiting.clear()
-
     def learn(self, entries: list[Json]) -> None:
+        """Adds entries to the journal, and wakes the branches that they concern."""
         before = self.journal.length
-        self.taking.difference_update(entry.get("of") for entry in entries)
+        self.choices.note_stored(entries)
         for name in self.journal.extend(entries):
-            self.wake(name)
+            self.waiters.wake(name)
         if self.journal.length > before:
-            self.wake(None)
+            self.waiters.wake(None)
 
     def end_body(self, body: object) -> None:
-        self.bodies.pop(body, None)
+        self.bodies.end(body)
         if not self.bodies:
             self.order.advance()
-            self.wake(None)
+            self.waiters.wake(None)
             self.changed.set()
 
     async def in_thread(self, function: Callable[[], T], *, is_fresh: bool = False) -> T:
@@ -255,9 +231,6 @@ class Run:
         finally:
             self.branches.count(threads=-1)
 
-    def waits(self, kinds: tuple[str, ...] = ("any", "all", "suspension")) -> Iterator[Need]:
-        return (need for waiting in self._blocked.values() for need in waiting.values() if need.kind in kinds)
-
     @property
     def has_branches(self) -> bool:
         return len(self.branches.tasks) > 1
@@ -265,13 +238,12 @@ class Run:
     @property
     def is_waiting(self) -> bool:
         """True if a branch needs something that this run cannot bring about."""
-        return not self.ending and self._counts["any"] + self._counts["all"] + self._counts["suspension"] > 0
+        return not self.ending and self.waiters.has_waits
 
     @property
     def is_idle(self) -> bool:
         """True if the run can only wait."""
-        is_working = (
-            self.bodies or self.late or self.branches.threads > 0 or self.branches.holds or self._counts["write"]
-        )
-        is_blocked = self.is_waiting or (self._counts["given_up"] > 0 and not self.ending)
+        is_blocked = not self.ending and (self.waiters.has_waits or self.waiters.has_given_up)
+        has_bodies = self.bodies or self.bodies.has_late
+        is_working = has_bodies or self.waiters.has_writers or self.branches.threads > 0 or self.branches.holds
         return is_blocked and not is_working and self.order.is_empty

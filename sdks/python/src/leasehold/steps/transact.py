@@ -18,7 +18,7 @@ from .._worker.threads import in_thread, invoke, is_called_from_thread
 from ..errors import Delay, Permanent
 from .entries import Misuse
 from .proof import NoTransaction, PostgresProof, Proof, SqliteProof
-from .run import Run
+from .state import RunState
 from .tries import Halt, Step, Tries, result_of
 
 T = TypeVar("T")
@@ -44,11 +44,16 @@ def _ended_by_body() -> Permanent:
 
 
 class Transaction:
-    def __init__(self, run: Run, tries: Tries, database: Any, body: Callable[[Any], object], returns: Any) -> None:
+    def __init__(self, run: RunState, tries: Tries, database: Any, body: Callable[[Any], object], returns: Any) -> None:
         if returns is bytes:
             raise TypeError("transact stores JSON, so it cannot return bytes")
-        self._lease, self._database, self._body, self._returns = run.lease, database, body, returns
-        self._tries, self._is_stopping, self._is_committing = tries, run.is_stopping, False
+        self._lease = run.lease
+        self._database = database
+        self._body = body
+        self._returns = returns
+        self._tries = tries
+        self._is_stopping = run.is_stopping
+        self._is_committing = False
         self._in_doubt: Proof | None = None
         """The transaction of a body that may have committed it."""
 
@@ -65,7 +70,8 @@ class Transaction:
     async def _committed(self, step: Step) -> Encoded:
         conflicts = 0
         while True:
-            self._is_committing, self._in_doubt = False, None
+            self._is_committing = False
+            self._in_doubt = None
             try:
                 return await self._beside_database(lambda: self._commit(step))
             except (Exception, SystemExit) as error:
@@ -120,6 +126,7 @@ class Transaction:
             elif is_intact is False and proof.sql.dialect != "sqlite":  # SQLite rolls back by itself at some errors.
                 raise _ended_by_body() from error
             raise
+
         if not (proof.sql.is_in_transaction() and await proof.is_intact()):
             raise _ended_by_body()
         self._in_doubt = None
@@ -143,6 +150,7 @@ class Transaction:
                     Misuse(f'step "{step.name}": the tables that transact needs are missing; {remedy}')
                 ) from None
             raise
+
         if value is not None and value.startswith(UNFINISHED):
             raise _ended_by_body()
         if value is None and self._lease.reason:

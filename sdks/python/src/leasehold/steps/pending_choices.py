@@ -1,0 +1,21 @@
+"""Tracks the messages that `receive`, `first` and `close` have chosen, until that is stored."""
+
+from __future__ import annotations
+
+from .._values import Json
+
+
+class PendingChoices:
+    """The `seq` of each chosen message. The journal still shows it as untaken, but no other step may take it."""
+
+    def __init__(self) -> None:
+        self._messages: set[int] = set()
+
+    def __contains__(self, seq: object) -> bool:
+        return seq in self._messages
+
+    def add(self, seq: int) -> None:
+        self._messages.add(seq)
+
+    def note_stored(self, entries: list[Json]) -> None:
+        self._messages.difference_update(entry.get("of") for entry in entries)
