@@ -4,7 +4,8 @@ import { checkSize, type Encoded, sizeOf, withValue } from "../core/codec.js";
 import { messageOf, Permanent } from "../core/errors.js";
 import { asyncScope } from "../core/scope.js";
 import type { Request } from "../core/task.js";
-import { currentBody, type Site } from "../steps/site.js";
+import { currentBody } from "../steps/body.js";
+import type { Site } from "../steps/site.js";
 import type { Lease } from "../worker/lease.js";
 import { outcomeOf } from "../worker/outcome.js";
 import { type AnyAddress, MESSAGE_BYTES_MAX } from "./actor.js";
@@ -34,6 +35,7 @@ function usersLine(): string {
   return outside > 0 ? frames[outside]! : frames.join(" ");
 }
 
+/** One call of an actor's method. Its tells, reminders and state are stored together when the method returns. */
 export class Activation {
   /** The first misuse. It fails the message, also if the method catches it. */
   fault?: Permanent;
@@ -46,7 +48,7 @@ export class Activation {
   #forgetsAll?: true;
   #tellsItself = false;
   #isOver = false;
-  /** The state that running bodies must leave alone, while only they can change it. */
+  /** A snapshot of the state, kept while only bodies run. Later runs skip a body, so a change is misuse. */
   #mark?: string;
   /** The parts of the state that running bodies may change. */
   #lent: Set<object>[] = [];
@@ -77,6 +79,7 @@ export class Activation {
       );
     }
     if (this.fault) throw this.fault;
+
     const stored = await this.#check(settled.value);
     const tells = this.#tells;
     const reminders = this.#reminders;
@@ -114,13 +117,13 @@ export class Activation {
     return (this.fault ??= new Permanent(`${this.kind}, ${place}: ${reason}`, { category: "actor_misused" }));
   }
 
-  /** Fails the message for good at a step. A park would block its key. */
+  /** Fails the message permanently at a step. Parking for the mistake would block the mailbox. */
   forbid(site: Site, reason: string): void {
     site.state.end(outcomeOf(this.lease, this.misuse(reason, site.label)));
   }
 
   tell(request: Request, to?: AnyAddress): void {
-    this.#checkPlace("tells");
+    this.#checkCaller("tells");
     this.#tells.push(request);
     this.#tellsItself ||= this.#isOwn(to);
     if (to) this.#told.add(`${to.actor.name}/${to.key}`);
@@ -136,13 +139,13 @@ export class Activation {
   }
 
   remind(change: Wire["ReminderChange"]): void {
-    this.#checkPlace("changes a reminder");
+    this.#checkCaller("changes a reminder");
     this.unfinished.delete(change.name);
     if (JSON.stringify(change) !== JSON.stringify(this.#reminders.at(-1))) this.#reminders.push(change);
   }
 
   delete(): void {
-    this.#checkPlace("deletes the state");
+    this.#checkCaller("deletes the state");
     this.draft.reset();
     this.#reminders = [];
     this.#forgetsAll = true;
@@ -152,7 +155,7 @@ export class Activation {
     return to?.key === this.address.key && to.actor.name === this.address.actor.name;
   }
 
-  #checkPlace(deed: string): void {
+  #checkCaller(deed: string): void {
     // The body goes on, so that its result and its undo are stored.
     if (currentBody()) this.misuse(`the method ${deed} in the body of a step, ${OUTSIDE}`);
     else if (this.#isOver)
@@ -160,7 +163,10 @@ export class Activation {
   }
 
   /** Refuses a client's send that would outlive a failure, or would wait for this very message. */
-  checkSend(to: AnyAddress, waits: boolean, namespace = this.lease.task.namespace): void {
+  checkSend(
+    to: AnyAddress,
+    { waits, namespace = this.lease.task.namespace }: { waits: boolean; namespace?: string },
+  ): void {
     if (this.#isOver) return;
     if (waits && this.#isOwn(to) && namespace === this.lease.task.namespace) {
       throw this.misuse(
@@ -171,6 +177,7 @@ export class Activation {
       throw this.misuse("a message sent through a client would be repeated on each run; use me.tell or steps.ask");
   }
 
+  /** Takes the snapshot with which `guardBody` compares the state. */
   mark(): void {
     this.#mark = this.#snapshot();
   }

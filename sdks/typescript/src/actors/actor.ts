@@ -130,6 +130,7 @@ export function actor(name: string, options?: ActorOptions<Methods> & { state?: 
   if (options && !(state && given)) throw new TypeError(`The actor ${name} needs the options state and methods`);
   if (!Number.isInteger(schema) || schema < 1)
     throw new TypeError(`schema must be a positive integer, got ${String(schema)}`);
+
   const methods = {} as Methods;
   const tasks = new Map<string, Task>();
   for (const [member, own] of Object.entries(given)) {
@@ -140,6 +141,7 @@ export function actor(name: string, options?: ActorOptions<Methods> & { state?: 
     const { pure, holdsKey, ...rest } = methods[member];
     tasks.set(member, task(`${name}.${member}`, rest));
   }
+
   const at = (key: string) => (checkMailbox(name, key), { actor: made, key });
   const made: Actor = { name, schema, state: state && schemaOf(state), migrate, methods, tasks, at };
   return made;

@@ -176,19 +176,22 @@ export class Actors {
     options: SendOptions,
     waitMs = 0,
   ): Promise<{ execution: Execution; sent?: Sent }> {
-    currentActivation()?.checkSend(to, verb === "ask", this.namespace);
+    currentActivation()?.checkSend(to, { waits: verb === "ask", namespace: this.namespace });
     const { idempotencyKey, refuseDifferent, within, ...own } = options;
     const { connection, logger } = this.link;
     const task = taskOf(to.actor, method);
     const made = message(to, method, argument, own, logger, connection.codec);
     made.policy = { trace_context: traceContext(this.telemetry), ...made.policy };
+
     if (within) {
       checkWithin(task, options);
       const create = await connection.forInbox(this.#create(to, verb, made, idempotencyKey));
       return { execution: new Execution(this.link, await createWithin(within, create), task.output) };
     }
+
     const sent = await this.#sends().post(to.actor.name, to.key, itemOf(made, verb, method, idempotencyKey), waitMs);
     await this.limits.check(made.policy);
+
     // This spelling needs no quotes in a shell.
     const id = sent.execution_id.replace(/^\{fp:(\d+)\}:/, "fp$1-");
     if (idempotencyKey === undefined) return { sent, execution: new Execution(this.link, id, task.output) };

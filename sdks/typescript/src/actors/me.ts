@@ -2,7 +2,7 @@
 import type { Wire } from "../api/types.js";
 import { childPolicy, type Policy, request, type TaskLike } from "../core/task.js";
 import { type Duration, epochMs, ifNegative, toMs } from "../core/time.js";
-import type { Steps } from "../steps/steps.js";
+import type { Steps } from "../steps/api.js";
 import type { Context } from "../worker/context.js";
 import type { Activation } from "./activation.js";
 import {
@@ -73,7 +73,7 @@ function timeOf(time: ReminderTime): Partial<Wire["ReminderChange"]> {
   return { [`${word}_ms`]: toMs(ifNegative(Object.values(time as Record<string, Duration>)[0] ?? {}, 0), word) };
 }
 
-/** A follower has no `ctx`, because it has no lease. If it needs one, it is left out and runs as the next front. */
+/** Only a batch's first message has a lease, and so a `ctx`. Another that needs one leaves the batch. */
 export function meOf(activation: Activation, sentAt: number | null | undefined, ctx?: Context): Me {
   const { address, draft, lease } = activation;
   const { now } = lease.task.actor!;
@@ -83,6 +83,7 @@ export function meOf(activation: Activation, sentAt: number | null | undefined, 
     }
     return calls(to.actor, (...call) => activation.tell(message(to, ...call, lease.log, lease.codec), to));
   };
+
   return {
     get state() {
       return draft.value;

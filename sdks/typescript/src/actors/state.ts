@@ -1,4 +1,4 @@
-// Reads the stored state of an actor, and checks a new one. Nothing is ever reset or cut.
+// Reads the stored state of an actor, and checks a new one. A state that does not fit is an error, never reset.
 import type { Wire } from "../api/types.js";
 import type { Codec } from "../codec/envelope.js";
 import { decode, sizeOf } from "../core/codec.js";
@@ -94,7 +94,8 @@ export class Draft {
   /** The JSON of the defaults that another read would not repeat, such as a random id. */
   unstable: Members = {};
   #value: unknown;
-  #begun: string;
+  /** The JSON of the value before the method changed it. `reset` sets it again. */
+  #original: string;
   #isDeleted = false;
   /** True once the method has set a field that no stored value backs. A later default must not replace that choice. */
   #hasAssigned = false;
@@ -107,7 +108,7 @@ export class Draft {
     const filled = drawn ? JSON.stringify({ ...drawn, ...(JSON.parse(json) as Members) }) : json;
     // `reset` cannot wait for a schema, so the default is read now.
     const draft = new Draft(actor, stored, await parse(actor, stored, filled), await read(actor, undefined));
-    if (draft.#begun !== json) draft.#trackDefaults(json, dump(await parse(actor, stored, json)));
+    if (draft.#original !== json) draft.#trackDefaults(json, dump(await parse(actor, stored, json)));
     return draft;
   }
 
@@ -118,10 +119,12 @@ export class Draft {
     private readonly initial: unknown,
   ) {
     this.#value = value;
-    this.#begun = dump(value);
-    if (stored?.schema !== actor.schema || stored.text === this.#begun) return;
+    this.#original = dump(value);
+    if (stored?.schema !== actor.schema || stored.text === this.#original) return;
+
+    // The schema has dropped or added something. Unknown top-level members can be preserved, but deeper ones cannot.
     const found = JSON.parse(stored.text) as Members;
-    const kept = JSON.parse(this.#begun) as Members;
+    const kept = JSON.parse(this.#original) as Members;
     this.unknown = Object.fromEntries(Object.entries(found).filter(([name]) => !Object.hasOwn(kept, name)));
     const path = lost(found, { ...kept, ...this.unknown });
     const remedy =
@@ -138,17 +141,18 @@ export class Draft {
     this.#hasAssigned = true;
   }
 
-  /** `reread` is the result of a second read of `json`. */
+  /** Finds the generated defaults by comparing two reads of `json`, and watches for assignments to any default. */
   #trackDefaults(json: string, reread: string): void {
     const found = JSON.parse(json) as Members;
-    this.unstable = unstableFields(found, JSON.parse(this.#begun) as Members, JSON.parse(reread) as Members);
-    this.#isStable = reread === this.#begun && Object.keys(this.unstable).length === 0;
+    this.unstable = unstableFields(found, JSON.parse(this.#original) as Members, JSON.parse(reread) as Members);
+    this.#isStable = reread === this.#original && Object.keys(this.unstable).length === 0;
     watchDefaults(this.#value, found, () => (this.#hasAssigned = true));
   }
 
+  /** Returns to the default state, for `me.delete()`. */
   reset(): void {
     this.#value = unshared(this.initial);
-    this.#begun = dump(this.initial);
+    this.#original = dump(this.initial);
     this.#isDeleted = true;
     this.#hasAssigned = false;
     this.unknown = {};
@@ -161,27 +165,43 @@ export class Draft {
     if (!isObject(value) || Array.isArray(value)) throw new TypeError("the state must be an object");
     const own = dump(value);
     const text = Object.keys(unknown).length > 0 ? dump({ ...unknown, ...(JSON.parse(own) as Members) }) : own;
+
+    // A state that was stored before encryption was on may exceed the limit now. Methods that only read it still work.
     const size = codec.size(sizeOf(text));
-    // A plain state from before the encryption may be too large now, and can still be read.
-    if (size > STATE_BYTES_MAX && text !== stored?.text) {
-      const [largest] = Object.keys(value).sort((a, b) => sizeOf(dump(value[b])) - sizeOf(dump(value[a])));
-      const fault = `it is ${size} bytes, but the limit is ${STATE_BYTES_MAX}; its largest field is ${largest}`;
-      throw new RangeError(
-        `payload_too_large: ${fault}; split the state across more actor keys, or store that field elsewhere`,
-      );
-    }
-    // Also with the same JSON: a Map that has changed is still `{}`.
+    if (size > STATE_BYTES_MAX && text !== stored?.text) throw tooLarge(value, size);
+
+    // This check is needed even if the JSON is unchanged, because a Map becomes `{}` whatever it holds.
     const path = difference(value, await decode(text, actor.state, "it"));
     if (path)
       throw new TypeError(
         `${path.join(".")} would be read back as a different value; give the field a schema that restores it from JSON`,
       );
-    const changed = { text, schema: actor.schema };
-    if (own !== this.#begun || (this.#hasAssigned && (this.#isDeleted || text !== stored?.text))) return changed;
-    if (this.#isDeleted) return undefined;
-    const isMigrated = stored !== undefined && stored.schema !== actor.schema;
-    return this.#isStable && !isMigrated ? stored : changed;
+
+    if (this.#mustStore(own, text)) return { text, schema: actor.schema };
+    return this.#isDeleted ? undefined : stored;
   }
+
+  /** `own` is the JSON of the method's state, and `text` also has the unknown members. */
+  #mustStore(own: string, text: string): boolean {
+    const { actor, stored } = this;
+    if (own !== this.#original) return true;
+
+    // The value is unchanged. After `me.delete()`, the actor keeps no state unless the method has assigned a field.
+    if (this.#isDeleted) return this.#hasAssigned;
+    // An assigned value that equals its default is stored, because a deployment may change the default.
+    if (this.#hasAssigned && text !== stored?.text) return true;
+    // A generated default and the result of a migration are stored, so that the next message sees the same state.
+    const isMigrated = stored !== undefined && stored.schema !== actor.schema;
+    return !this.#isStable || isMigrated;
+  }
+}
+
+function tooLarge(state: Members, size: number): RangeError {
+  const [largest] = Object.keys(state).sort((a, b) => sizeOf(dump(state[b])) - sizeOf(dump(state[a])));
+  const fault = `it is ${size} bytes, but the limit is ${STATE_BYTES_MAX}; its largest field is ${largest}`;
+  return new RangeError(
+    `payload_too_large: ${fault}; split the state across more actor keys, or store that field elsewhere`,
+  );
 }
 
 /** Returns the path of a member that `kept` lacks. Languages differ on whether they write a null. */

@@ -2,9 +2,9 @@
 import { sizeOf } from "../core/codec.js";
 import { Permanent, refuseUnknown } from "../core/errors.js";
 import { deferred } from "../core/time.js";
-import type { RunOptions } from "../steps/run.js";
-import type { State } from "../steps/state.js";
-import type { Steps } from "../steps/steps.js";
+import type { RunOptions } from "../steps/tries.js";
+import type { RunState } from "../steps/state.js";
+import type { Steps } from "../steps/api.js";
 import { Wait } from "../steps/wait.js";
 import { type Context, reserve } from "../worker/context.js";
 import { type Current, current, currentStep, currentSteps } from "../worker/current.js";
@@ -102,7 +102,7 @@ export class Calls {
   /** Resolves once this run knows its branch. Only the promise that the application awaits may depend on it. */
   readonly located?: Promise<void>;
   readonly #names = new Names();
-  readonly #state: State;
+  readonly #state: RunState;
   readonly #steps?: Steps;
   readonly #inner?: Inner;
   readonly #runs: Runs;
@@ -117,7 +117,7 @@ export class Calls {
     private readonly input: Input,
     contexts: unknown,
   ) {
-    this.#state = handler.lease.parking as State;
+    this.#state = handler.lease.parking as RunState;
     this.#name = labelOf({ name: id, ...options }.name ?? "agent");
     this.#steps = currentSteps();
     if (!shared.has(handler.ctx)) shared.set(handler.ctx, { runs: new Map(), asking: Promise.resolve() });

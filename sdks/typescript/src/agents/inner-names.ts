@@ -3,7 +3,7 @@
 // Equal calls are numbered. Two agents may make them in another order in the next try, and a service would then give
 // each the other's response. So if a try may have several agents, the journal records which agent has which number.
 import { INNER } from "../steps/journal.js";
-import type { State } from "../steps/state.js";
+import type { RunState } from "../steps/state.js";
 import { digest, labelOf, numbered } from "./names.js";
 import { mark, Starts } from "./starts.js";
 
@@ -29,7 +29,7 @@ export class InnerNames {
   readonly #unrecorded: { name: string; value: string }[] = [];
 
   constructor(
-    private readonly state: State,
+    private readonly state: RunState,
     private readonly outerKey: string,
   ) {}
 

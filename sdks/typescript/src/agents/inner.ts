@@ -3,10 +3,10 @@ import { sizeOf } from "../core/codec.js";
 import { Delay, Permanent } from "../core/errors.js";
 import { nextTurn } from "../core/time.js";
 import { INNER } from "../steps/journal.js";
-import { VALUE_BYTES_MAX } from "../steps/plan.js";
+import { VALUE_BYTES_MAX } from "../steps/entries.js";
 import { stepKey } from "../steps/keys.js";
-import type { Step } from "../steps/run.js";
-import type { State } from "../steps/state.js";
+import type { Step } from "../steps/tries.js";
+import type { RunState } from "../steps/state.js";
 import { asStep, currentStep } from "../worker/current.js";
 import { type Agent, InnerNames } from "./inner-names.js";
 import { digest, labelOf, numbered } from "./names.js";
@@ -58,7 +58,7 @@ export class Inner {
   readonly #found: { seq: number; resolve: () => void }[] = [];
 
   constructor(
-    private readonly state: State,
+    private readonly state: RunState,
     readonly outer: Step,
     name: string,
     { prompt, settings, context, model, options }: Input,
@@ -215,7 +215,7 @@ export class Inner {
   async #written(name: string): Promise<void> {
     const { state } = this;
     while (!state.journal.steps.has(name) && !state.stop) {
-      await new Promise<void>((retry) => state.block({ need: { need: "turn" }, retry }, false));
+      await new Promise<void>((retry) => state.block({ need: { need: "turn" }, retry }, { isAwaited: false }));
     }
   }
 }

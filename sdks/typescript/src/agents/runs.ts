@@ -7,7 +7,7 @@
 import { deferred, type Deferred, within } from "../core/time.js";
 import { INNER, type Step } from "../steps/journal.js";
 import { PATIENCE_MS } from "../steps/order.js";
-import type { State } from "../steps/state.js";
+import type { RunState } from "../steps/state.js";
 import { detailOf } from "./failures.js";
 import { digest, numbered } from "./names.js";
 import type { Response } from "./responses.js";
@@ -77,7 +77,7 @@ export class Runs {
   #isParallel = false;
 
   constructor(
-    private readonly state: State,
+    private readonly state: RunState,
     private readonly label: string,
     private readonly warn: (message: string) => void,
   ) {
@@ -178,7 +178,7 @@ export class Runs {
     if (await within(SHORT_WAIT_MS, assigned.promise)) return;
 
     const hasNewPrompt = [...this.#waiting].some(({ input }) => this.#closest(input).score <= 0);
-    if (hasNewPrompt || this.state.holds > 1) await within(PATIENCE_MS - SHORT_WAIT_MS, assigned.promise);
+    if (hasNewPrompt || this.state.holds.count > 1) await within(PATIENCE_MS - SHORT_WAIT_MS, assigned.promise);
     if (this.#allAssigned !== assigned) return;
 
     this.#hasTimedOut = true;

@@ -1,11 +1,11 @@
 // Notices parallel runs with equal input whose starting order may differ after a resume or a retry.
 import { nextTick } from "../core/timers.js";
-import type { State } from "../steps/state.js";
+import type { RunState } from "../steps/state.js";
 
-const marks = new WeakMap<State, Set<string>>();
+const marks = new WeakMap<RunState, Set<string>>();
 
 /** Stores an entry without a value, once. */
-export function mark(state: State, name: string): void {
+export function mark(state: RunState, name: string): void {
   const queued = marks.get(state) ?? new Set();
   if (!queued.has(name) && !state.journal.steps.has(name)) state.push({ kind: "result", name, value: "true" });
   marks.set(state, queued.add(name));

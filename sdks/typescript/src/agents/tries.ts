@@ -4,8 +4,8 @@
 // is stored by the next tool that returns, so that a good tool's is never lost. It is taken back if all of them fail, or
 // else by the next try of the tool that made it.
 import { nextTurn } from "../core/time.js";
-import type { Step } from "../steps/run.js";
-import type { State } from "../steps/state.js";
+import type { Step } from "../steps/tries.js";
+import type { RunState } from "../steps/state.js";
 import { type Change, changesSince, fieldOf, fits, holderOf, restore, type Snapshot, snapshot } from "./context.js";
 import { type Copy, copyOf, editsSince, memberOf, membersOf, Patch, put } from "./copies.js";
 import {
@@ -48,13 +48,13 @@ const open = new Set<Try>();
 const byStep = new WeakMap<Step, Try>();
 
 /** For each run, the changes of inner agents that its contexts have, by id. Those without a holder are there to stay. */
-const made = new WeakMap<State, Map<string, { time: number; holder?: object }>>();
+const made = new WeakMap<RunState, Map<string, { time: number; holder?: object }>>();
 
 /** For each run, the tries whose changes can no longer be undone. */
-const overlaps = new WeakMap<State, Overlap[]>();
+const overlaps = new WeakMap<RunState, Overlap[]>();
 
 /** For each run, the members that each object had when a tool first got it. */
-const initials = new WeakMap<State, WeakMap<object, Map<unknown, unknown>>>();
+const initials = new WeakMap<RunState, WeakMap<object, Map<unknown, unknown>>>();
 
 const SEVERAL = Symbol("several");
 
@@ -62,7 +62,7 @@ const SEVERAL = Symbol("several");
 const users = new WeakMap<object, string | typeof SEVERAL>();
 
 /** Returns a text that differs for contexts with different data, apart from the changes of this run's tools. */
-export function initialDataOf(state: State, context: unknown): string {
+export function initialDataOf(state: RunState, context: unknown): string {
   const copy = copyOf(context);
   const seen = new Set<unknown>();
   const dataOf = (value: unknown): unknown => {
@@ -76,7 +76,7 @@ export function initialDataOf(state: State, context: unknown): string {
 }
 
 /** Returns true if a context still has a change that the inner agent with this id has made. */
-export function hasChangesOf(state: State, agent: string, context: unknown): boolean {
+export function hasChangesOf(state: RunState, agent: string, context: unknown): boolean {
   const copy = copyOf(context);
   return [...(made.get(state) ?? [])].some(([id, { holder }]) => id.startsWith(agent) && (!holder || copy.has(holder)));
 }
@@ -89,7 +89,7 @@ export class Tries {
 
   /** A tool of an inner agent has the step in which that runs as `outer`, and the id of that `agent`. */
   constructor(
-    readonly state: State,
+    readonly state: RunState,
     readonly context: unknown,
     readonly outer?: Step,
     readonly agent?: string,
@@ -116,7 +116,7 @@ export class Tries {
     const start = momentOf(this.context);
     this.first ??= start;
     const own = (this.#last = new Try(this, step, start));
-    const takeBack = this.outer ? undefined : this.state.activation?.lend(new Set(start.copy.keys()));
+    const takeBack = this.outer ? undefined : this.state.actor.activation?.lend(new Set(start.copy.keys()));
     try {
       const result = await own.begin(work);
       return step.signal.aborted ? (result as T & Changed) : { ...result, ...own.succeed() };

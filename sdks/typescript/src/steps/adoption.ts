@@ -1,9 +1,11 @@
-// Warns of an adopted child from before the encryption, whose payload the server cannot compare.
+// Warns of an adopted child whose payload the server cannot compare, because it was stored before encryption was on.
+//
+// After a replay has forgotten a spawn, the server *adopts* the earlier child if the new spawn asks for the same work.
 import { hasMark } from "../codec/envelope.js";
 import { fromBase64 } from "../core/codec.js";
 import type { Lease } from "../worker/lease.js";
+import type { NewEntry } from "./entries.js";
 import type { Entry } from "./journal.js";
-import type { NewEntry } from "./state.js";
 
 /** Returns a spawn in the answer to a write that goes on with its earlier child. */
 export function findAdoption(items: Entry[], written: NewEntry[]): Entry | undefined {
@@ -12,7 +14,7 @@ export function findAdoption(items: Entry[], written: NewEntry[]): Entry | undef
 }
 
 export async function checkAdoption({ host, task }: Lease, { name, child_id }: Entry): Promise<void> {
-  // A worker's key need not read payloads.
+  // A worker's API key may lack the right to read payloads.
   const child = await host.connection
     .call("read_execution_context", { execution_id: child_id! })
     .catch(() => undefined);

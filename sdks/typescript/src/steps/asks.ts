@@ -31,8 +31,8 @@ export function asks<Typed>(site: Site, to: AnyAddress): Typed {
           "pass undo: null",
       );
     }
-    site.claim().state.messages.add(site.name);
-    site.state.activation?.checkAsk(to);
+    site.claim().state.actor.noteMessage(site.name);
+    site.state.actor.activation?.checkAsk(to);
     return spawnChild(site, taskOf(to.actor, method).output, () => ({
       child: message(to, method, argument, options, site.log, site.state.lease.codec),
       undo:
@@ -46,11 +46,11 @@ export function asks<Typed>(site: Site, to: AnyAddress): Typed {
 export function tells<Typed>(site: Site, to: AnyAddress): Typed {
   return calls<Typed, TellOptions>(to.actor, (...call) => {
     const { state, name } = site.claim();
-    state.activation?.forbid(
+    state.actor.activation?.forbid(
       site,
       "steps.tell would send the message even if the actor method later fails; use me.tell",
     );
-    state.messages.add(name);
+    state.actor.noteMessage(name);
     // Nobody may await the child, so a wrong argument is thrown here.
     const child = state.journal.steps.has(name)
       ? undefined

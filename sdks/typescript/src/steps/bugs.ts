@@ -4,10 +4,8 @@
 // lets any worker park for it after a crash. The parking write forgets it, so the next run tries the step again.
 import { Permanent, StepFailed, Transient } from "../core/errors.js";
 import { isError } from "../worker/outcome.js";
-import { withoutHandled } from "./fallbacks.js";
-import type { NewEntry, State } from "./state.js";
-
-const FORGET_NAMES_MAX = 256;
+import { forgetEntries, type NewEntry } from "./entries.js";
+import type { RunState } from "./state.js";
 
 /** Returns true for a failure that the application or the SDK has chosen to throw. */
 export const isDeliberate = (error: unknown): boolean => error instanceof Permanent || error instanceof Transient;
@@ -33,28 +31,20 @@ export function isProgrammingError(thrown: unknown): boolean {
  *
  * A handler that has called another step since the failure may have compensated for it, and must not succeed later.
  */
-export function isUncaughtStepBug({ journal, failed }: State, thrown: unknown): boolean {
+export function isUncaughtStepBug({ journal, failures }: RunState, thrown: unknown): boolean {
   const isStepBug = (error: unknown) =>
-    error instanceof StepFailed && failed.includes(error.step) && journal.hasBug(error.step);
+    error instanceof StepFailed && failures.seen.includes(error.step) && journal.hasBug(error.step);
   const deliberate = leaves(thrown).filter(isDeliberate);
   return deliberate.length > 0 && deliberate.every(isStepBug);
 }
 
 /** Returns these failed steps, and those whose failure has not reached the handler. */
-export function withUndelivered({ order, unraised }: State, names: string[]): Set<string> {
-  return new Set([...names, ...unraised, ...order.pending.flatMap(({ forgets }) => forgets ?? [])]);
-}
-
-/** Returns the entries that make these steps run again. */
-export function forgetEntries(steps: Iterable<string>): NewEntry[] {
-  const names = [...steps].sort();
-  const entries: NewEntry[] = [];
-  while (names.length > 0) entries.push({ kind: "forget", names: names.splice(0, FORGET_NAMES_MAX) });
-  return entries;
+export function withUndelivered({ order, failures }: RunState, names: readonly string[]): Set<string> {
+  return new Set([...names, ...failures.unraised, ...order.pendingFailures]);
 }
 
 /** Returns the entries that forget the bugs of a run. Other failures stay, and so does the timeout of a `receive`. */
-export function forgetBugs(state: State, failed: string[]): NewEntry[] {
-  const unhandled = withoutHandled(state, withUndelivered(state, failed));
+export function forgetBugs(state: RunState, failed: readonly string[]): NewEntry[] {
+  const unhandled = state.fallbacks.withoutHandled(withUndelivered(state, failed));
   return forgetEntries([...unhandled].filter((name) => state.journal.hasBug(name)));
 }

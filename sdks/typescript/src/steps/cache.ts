@@ -7,7 +7,7 @@ import type { Lease } from "../worker/lease.js";
 import { withValueTexts } from "../worker/outbox.js";
 import { type Entry, Journal } from "./journal.js";
 
-/** With the time of creation, because an id may return. */
+/** Includes the creation time, because an id can be used again after its execution is deleted. */
 export const keyOf = ({ task }: Lease): string => `${task.execution_id}@${task.created_at}`;
 
 export async function readEntries(lease: Lease, after: number): Promise<Entry[]> {
@@ -47,8 +47,10 @@ export class Cache {
         lease,
         items.flatMap((entry) => (entry.seq < first ? [] : { ...entry })),
       );
+
     const parking = this.#parking.get(key);
     if (parking) await within(1000, parking);
+
     let journal = new Journal(floor);
     const cached = this.#take(key);
     if (cached && cached.length >= floor && cached.length <= length) {
@@ -57,6 +59,7 @@ export class Cache {
       // After a restored backup, the same numbers may stand for other entries.
       if (cached.isContinuedBy(read)) (journal = cached).extend(read);
     }
+
     const rest = await since(journal.length + 1);
     for (journal.extend(rest); journal.length < length; journal.extend(rest)) {
       journal.extend(await nextPage(lease, journal.length));

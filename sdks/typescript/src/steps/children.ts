@@ -5,9 +5,10 @@ import { childPolicy, type Policy, request, type Task, type TaskLike, toTask } f
 import { traceContext } from "../core/telemetry.js";
 import { type Duration, epochMs, ifNegative, toMs } from "../core/time.js";
 import { type Branch, cause } from "./choice.js";
+import { type NewEntry, refusalEntry } from "./entries.js";
 import type { Journal } from "./journal.js";
 import { type Checked, failed, Misuse, Site, unfit, Watched } from "./site.js";
-import { type NewEntry, refusalEntry, type Source } from "./state.js";
+import type { Source } from "./waiters.js";
 
 /** The options of a child. It has its parent's lane, priority, group, budgets and quota unless it names its own. */
 export interface SpawnOptions extends Policy {
@@ -35,7 +36,7 @@ export function spawn<Out>(
   options: SpawnOptions,
 ): Spawning<Out> {
   const { output, policy: declared } = toTask(task);
-  if (options.orderedBy ?? declared.orderedBy) site.state.messages.add(site.name);
+  if (options.orderedBy ?? declared.orderedBy) site.state.actor.noteMessage(site.name);
   return spawnChild(site, output, () => childEntry(site, toTask(task), payload, options));
 }
 
@@ -51,6 +52,7 @@ function childEntry(site: Site, task: Task, payload: unknown, options: SpawnOpti
   if ((group ?? child.policy?.start_within_ms ?? child.policy?.start_by) && (lease.task.steps?.version ?? 1) < 3) {
     lease.host.warnOnce("group, startWithin and startBy on a child need store format 6; finish the upgrade to 0.4.0.");
   }
+
   if (delay === undefined) return { child };
   if (child.policy?.mailbox) {
     throw new TypeError(
@@ -70,7 +72,7 @@ function traced(site: Site, entry: ChildEntry): ChildEntry {
 /** Calls `build` only for a child that is not stored yet. */
 export function spawnChild<Out>(site: Site, schema: Schema<Out> | undefined, build: () => ChildEntry): Spawning<Out> {
   const { state, name } = site;
-  state.activation?.unmark();
+  state.actor.noteStepReturned();
   const stored = state.journal.steps.get(name);
   if (!stored && !state.stop) {
     try {
@@ -86,6 +88,7 @@ export function spawnChild<Out>(site: Site, schema: Schema<Out> | undefined, bui
   } else if (stored && stored.kind !== "child" && stored.kind !== "failed") {
     site.misuse(unfit(name, stored).message);
   }
+
   const handle: Spawned<Out> = {
     [cause]: { kind: "spawn", name, schema },
     result() {
@@ -97,6 +100,7 @@ export function spawnChild<Out>(site: Site, schema: Schema<Out> | undefined, bui
       return own.watch(ended.then((value) => own.decode(value, schema, CHILD_REMEDY)));
     },
   };
+
   const exists = (): Checked<Spawned<Out> & { id: string }> => {
     const step = state.journal.steps.get(name);
     if (step && step.kind !== "child") throw unfit(name, step);
@@ -125,6 +129,7 @@ export async function all(site: Site, children: readonly Spawned[]): Promise<unk
     while (open < sources.length && journal.endedBy(sources[open]!.name)) open++;
     if (open < sources.length) return { need: "all", sources, name: sources[open]!.name };
     site.reach({ seq: sources.reduce((last, { name }) => Math.max(last, journal.endedBy(name)!), 0) });
+
     const failures: StepFailed[] = [];
     const value = sources.map(({ name }) => {
       try {
@@ -138,6 +143,7 @@ export async function all(site: Site, children: readonly Spawned[]): Promise<unk
     if (first) throw new StepFailed(first.step, first.reason, first.category, failures);
     return { value };
   });
+
   const results = [];
   for (const [at, value] of values.entries()) results.push(await site.decode(value, causes[at]!.schema, CHILD_REMEDY));
   return results;

@@ -4,9 +4,10 @@ import { checkDefaults } from "../core/defaults.js";
 import { messageOf, StepFailed } from "../core/errors.js";
 import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";
 import { CHILD_REMEDY, resultOf } from "./children.js";
+import { type NewEntry, refusalEntry } from "./entries.js";
 import { comparePlaces, type Journal, type Place, type Step } from "./journal.js";
 import { type Checked, isName, Misuse, RENAME, type Site, unfit } from "./site.js";
-import { type NewEntry, refusalEntry, type Source } from "./state.js";
+import type { Source } from "./waiters.js";
 
 export const cause = Symbol("cause");
 
@@ -53,6 +54,7 @@ function slept(journal: Journal, name: string): Checked<undefined> {
   return step?.endedBy ? { value: undefined } : { need: "any", sources: [{ kind: "sleep", name }] };
 }
 
+/** One branch of a choice. */
 interface Rival {
   label: string;
   source: Source;
@@ -63,6 +65,7 @@ interface Rival {
 /** One call of `first`. It stores the label of the winner. A timer sleeps under the choice's name and its label. */
 export class Choice {
   readonly #rivals: Rival[];
+  #hasBegunWaiting = false;
 
   constructor(
     private readonly site: Site,
@@ -76,7 +79,8 @@ export class Choice {
       site.claim(`${site.name}/${label}`);
       return [{ label, source: { kind: "sleep", name: `${site.name}/${label}` }, when: given.when }];
     });
-    if (this.#topics.length > 0) site.checkHold();
+
+    if (this.#topics.length > 0) site.checkHoldsKey();
     if (causes.length === 0 || this.#rivals.length < causes.length) {
       site.misuse(
         "steps.first needs at least one branch, and each must come from steps.message, steps.timer or steps.spawn",
@@ -89,30 +93,40 @@ export class Choice {
   async make(): Promise<{ name: string; value: unknown }> {
     const { site } = this;
     const { state, name } = site;
-    let areTimersSet = false;
-    const found = await site.until<{ rival: Rival; of?: number } | undefined>(() => {
-      if (state.journal.steps.has(name)) return { value: undefined };
-      const value = this.#earliest();
-      site.reach(value?.place);
-      if (!areTimersSet) this.#noteTopics();
-      if (value)
-        for (const topic of this.#topics) if (state.receiving.get(topic) === name) state.receiving.delete(topic);
-      if (value?.of) state.taking.add(value.of);
-      if (value) return { value };
-      for (const { source, when } of areTimersSet ? [] : this.#rivals) {
-        if (source.kind === "sleep" && !state.journal.steps.has(source.name))
-          state.push(sleepEntry(site, source.name, when!));
-      }
-      areTimersSet = true;
-      return { need: "any", sources: this.#rivals.map(({ source }) => source) };
-    });
+    const found = await site.until(() => this.#findWinner());
     if (found) await state.hold(this.#choose(found.rival, found.of));
+
+    // The handler gets the stored choice, so the first run sees the same as all later runs.
     const { rival, stored } = await site.until(() => {
       const step = state.journal.steps.get(name);
       return step ? this.#won(step) : { need: "write", name };
     });
     const remedy = rival.source.kind === "spawn" ? CHILD_REMEDY : "keep the schema compatible with stored messages";
     return { name: rival.label, value: await site.decode(stored, rival.schema, remedy) };
+  }
+
+  /** Returns the branch that has ended first, and reserves its message. Returns none if the choice is stored. */
+  #findWinner(): Checked<{ rival: Rival; of?: number } | undefined> {
+    const { site } = this;
+    const { state, name } = site;
+    if (state.journal.steps.has(name)) return { value: undefined };
+
+    const winner = this.#earliest();
+    site.reach(winner?.place);
+    if (!this.#hasBegunWaiting) this.#noteTopics();
+    if (winner) {
+      for (const topic of this.#topics) state.choices.endReceive(topic, name);
+      if (winner.of) state.choices.add(winner.of);
+      return { value: winner };
+    }
+
+    // The timers are stored only now, because a choice that is decided at once needs none.
+    for (const { source, when } of this.#hasBegunWaiting ? [] : this.#rivals) {
+      if (source.kind === "sleep" && !state.journal.steps.has(source.name))
+        state.push(sleepEntry(site, source.name, when!));
+    }
+    this.#hasBegunWaiting = true;
+    return { need: "any", sources: this.#rivals.map(({ source }) => source) };
   }
 
   get #topics(): string[] {
@@ -123,8 +137,7 @@ export class Choice {
   #noteTopics(): void {
     const { state, name } = this.site;
     for (const topic of this.#topics) {
-      const older = state.receiving.get(topic) ?? name;
-      state.receiving.set(topic, older);
+      const older = state.choices.beginReceive(topic, name);
       if (older === name) continue;
       state.warnOnce(
         `topic ${topic}`,
@@ -136,10 +149,10 @@ export class Choice {
 
   /** Returns the branch whose deciding entry has the lowest `seq`. In a tie the earliest timer wins. */
   #earliest(): { rival: Rival; of?: number; place: Place } | undefined {
-    const { journal, taking } = this.site.state;
+    const { journal, choices } = this.site.state;
     const ended = this.#rivals.flatMap((rival) => {
       const { kind, name } = rival.source;
-      const of = kind === "message" ? journal.oldestMessage(name, taking) : undefined;
+      const of = kind === "message" ? journal.oldestMessage(name, choices) : undefined;
       const place = kind === "message" ? of && { seq: of } : journal.placeOf(name);
       return place ? [{ rival, of, place }] : [];
     });
@@ -168,6 +181,7 @@ export class Choice {
     const rival = this.#rivals.find(({ label }) => label === choice);
     const { kind, name: source = "" } = rival?.source ?? {};
     this.site.reach(step.of ? { seq: step.of } : state.journal.placeOf(source));
+
     let checked: Checked<Encoded>;
     try {
       if (step.of && typeof choice?.unreadable === "string")

@@ -9,6 +9,8 @@ export async function close<T>(site: Site, topic: string, schema: Schema<T> | un
   const { journal, lease } = site.state;
   if (typeof topic !== "string" || !isName(topic)) site.misuse("a topic must be 1 to 256 bytes long");
   if (!lease.hasSteps2) return site.end(postpone(lease, `steps.close needs a newer server; ${TOO_OLD}`));
+
+  // The `close` is stored first, so that no message can arrive after the rest has been taken.
   if (!journal.steps.has(name) && !state.stop) state.push({ kind: "close", name, topic });
   const rest = await site.until<number[]>(() => {
     const step = journal.steps.get(name);
@@ -19,6 +21,7 @@ export async function close<T>(site: Site, topic: string, schema: Schema<T> | un
     site.reach({ seq: step.seq });
     return { value: [...journal.messages.keys()].filter((seq) => reserve(site, topic, seq)) };
   });
+
   await state.hold(take(site, rest, schema));
   const values = [];
   for (const seq of rest) {
@@ -35,12 +38,12 @@ export async function close<T>(site: Site, topic: string, schema: Schema<T> | un
 
 /** Reserves a message of the topic that is free. Returns true if this close meets it, now or in an earlier run. */
 function reserve(site: Site, topic: string, seq: number): boolean {
-  const { journal, taking } = site.state;
+  const { journal, choices } = site.state;
   const name = `${site.name}/${seq}`;
   if (journal.messages.get(seq)!.topic !== topic) return false;
   if (!journal.steps.has(name)) {
-    if (!journal.untaken.get(topic)?.has(seq) || taking.has(seq)) return false;
-    taking.add(seq);
+    if (!journal.untaken.get(topic)?.has(seq) || choices.has(seq)) return false;
+    choices.add(seq);
   }
   site.claim(name);
   return true;
@@ -53,7 +56,7 @@ function reportUndecodable(site: Site, seq: number, error: unknown): void {
   else site.log.warn(`Skipping message ${seq}, which cannot be decoded: ${messageOf(error)}`);
 }
 
-/** Queues a `result` for each new message. That of an unreadable one takes nothing, and makes later code skip it too. */
+/** Queues a `result` for each new message. An unreadable one stays untaken, and later runs skip it too. */
 async function take<T>(site: Site, seqs: number[], schema: Schema<T> | undefined): Promise<void> {
   const { state } = site;
   for (const seq of seqs) {
@@ -63,7 +66,7 @@ async function take<T>(site: Site, seqs: number[], schema: Schema<T> | undefined
       () => seq,
       (error: unknown) => void reportUndecodable(site, seq, error),
     );
-    if (!of) state.taking.delete(seq);
+    if (!of) state.choices.remove(seq);
     if (!state.stop) state.push({ kind: "result", name, of });
   }
 }

@@ -1,10 +1,31 @@
 // Drives one run of a handler with steps: sends its writes one at a time, parks it, and returns its outcome.
 //
-//   steps    check the journal, queue entries and state their needs      steps, run, attempt, children, choice, wait
-//   state    holds the queue and the needs; the plan reads them          state, site, plan
-//   driver   plans a write whenever the handler has come to rest         driver, ending, bugs, cache
-//   order    hands the outcomes to the handler, one at a time            order
-//   journal  folds entries into the outcome of each name                 journal
+// Each *run* of a handler starts at its first line. A *body* is the function that a step runs, and a *branch* is one of
+// the promises that a handler awaits at the same time. *News* are the entries that others add to the journal: messages,
+// the ends of children, and proof that a time has come.
+//
+// 1. The worker loads the journal and calls `drive`, which starts the handler.
+// 2. A step looks for its name in the journal. If there is no outcome, it runs its body or queues an entry, and then
+//    blocks with a `Need`.
+// 3. The driver sends the queued entries, one write at a time. It adds each answer to the journal, and wakes the steps
+//    that it concerns.
+// 4. Steps return one at a time in the journal's order, so that a race has the same winner in every run.
+// 5. If all branches need news, the last write also *parks* the execution: its promises never settle, and its slot is
+//    free. If the handler ends, the driver stores the remaining entries and returns the outcome.
+//
+// The Rust and Python SDKs use the same names for these files and types, so change all three together.
+//
+//   the kinds of steps   api, tries, one-try, body, keys, children, asks, choice, close, wait, suspend, transact
+//   one call of a step   site
+//   the state of a run   state, with one type in each of names, writes, waiters, order, bodies, holds, pending-choices,
+//                        failures, fallbacks and actor-run
+//   the driver           driver, plan, entries, adoption
+//   the end of a run     ending, forget, bugs
+//   stored entries       journal, cache
+//
+// JavaScript cannot cancel a promise, or see that a handler has stopped waiting for one. So this SDK has no
+// `abandoned`: it obeys stored `gave_up` entries, but writes none. Nor can it see what else a branch awaits, so it has
+// no `parking` rules beyond `holds`. `wait` has the API that the other SDKs define outside their steps.
 import type { Wire } from "../api/types.js";
 import { type Encoded, toBase64 } from "../core/codec.js";
 import { isBeyondKey, isDenied, isOutage, isRefused, messageOf } from "../core/errors.js";
@@ -13,13 +34,16 @@ import { clearTimeout, performance, setTimeout } from "../core/timers.js";
 import type { Lease } from "../worker/lease.js";
 import { failure, isExcused, LEAVE, type Outcome, postpone } from "../worker/outcome.js";
 import { checkAdoption, findAdoption } from "./adoption.js";
+import { Steps } from "./api.js";
 import { forgetBugs } from "./bugs.js";
 import { type Cache, nextPage, readEntries } from "./cache.js";
-import { forgetFailures, logRemains, observe } from "./ending.js";
+import { logLeftovers, observe } from "./ending.js";
+import type { NewEntry } from "./entries.js";
+import { forgetFailures } from "./forget.js";
 import type { Entry, Journal } from "./journal.js";
-import { misuseWrite, nextWrite, refuse, wakeAt, type Write } from "./plan.js";
-import { type NewEntry, type Settings, State, type Stop } from "./state.js";
-import { Steps } from "./steps.js";
+import { mayEndLease, misuseWrite, nextWrite, refuse, wakeAt, type Write } from "./plan.js";
+import { RunState, type Settings, type Stop } from "./state.js";
+import { ANY_CHANGE } from "./waiters.js";
 
 /** The time between two looks for news while a body runs. */
 const NEWS_MS = 500;
@@ -30,22 +54,25 @@ export async function drive(
   lease: Lease,
   journal: Journal,
   cache: Cache,
-  start: (steps: Steps, state: State) => Promise<Encoded>,
+  start: (steps: Steps, state: RunState) => Promise<Encoded>,
   settings: Settings,
 ): Promise<Outcome> {
   const driver = new Driver(lease, cache);
-  let state: State, stop: Stop;
+  let state: RunState, stop: Stop;
   lease.waitsForRoom = true;
   if (lease.task.attempt_index > 0) lease.frames.voidLabels = journal.voidLabels();
+
   do {
-    state = new State(lease, journal, settings);
+    state = new RunState(lease, journal, settings);
     lease.beginRun(state);
     void observe(state, () => start(new Steps(state), state));
     stop = await driver.advance(state);
     if (stop.type === "rerun") await lease.endRun();
   } while (stop.type === "rerun");
+
   if (["complete", "fail", "restart"].includes(stop.type)) state.rejections.close();
-  if (stop.type === "complete") logRemains(state);
+  if (stop.type === "complete") logLeftovers(state);
+
   let outcome: Outcome;
   if (stop.type === "misuse") {
     const cause = stop.failed ? "A step has failed" : "The handler misuses steps";
@@ -53,13 +80,14 @@ export async function drive(
     settings.testing?.onMisuse(stop.reason);
     const write = misuseWrite(state, stop.reason);
     if (stop.failed) write.entries.unshift(...forgetBugs(state, stop.failed));
-    outcome = (await driver.write(state, write, true)) ?? LEAVE;
+    outcome = (await driver.write(state, write)) ?? LEAVE;
   } else if (stop.type === "restart") {
     const entries: NewEntry[] = [{ kind: "forget", floor: journal.nextFloor(), value: stop.value }];
-    outcome = (await driver.write(state, { entries }, true)) ?? LEAVE;
+    outcome = (await driver.write(state, { entries })) ?? LEAVE;
   } else {
     outcome = stop;
   }
+
   if (outcome.type !== "complete") cache.put(lease, journal);
   lease.waitsForRoom = false;
   driver.handOver?.();
@@ -83,41 +111,55 @@ class Driver {
     private readonly cache: Cache,
   ) {}
 
-  async advance(state: State): Promise<Stop> {
-    for (let broken: Outcome | undefined; ;) {
+  /** Writes or waits, until the run has a reason to stop and all its entries are stored. */
+  async advance(state: RunState): Promise<Stop> {
+    // Set once a write or a read has ended the run. After that, only a lease that lingers may still store results.
+    let broken: Outcome | undefined;
+    for (;;) {
+      // After a turn of the event loop, every branch that can run has run.
       await nextTurn();
-      if (state.isRaising) {
-        state.isRaising = false;
+      if (state.failures.endRaising()) {
         state.startBodies();
         continue;
       }
+
       const write = broken && !this.lease.hasEnded ? undefined : nextWrite(state);
-      if (write || state.stop || this.#news?.apply) {
-        const apply = !write && !state.stop ? this.#news?.apply : undefined;
-        clearTimeout(this.#news?.timer);
-        this.#news = undefined;
-        const outcome = write ? await this.write(state, write, write.park !== undefined) : apply?.();
+      const apply = write || state.stop ? undefined : this.#news?.apply;
+      if (write || apply) {
+        this.#dropNews();
+        const outcome = write ? await this.write(state, write) : apply?.();
         if (outcome) state.break((broken = outcome));
-        if (write || apply) continue;
+        continue;
+      }
+
+      if (state.stop) {
+        this.#dropNews();
         // A body cannot be dropped, so it keeps the slot until it ends.
         if (!state.hasBodies) {
-          if (broken || !state.raised) return state.stop!;
+          if (broken || !state.failures.mustForget) return state.stop;
           // This comes first, because a task that returns to the queue must forget no step.
-          if (state.stop?.type === "fail" && (await isExcused(this.lease, state.stop))) return LEAVE;
+          if (state.stop.type === "fail" && (await isExcused(this.lease, state.stop))) return LEAVE;
           await forgetFailures(state);
           continue;
         }
       }
+
       if (state.isWaiting && !this.#news) this.#listen(state);
-      const isQuiet = !state.isWaiting && !state.hasBodies && state.holds === 0;
-      if (isQuiet) this.lease.quietSince = performance.now();
+      // The worker warns of a run that spends a long time outside any step or wait.
+      const isOutsideSteps = !state.isWaiting && !state.hasBodies && state.holds.count === 0;
+      if (isOutsideSteps) this.lease.quietSince = performance.now();
       await state.changed();
       this.lease.quietSince = Infinity;
     }
   }
 
+  #dropNews(): void {
+    clearTimeout(this.#news?.timer);
+    this.#news = undefined;
+  }
+
   /** Looks for news after a pause, for a run that waits but cannot park. */
-  #listen(state: State): void {
+  #listen(state: RunState): void {
     const look = async () => {
       const due = wakeAt(state);
       try {
@@ -133,28 +175,33 @@ class Driver {
       }
       state.touch();
     };
+
     // If the server's clock lags, the pauses double from the time that was due.
     const pauseMs = Math.min(NEWS_MS, Math.abs((wakeAt(state) ?? Infinity) - this.lease.now()) + 2);
     const news: News = (this.#news = { timer: setTimeout(() => void look(), pauseMs) });
   }
 
   /** Sends a write and learns its answer. Returns an outcome if the run is over. */
-  async write(state: State, write: Write, mayPark: boolean): Promise<Outcome | undefined> {
+  async write(state: RunState, write: Write): Promise<Outcome | undefined> {
     const { lease } = this;
-    lease.isParking = state.isFrozen = mayPark;
-    if (mayPark) this.handOver = this.cache.announce(lease);
-    // Frames from outside a step would be lost with the lease.
-    if (mayPark) await lease.frames.settle();
+    state.isFrozen = mayEndLease(write);
+    if (state.isFrozen) {
+      this.handOver = this.cache.announce(lease);
+      // Frames from outside a step would be lost with the lease.
+      await lease.frames.settle();
+    }
+
     let answer: Wire["StepsWritten"];
     try {
       answer = await lease.writer.write(write, state.journal.length);
     } catch (error) {
       const outcome = this.#refused(state, write, error);
-      state.stop = outcome ?? state.stop;
+      if (outcome) state.replaceStop(outcome);
       this.#thaw(state);
-      state.wake("");
+      state.waiters.wake(ANY_CHANGE);
       return outcome;
     }
+
     restoreValues(answer.items, write.entries);
     const adopted = this.#adoptionToCheck(answer.items, write);
     if (adopted) await checkAdoption(lease, adopted);
@@ -164,9 +211,11 @@ class Driver {
       lease.lose("parked");
       return { type: "parked" };
     }
+
     this.#thaw(state);
     state.learn(answer.items);
     try {
+      // The answer holds only one page of new entries.
       while (state.journal.length < answer.length) {
         const outcome = this.#learn(state, await nextPage(lease, state.journal.length), answer.length);
         if (outcome) return outcome;
@@ -185,19 +234,19 @@ class Driver {
     return adopted;
   }
 
-  /** Learns what a read has found. No lease fences a read, and a step after `written` is that of a successor. */
-  #learn(state: State, entries: Entry[], written: number): Outcome | undefined {
+  /** Learns what a read has found. A read is not fenced, so a step after `written` shows that the lease is lost. */
+  #learn(state: RunState, entries: Entry[], written: number): Outcome | undefined {
     if (entries.every((entry) => entry.seq <= written || isNews(entry))) return void state.learn(entries);
     this.lease.lose("lease_lost");
     return LEAVE;
   }
 
-  #thaw(state: State): void {
+  #thaw(state: RunState): void {
     state.thaw();
     this.handOver?.();
   }
 
-  #refused(state: State, write: Write, error: unknown): Outcome | undefined {
+  #refused(state: RunState, write: Write, error: unknown): Outcome | undefined {
     const reason = messageOf(error);
     // A key may lack the right to a child or an undo. The next run would repeat the body, and be refused again.
     const isForContent = isBeyondKey(error) && write.entries.some(({ child, undo }) => child ?? undo);
@@ -217,7 +266,7 @@ class Driver {
   }
 }
 
-/** Puts the values of a write into its answer. All entries in it that are no news are this write's, in order. */
+/** Puts the values of a write into its answer, which omits them. Apart from news, both have the same entries. */
 function restoreValues(items: Entry[], written: NewEntry[]): void {
   const own = written.filter((entry) => !isNews(entry));
   for (const [at, item] of items.filter((item) => !isNews(item)).entries()) {

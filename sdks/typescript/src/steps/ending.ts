@@ -1,14 +1,12 @@
-// Turns the end of a handler into the end of its run, and decides what a later run repeats.
+// Turns the end of a handler into the end of its run, and logs what a completion leaves behind.
 import type { Encoded } from "../core/codec.js";
 import { StepFailed } from "../core/errors.js";
 import { followsSignal, isRetried, outcomeOf, PAYLOAD_DECODE } from "../worker/outcome.js";
-import { forgetEntries, isDeliberate, isUncaughtStepBug, leaves, withUndelivered } from "./bugs.js";
-import { wasFollowed, withoutCompensated, withoutHandled } from "./fallbacks.js";
-import type { State } from "./state.js";
-import { saveUnreadWait } from "./wait.js";
+import { isDeliberate, isUncaughtStepBug, leaves } from "./bugs.js";
+import type { RunState } from "./state.js";
 
 /** Makes the end of the handler, or an unhandled rejection, the end of the run. */
-export async function observe(state: State, handler: () => Promise<Encoded>): Promise<void> {
+export async function observe(state: RunState, handler: () => Promise<Encoded>): Promise<void> {
   try {
     const result = await new Promise<Encoded>((resolve, reject) => {
       state.rejections.guard(handler, reject).then(resolve, reject);
@@ -19,7 +17,7 @@ export async function observe(state: State, handler: () => Promise<Encoded>): Pr
     const outcome = outcomeOf(state.lease, error);
     if (outcome.type === "delay") checkDelay(state);
     if (outcome.type !== "fail") return state.end(outcome);
-    if (outcome.category === PAYLOAD_DECODE && state.journal.isBegun && state.named.size === 0) {
+    if (outcome.category === PAYLOAD_DECODE && state.journal.isBegun && state.names.isEmpty) {
       // An earlier run has read this payload, so the deployment is at fault.
       return state.end({
         type: "misuse",
@@ -32,19 +30,24 @@ export async function observe(state: State, handler: () => Promise<Encoded>): Pr
     const parksOnBug = state.settings.onBug === "park" && !followsSignal(state.lease, outcome);
     const mayPark = parksOnBug && (state.journal.isBegun || hasWaited);
     if (mayPark && isUncaughtStepBug(state, error)) {
-      return state.end({ type: "misuse", reason: `a step needs a code fix: ${outcome.reason}`, failed: state.failed });
+      return state.end({
+        type: "misuse",
+        reason: `a step needs a code fix: ${outcome.reason}`,
+        failed: state.failures.seen,
+      });
     }
     if (mayPark && !leaves(error).every(isDeliberate) && !isRetried(state.lease, outcome)) {
       return state.end({ type: "misuse", reason: `the handler failed outside a step: ${outcome.reason}` });
     }
 
-    state.raised = state.failed.concat(error instanceof StepFailed ? error.forgets : []);
+    state.failures.noteHandlerFailed(error instanceof StepFailed ? error.forgets : []);
     state.end(outcome);
   }
 }
 
 /** Warns of the second `Delay` that follows one stored failure, because each run gets that failure again. */
-function checkDelay({ failed: [name], journal, lease }: State): void {
+function checkDelay({ failures, journal, lease }: RunState): void {
+  const [name] = failures.seen;
   const seq = name && journal.endedBy(name);
   if (!seq) return;
   if (journal.delayedOn === seq) {
@@ -56,28 +59,8 @@ function checkDelay({ failed: [name], journal, lease }: State): void {
   journal.delayedOn = seq;
 }
 
-/** Queues what makes a later run repeat the failed steps that the handler has raised, or has not got to see. */
-export async function forgetFailures(state: State): Promise<void> {
-  const { steps, givenUp } = state.journal;
-  const failed = withoutCompensated(state, withoutHandled(state, withUndelivered(state, state.raised!)));
-  state.raised = undefined;
-
-  // A step that others have followed may precede the wait, and its next outcome may change the question.
-  if (![...failed].some((name) => wasFollowed(state, name))) await saveUnreadWait(state);
-
-  for (const [name, { seq, error }] of givenUp) {
-    const hasFallback = error
-      ? !failed.has(name)
-      : [...steps].some(([other, step]) => other !== name && step.seq > seq);
-    if (!hasFallback) state.push({ kind: "forget", of: seq });
-    // The engine skips the undo of a forgotten result.
-    if (steps.get(name)?.kind === "result") failed.delete(name);
-  }
-  for (const entry of forgetEntries(failed)) state.push(entry);
-}
-
 /** Logs what a completed execution leaves behind. */
-export function logRemains({ journal, lease }: State): void {
+export function logLeftovers({ journal, lease }: RunState): void {
   for (const [topic, { size }] of journal.untaken) {
     if (size === 0) continue;
     const count = `${size} unread message${size === 1 ? "" : "s"}`;

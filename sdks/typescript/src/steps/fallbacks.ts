@@ -5,53 +5,67 @@
 import { parse } from "../core/codec.js";
 import { FALLBACK } from "../core/markers.js";
 import { isInternal, type Journal } from "./journal.js";
-import type { State } from "./state.js";
+import type { RunState } from "./state.js";
 
-/** Notes that the handler calls this step, and so has handled the failures that it has just received. */
-export function noteCall(state: State, name: string): void {
-  const seq = state.failed.reduce((last, failed) => Math.max(last, failedAt(state.journal, failed) ?? 0), 0);
-  if (seq > 0) state.fallbacks.push({ seq, name });
-  state.failed = [];
-}
+/** The fallbacks of a run. */
+export class Fallbacks {
+  /** The fallbacks that the handler has called since a body last started, each with the `seq` of its failure. */
+  readonly #unmarked: { seq: number; name: string }[] = [];
+  /** The `seq` of the last step that an earlier run has stored. */
+  readonly #inheritedStep: number;
 
-/** Notes the first `await` of a step. Only then does a `wait` start, so it may be a fallback that was called early. */
-export function noteAwait(state: State, name: string): void {
-  if (!state.unstartedWaits.delete(name) || state.failed.length === 0) return;
-  noteCall(state, name);
-  // The wait has already begun its try, which is when other steps are marked. It suspends once the marker is stored.
-  markFallbacks(state);
-}
-
-/** Queues a marker for each fallback that the journal does not show yet. Call it before a body starts. */
-export function markFallbacks(state: State): void {
-  const { steps } = state.journal;
-  for (const { seq, name } of state.fallbacks.splice(0)) {
-    if ((steps.get(name)?.seq ?? 0) <= seq) state.storeBeforeBodies(`${FALLBACK}${seq}`, name);
+  constructor(private readonly state: RunState) {
+    this.#inheritedStep = state.journal.lastStep;
   }
-}
 
-/** Removes the failures after which an earlier run has started a step that this run has not started. */
-export function withoutHandled({ journal, named, unstartedWaits }: State, failed: Set<string>): Set<string> {
-  let fallback = 0;
-  for (const [name, step] of journal.steps) {
-    const isMarker = name.startsWith(FALLBACK) && step.kind === "result";
-    const started = isMarker ? String(parse(step.value, "the name of a fallback")) : name;
-    const isReached = named.has(started) && !unstartedWaits.has(started);
-    if (!isReached && !isInternal(started)) fallback = Math.max(fallback, step.seq);
+  /** Notes that the handler calls this step, and so has handled the failures that it has just received. */
+  noteCall(name: string): void {
+    const { journal, failures } = this.state;
+    const seq = failures.seen.reduce((last, failed) => Math.max(last, failedAt(journal, failed) ?? 0), 0);
+    if (seq > 0) this.#unmarked.push({ seq, name });
+    failures.noteHandled();
   }
-  return new Set([...failed].filter((name) => (failedAt(journal, name) ?? Infinity) >= fallback));
-}
 
-/** Removes the failures after which a step has reversed earlier work. The failed step may rely on that work. */
-export function withoutCompensated({ journal }: State, failed: Set<string>): Set<string> {
-  const reversals = journal.reversals();
-  const isCompensated = (seq = 0) => reversals.some(({ from, to }) => from < seq && seq < to);
-  return new Set([...failed].filter((name) => !isCompensated(failedAt(journal, name))));
-}
+  /** Notes the first `await` of a step. A `wait` starts only then, so it may be a fallback that was called early. */
+  noteAwait(name: string): void {
+    if (!this.state.names.start(name) || this.state.failures.seen.length === 0) return;
+    this.noteCall(name);
+    // The wait has already begun its try, which is when other steps are marked. It suspends once the marker is stored.
+    this.mark();
+  }
 
-/** Returns true if an earlier run has stored a step after this failure. */
-export function wasFollowed({ journal, inheritedStep }: State, name: string): boolean {
-  return (failedAt(journal, name) ?? Infinity) < inheritedStep;
+  /** Queues a marker for each fallback that the journal does not show yet. Call it before a body starts. */
+  mark(): void {
+    const { steps } = this.state.journal;
+    for (const { seq, name } of this.#unmarked.splice(0)) {
+      if ((steps.get(name)?.seq ?? 0) <= seq) this.state.storeBeforeBodies(`${FALLBACK}${seq}`, name);
+    }
+  }
+
+  /** Removes the failures after which an earlier run has started a step that this run has not started. */
+  withoutHandled(failed: Set<string>): Set<string> {
+    const { journal, names } = this.state;
+    let fallback = 0;
+    for (const [name, step] of journal.steps) {
+      const isMarker = name.startsWith(FALLBACK) && step.kind === "result";
+      const started = isMarker ? String(parse(step.value, "the name of a fallback")) : name;
+      if (!names.hasStarted(started) && !isInternal(started)) fallback = Math.max(fallback, step.seq);
+    }
+    return new Set([...failed].filter((name) => (failedAt(journal, name) ?? Infinity) >= fallback));
+  }
+
+  /** Removes the failures after which a step has reversed earlier work. The failed step may rely on that work. */
+  withoutCompensated(failed: Set<string>): Set<string> {
+    const { journal } = this.state;
+    const reversals = journal.reversals();
+    const isCompensated = (seq = 0) => reversals.some(({ from, to }) => from < seq && seq < to);
+    return new Set([...failed].filter((name) => !isCompensated(failedAt(journal, name))));
+  }
+
+  /** Returns true if an earlier run has stored a step after this failure. */
+  wasFollowed(name: string): boolean {
+    return (failedAt(this.state.journal, name) ?? Infinity) < this.#inheritedStep;
+  }
 }
 
 function failedAt(journal: Journal, name: string): number | undefined {

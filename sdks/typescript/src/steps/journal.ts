@@ -77,6 +77,7 @@ interface Generation {
   forgottenResults: number;
 }
 
+/** A journal from its floor up to `length`. The floor is the first entry that a restart has not deleted. */
 export class Journal {
   /** The `seq` of the last known entry. */
   length: number;
@@ -196,7 +197,7 @@ export class Journal {
     return this.#untaken;
   }
 
-  oldestMessage(topic: string, except: Set<number>): number | undefined {
+  oldestMessage(topic: string, except: { has(seq: number): boolean }): number | undefined {
     for (const seq of this.#untaken.get(topic) ?? []) if (!except.has(seq)) return seq;
     return undefined;
   }
@@ -221,9 +222,9 @@ export class Journal {
     }
   }
 
-  /** Returns the name that the entry is about. */
+  /** Applies one entry. Returns the name of the step whose waiters must look again. */
   #apply(entry: Entry): string | undefined {
-    const { kind, name, seq, wake_at: wakeAt } = entry;
+    const { kind, name, seq } = entry;
     if (kind === "ended") return this.#endChild(entry);
     if (kind === "message" && entry.topic) {
       this.messages.set(seq, { topic: entry.topic, value: valueOf(entry) });
@@ -235,12 +236,23 @@ export class Journal {
       for (const [name, { seq }] of this.givenUp) if (seq === entry.of) this.givenUp.delete(name);
       if (typeof entry.from === "number") this.#forgetFrom(entry.from);
     } else if (!name) {
+      // An error without a name records a park for misuse or a bug.
       if (kind === "error") {
         this.isBegun = true;
         this.misuses = this.misuses + 1;
         for (const [step, tries] of this.#forgottenBugs) this.parkedSteps.set(step, tries);
       }
-    } else if (kind === "result") {
+    } else {
+      return this.#applyToStep(name, entry);
+    }
+    return undefined;
+  }
+
+  /** Acts as `#apply`, for an entry with the name of a step. */
+  #applyToStep(name: string, entry: Entry): string | undefined {
+    const { kind, seq, wake_at: wakeAt } = entry;
+
+    if (kind === "result") {
       return this.#store(name, entry, {
         kind,
         value: valueOf(entry),
@@ -268,6 +280,7 @@ export class Journal {
     } else if (kind === "spawn" && !entry.undoes) {
       return this.#store(name, entry, { kind: "child", id: entry.child_id! });
     } else if (kind === "spawn" && this.steps.get(name)?.seq === entry.undoes) {
+      // A step whose undo has started runs again, unless `kept` follows.
       this.#undoing.set(name, { step: this.steps.get(name)!, generation: this.generation(name) });
       this.#forget(name);
       // An ask that is undone needs a new message.
@@ -288,6 +301,7 @@ export class Journal {
       this.#timers.set(name, step);
       this.#earliest = Math.min(this.#earliest, step.wakeAt);
     }
+
     this.isBegun = true;
     if (kind !== "error" && !step.isBug) this.misuses = 0;
     if (this.#forgottenBugs.size > 0) this.#forgottenBugs.clear();

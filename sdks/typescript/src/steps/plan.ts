@@ -1,11 +1,11 @@
 // Decides what the next write of a run holds, and whether it parks.
 import type { Wire } from "../api/types.js";
-import { fitted, sizeOf } from "../core/codec.js";
-import { type Need, type NewEntry, refusalEntry, type Source, type State } from "./state.js";
+import { fitted } from "../core/codec.js";
+import { isFinalError, type NewEntry, refusalEntry } from "./entries.js";
+import type { RunState } from "./state.js";
+import type { Need, Source } from "./waiters.js";
 
-export const VALUE_BYTES_MAX = 8 << 20;
-const ENTRIES_MAX = 256;
-const SPAWNS_MAX = 96;
+/** The most sources that a park names to operators. */
 const AWAITED_MAX = 10;
 
 export interface Write {
@@ -13,16 +13,19 @@ export interface Write {
   park?: Wire["StepPark"];
 }
 
+/** Returns true if the server may end the lease with this write, because it parks or restarts. */
+export const mayEndLease = ({ entries, park }: Write): boolean =>
+  park !== undefined || entries.some(({ floor }) => floor !== undefined);
+
 /** Returns the next write, if there is one. Every branch that can run must have run. */
-export function nextWrite(state: State): Write | undefined {
-  if (state.bodies.size === 0) {
-    for (const entry of state.finalErrors.values()) state.queue.push(entry);
-    state.finalErrors.clear();
+export function nextWrite(state: RunState): Write | undefined {
+  if (state.bodies.isEmpty) {
+    for (const error of state.failures.release()) state.writes.push(error);
   }
-  const entries = takeEntries(state);
-  // The final error of a refused child or sleep ends the wait for it.
-  const isFinal = (entry: NewEntry) => entry.kind === "error" && entry.sleep_ms === undefined;
-  const mayWait = state.isIdle && state.queue.length === 0 && !entries.some(isFinal);
+  const entries = state.writes.takeBatch();
+
+  // The final error of a refused child or sleep ends the wait for it, so that write must not park.
+  const mayWait = state.isIdle && state.writes.isEmpty && !entries.some(isFinalError);
   const park = mayWait ? parkOrSuspend(state, entries.length) : undefined;
   return entries.length > 0 || park ? { entries, park } : undefined;
 }
@@ -30,33 +33,19 @@ export function nextWrite(state: State): Write | undefined {
 const sourcesOf = (need: Need): Source[] => ("sources" in need ? need.sources : []);
 
 /** Returns the earliest time for which a branch waits. */
-export function wakeAt({ needs, journal }: State): number | undefined {
-  const sources = needs.flatMap((need) => (need.need === "any" ? need.sources : []));
+export function wakeAt({ waiters, journal }: RunState): number | undefined {
+  const sources = waiters.needs.flatMap((need) => (need.need === "any" ? need.sources : []));
   const times = sources.map(({ kind, name }) => (kind !== "message" && journal.wakeAt(name)) || Infinity);
   const earliest = times.reduce((a, b) => Math.min(a, b), Infinity);
   return earliest === Infinity ? undefined : earliest;
 }
 
-function takeEntries(state: State): NewEntry[] {
-  const most = state.suspects > 0 ? 1 : ENTRIES_MAX;
-  state.suspects = Math.max(0, state.suspects - 1);
-  let spawns = 0;
-  let bytes = 0;
-  const end = state.queue.findIndex(({ kind, value, child, undo }, at) => {
-    spawns += Number(kind === "spawn");
-    bytes += sizeOf(value) + sizeOf(JSON.stringify(child)) + sizeOf(JSON.stringify(undo));
-    return (
-      at > 0 &&
-      (at === most || spawns > SPAWNS_MAX || state.lease.codec.size(bytes, { inline: true }) > VALUE_BYTES_MAX)
-    );
-  });
-  return state.queue.splice(0, end < 0 ? Infinity : end);
-}
-
 /** Returns the park of an idle run whose write has `written` entries, unless the run suspends instead. */
-function parkOrSuspend(state: State, written: number): Wire["StepPark"] | undefined {
+function parkOrSuspend(state: RunState, written: number): Wire["StepPark"] | undefined {
   const { journal } = state;
-  const waits = state.needs.filter(({ need }) => need !== "turn" && need !== "write");
+  const waits = state.waiters.needs.filter(({ need }) => need !== "turn" && need !== "write");
+
+  // A suspension must be the only wait. Backoffs are the exception: the run parks for them first.
   const suspension = waits.find((need) => need.need === "suspension");
   if (suspension) {
     if (waits.filter((need) => sourcesOf(need)[0]?.kind !== "error").length > 1) {
@@ -66,10 +55,12 @@ function parkOrSuspend(state: State, written: number): Wire["StepPark"] | undefi
       return void state.end({ type: "misuse", reason });
     }
     if (waits.length === 1) {
-      state.maySuspend = written === 0;
-      return void state.wake("");
+      if (written === 0) state.waiters.allowSuspension();
+      else state.waiters.deferSuspension();
+      return undefined;
     }
   }
+
   const sources = waits.flatMap(sourcesOf).filter(({ kind, name }) => kind !== "spawn" || !journal.endedBy(name));
   const open = [...new Map(sources.map((source) => [`${source.kind} ${source.name}`, source])).values()];
   if (open.every(({ kind, name }) => kind === "message" && journal.closedTopics.has(name))) {
@@ -80,6 +71,9 @@ function parkOrSuspend(state: State, written: number): Wire["StepPark"] | undefi
         "give the step a new name";
     return void state.end({ type: "misuse", reason });
   }
+
+  // The server ends the park when the journal reaches a length. Any new entry may end a wait, except that a lone
+  // `all` needs one for each open child.
   const more = waits.length === 1 && waits[0]!.need === "all" ? open.length : 1;
   return {
     until_length: journal.length + written + more,
@@ -89,11 +83,10 @@ function parkOrSuspend(state: State, written: number): Wire["StepPark"] | undefi
 }
 
 /** Narrows a refused write down to one entry, and fails the step of that entry. Returns false if it has no step. */
-export function refuse(state: State, entries: NewEntry[], reason: string): boolean {
+export function refuse(state: RunState, entries: NewEntry[], reason: string): boolean {
   const [{ name, category } = {}] = entries;
   if (entries.length > 1) {
-    state.suspects = entries.length;
-    state.queue.unshift(...entries);
+    state.writes.retryOneByOne(entries);
   } else if (!name) {
     return false;
   } else if (category === "step_refused") {
@@ -102,8 +95,7 @@ export function refuse(state: State, entries: NewEntry[], reason: string): boole
       reason: `neither the result nor the error of step ${JSON.stringify(name)} can be stored: ${reason}`,
     });
   } else {
-    state.suspects++;
-    state.queue.unshift(refusalEntry(state.lease, name, reason));
+    state.writes.replaceRefused(refusalEntry(state.lease, name, reason));
   }
   return true;
 }

@@ -1,13 +1,13 @@
 // Connects one call of a step to the state of its run.
 import { decode, type Encoded, fitted, parse, type Schema, sizeOf } from "../core/codec.js";
-import { messageOf, noteRejection, StepFailed } from "../core/errors.js";
+import { messageOf, StepFailed } from "../core/errors.js";
 import { type Logger, prefixed } from "../core/log.js";
-import { asyncScope } from "../core/scope.js";
 import { type Deferred, deferred } from "../core/time.js";
-import { noteAwait, noteCall } from "./fallbacks.js";
+import { currentBody } from "./body.js";
 import type { Failure, Place, Step } from "./journal.js";
 import type { Delivery } from "./order.js";
-import type { Body, Need, State, Stop, Waiter } from "./state.js";
+import type { RunState, Stop } from "./state.js";
+import type { Need, Waiter } from "./waiters.js";
 
 export const RENAME = "give the changed step a new name";
 
@@ -16,15 +16,6 @@ export class Misuse extends Error {}
 
 /** The answer of a check: the value, or the reason why there is none yet. It throws a `StepFailed` or a `Misuse`. */
 export type Checked<T> = { value: T } | Need;
-
-const storage = asyncScope<Body>("body");
-
-/** Runs the code of a body, so that a step that it calls is noticed. */
-export function inBody<T>(body: Body, work: () => T): T {
-  return storage.run(body, work);
-}
-
-export const currentBody = (): Body | undefined => storage.get();
 
 /** The place of an outcome that no entry decides. */
 const FIRST: Place = { seq: 0 };
@@ -74,6 +65,11 @@ export class Watched<T> implements Promise<T> {
   }
 }
 
+/**
+ * The call site of a step: one call in one run, with its full name and its source line.
+ *
+ * Every kind of step uses it to wait for the journal (`until`) and to return in order (`watch`).
+ */
 export class Site implements Delivery {
   forgets?: string[];
   #place?: Place;
@@ -83,7 +79,7 @@ export class Site implements Delivery {
   #waiter?: Waiter;
 
   constructor(
-    readonly state: State,
+    readonly state: RunState,
     readonly name: string,
     /** Its last frame is the call. */
     readonly caller: Error,
@@ -114,17 +110,17 @@ export class Site implements Delivery {
 
   /** Reserves a name for this call. */
   claim(name = this.name): this {
-    noteCall(this.state, name);
-    this.state.keepDefaults();
-    if (this.state.bodies.size > 0) this.state.activation?.mark();
+    this.state.fallbacks.noteCall(name);
+    this.state.actor.noteStepCalled();
+
+    const isNew = this.state.names.reserve(name);
     if (!isName(name)) {
       this.misuse(
         `the name has ${sizeOf(name)} bytes; a step name must be 1 to 256 bytes of valid UTF-8 without NUL characters`,
       );
-    } else if (this.state.named.has(name)) {
+    } else if (!isNew) {
       this.misuse(`the name ${JSON.stringify(name)} is used twice in one run; add an id, as in ["page", id]`);
     }
-    this.state.named.add(name);
     return this;
   }
 
@@ -132,9 +128,9 @@ export class Site implements Delivery {
     this.state.end({ type: "misuse", reason: `${this.label}: ${reason}` });
   }
 
-  /** Refuses a new wait for a person or a topic in a method that has not declared it. */
-  checkHold(): void {
-    const { activation } = this.state;
+  /** Fails a method that begins to wait for a signal or a message, unless it has set `holdsKey`. */
+  checkHoldsKey(): void {
+    const { activation } = this.state.actor;
     if (!activation || activation.holdsKey || this.hasEnded) return;
     const remedy = "save the request in the state and handle the reply in another method, or set holdsKey";
     activation.forbid(
@@ -162,10 +158,10 @@ export class Site implements Delivery {
     );
     return new Watched(() => {
       this.checkCaller();
-      noteAwait(this.state, this.name);
+      this.state.fallbacks.noteAwait(this.name);
       this.#awaited = deferred<unknown>();
       this.state.rejections.release(this);
-      if (this.#waiter) this.state.block(this.#waiter, true);
+      if (this.#waiter) this.state.block(this.#waiter, { isAwaited: true });
       if (this.#place) this.state.order.add(this);
       return this.#awaited.promise as Promise<T>;
     });
@@ -180,11 +176,9 @@ export class Site implements Delivery {
   deliver(): void {
     const { state } = this;
     const outcome = this.#outcome!;
-    state.activation?.unmark();
+    state.actor.noteStepReturned();
     if ("value" in outcome) return this.#awaited!.resolve(outcome.value);
-    for (const name of this.forgets ?? []) state.failed.push(name);
-    state.unraised.delete(this.name);
-    state.isRaising = true;
+    state.failures.noteSeen(this.name, this.forgets ?? []);
     state.touch();
     this.#awaited!.reject(outcome.error);
   }
@@ -201,13 +195,12 @@ export class Site implements Delivery {
           if (!state.isFrozen) checked = this.#givenUp() ?? check();
         } catch (error) {
           if (!(error instanceof StepFailed)) return this.misuse(messageOf(error));
-          for (const one of [error, ...error.others])
-            if (state.lease.task.actor || state.messages.has(one.step)) noteRejection(one);
+          state.actor.readRejections(error);
           this.reach(state.journal.placeOf(error.step));
           return reject(error);
         }
         if ("value" in checked) resolve(checked.value);
-        else state.block((this.#waiter = { need: checked, retry }), this.#awaited !== undefined);
+        else state.block((this.#waiter = { need: checked, retry }), { isAwaited: this.#awaited !== undefined });
       };
       retry();
     });
@@ -243,7 +236,7 @@ export class Site implements Delivery {
     const { state } = this;
     const body = currentBody();
     if (state.isFrozen || state.stop?.type === "parked") state.noteLate(this.label);
-    if (!body || !(state.bodies.has(body) || state.overdue.has(body))) return this;
+    if (!body || !state.bodies.has(body)) return this;
     this.misuse("a step cannot be called in the body of another step; move the call out of that body");
     body.abandon?.();
     this.state.endBody(body);

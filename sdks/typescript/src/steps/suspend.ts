@@ -40,7 +40,7 @@ const END_CHECK_INTERVAL_MS = 5000;
 export async function release(state: Site["state"], request: SuspendRequest): Promise<Opened | undefined> {
   const { lease } = state;
   await lease.frames.settle();
-  lease.isParking = state.isFrozen = true;
+  state.isFrozen = true;
   return lease
     .call("suspend", request)
     .catch((error: unknown) => {

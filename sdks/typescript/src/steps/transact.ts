@@ -4,10 +4,11 @@ import { messageOf, Permanent } from "../core/errors.js";
 import { backoffMs, pause } from "../core/time.js";
 import type { Database, Query } from "../database/drivers.js";
 import { isCausedBy, isMark, Proof } from "../database/proof.js";
+import { signalOf } from "./body.js";
 import { keyOf } from "./cache.js";
-import { encodeValue, resultEntry, type RunOptions, type Step, type Try } from "./run.js";
+import type { NewEntry } from "./entries.js";
+import { encodeValue, resultEntry, type RunOptions, type Step, type Try } from "./tries.js";
 import { RENAME, type Site } from "./site.js";
-import { type NewEntry, signalOf } from "./state.js";
 
 /** The conflicts in a row that count as one failed try, so that a body that always reports one ends. */
 const CONFLICTS_MAX = 100;
@@ -39,6 +40,7 @@ export class Transact<Tx, T> {
           "not an open transaction",
       );
     }
+
     const { lease } = this.site.state;
     for (let conflicts = 1; ; await pause(backoffMs(conflicts++), lease.signal)) {
       let entry: NewEntry | undefined;
@@ -62,6 +64,7 @@ export class Transact<Tx, T> {
     const proof = new Proof(this.db.dialect, query, fence);
     if (!(await proof.begin()))
       this.#misuse("the connection did not begin a transaction; run BEGIN and all queries on one connection");
+
     let found: string | undefined;
     try {
       if (await proof.raiseFence()) found = await proof[find]();
@@ -87,6 +90,7 @@ export class Transact<Tx, T> {
       const problem = "committed before its result was stored, so the two are not saved atomically";
       lease.log.warn(`Step ${JSON.stringify(this.site.name)} ${problem}: ${RULE}.`);
     }
+
     const entry = await resultEntry(this.site, value, this.options);
     await proof.record(value);
     // The step may have timed out meanwhile.

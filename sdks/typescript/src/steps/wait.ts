@@ -4,12 +4,13 @@ import { fitted, fromBase64, utf8 } from "../core/codec.js";
 import { isRefused, messageOf, refuseUnknown, Transient } from "../core/errors.js";
 import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";
 import type { Lease } from "../worker/lease.js";
-import { Attempt } from "./attempt.js";
+import { OneTry } from "./one-try.js";
+import type { Body } from "./body.js";
 import { SAVED_WAIT } from "./journal.js";
 import { stepKey } from "./keys.js";
-import { encodeValue, repeat, resultEntry, type Try } from "./run.js";
+import { encodeValue, repeat, resultEntry, type Try } from "./tries.js";
 import type { Site } from "./site.js";
-import type { Body, State } from "./state.js";
+import type { RunState } from "./state.js";
 import { notifyAndRelease, release, type SuspendRequest, type Waitpoint } from "./suspend.js";
 
 export type { Waitpoint };
@@ -108,7 +109,7 @@ export interface Resumed {
 }
 
 /** The stored form, which every SDK shares. */
-interface Kept {
+interface StoredOutcome {
   how: Resumed["how"];
   signals: { key: string; name: string; source_identity: string; accepted_at: number; payload?: string | number[] }[];
 }
@@ -118,40 +119,50 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
   const { lease } = state;
   const { timeout } = wait.rules;
   if (!site.hasEnded && !(timeout instanceof Date)) toMs(ifNegative(timeout, 0), "timeout");
-  state.unstartedWaits.add(name);
+  state.names.noteCreated(name);
+
   const once = async (first: Try) => {
+    // The step's key is the suspension's pointer. That is how a later run knows that the suspension is this step's.
     const pointer = first.step.key();
     const saved = state.journal.steps.get(SAVED_WAIT + pointer);
     if (saved?.kind === "result")
-      return new Attempt(site, first, {}).make(async () => resultEntry(site, saved.value, {}));
+      return new OneTry(site, first, {}).make(async () => resultEntry(site, saved.value, {}));
+
     const last = lease.task.suspension ? Promise.resolve(lease.task.suspension) : lastSuspension(lease);
     const isKnown = await last.then(
-      (last) => keep(last, pointer) !== undefined,
+      (last) => outcomeOfWait(last, pointer) !== undefined,
       () => true, // The try fails with the error.
     );
+
+    // The suspension must wait until no body runs, so this try does not count as a body meanwhile.
     let { body } = first;
     if (!isKnown) {
       state.endBody(body);
       await saveOutcome(site, await last);
       body = await site.until<Body>(() => {
-        if (!state.maySuspend) return { need: "suspension", step: name };
-        state.maySuspend = false;
-        return { value: state.beginBody() };
+        if (!state.waiters.takeSuspension()) return { need: "suspension", step: name };
+        return { value: state.beginBody({ isShielded: false }) };
       });
     }
-    return new Attempt(site, { ...first, body }, {}).make(async () => {
+
+    return new OneTry(site, { ...first, body }, {}).make(async () => {
       const ended = isKnown ? last : suspend(site, wait, pointer, interruptedId(await last, pointer));
-      const kept = keep(await ended, pointer);
+      const kept = outcomeOfWait(await ended, pointer);
       if (!kept)
         throw new Transient("the signals that ended the wait are no longer stored", { category: "wait_refused" });
       return resultEntry(site, encodeValue(site, kept), {});
     });
   };
-  const kept = await repeat<Kept | null>(site, undefined, once);
+
+  const kept = await repeat<StoredOutcome | null>(site, undefined, once, { isShielded: false });
   if (!Array.isArray(kept?.signals)) {
     site.misuse("the stored value does not come from a wait; give the changed step a new name");
     return site.end();
   }
+  return resumedOf(kept);
+}
+
+function resumedOf(kept: StoredOutcome): Resumed {
   const signals = kept.signals.map(({ key, name, source_identity, accepted_at, payload: stored }): Signal => {
     const payload = typeof stored === "string" ? utf8(stored) : stored && Uint8Array.from(stored);
     const json = (): unknown => JSON.parse(new TextDecoder().decode(payload) || "null");
@@ -165,13 +176,13 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
 
 /** Stores an outcome that no wait has taken, as when new code waits earlier. The next suspension would replace it. */
 async function saveOutcome(site: Site, last: Wire["SuspensionAnswer"] | undefined): Promise<void> {
-  const { journal, named } = site.state;
-  const name = queueOutcome(site.state, last, named);
+  const { journal, names } = site.state;
+  const name = queueOutcome(site.state, last, names);
   if (name) await site.until(() => (journal.steps.has(name) ? { value: undefined } : { need: "write", name }));
 }
 
 /** Keeps the votes of a wait that the handler has failed to reach, as after a bad deploy. */
-export async function saveUnreadWait(state: State): Promise<void> {
+export async function saveUnreadWait(state: RunState): Promise<void> {
   const { lease } = state;
   const { suspension } = lease.task;
   if (suspension === null) return;
@@ -184,20 +195,20 @@ export async function saveUnreadWait(state: State): Promise<void> {
 
 /** Queues the outcome of a suspension, unless its step is stored or among `running`. Returns the entry's name. */
 function queueOutcome(
-  state: State,
+  state: RunState,
   last: Wire["SuspensionAnswer"] | undefined,
   running: Iterable<string>,
 ): string | undefined {
-  const { journal, lease, named } = state;
+  const { journal, lease, names } = state;
   const pointer = last?.continuation_metadata_pointer ?? "";
-  const kept = pointer.length === KEY_LENGTH && keep(last, pointer);
+  const kept = pointer.length === KEY_LENGTH && outcomeOfWait(last, pointer);
   const name = SAVED_WAIT + pointer;
-  if (!kept || last!.closed!.at <= journal.forgotAt || journal.steps.has(name) || named.has(name)) return undefined;
+  if (!kept || last!.closed!.at <= journal.forgotAt || journal.steps.has(name) || names.has(name)) return undefined;
 
   const { execution_id, created_at } = lease.task;
   const hasKey = (name: string) => stepKey(execution_id, created_at, journal.generation(name).seq, name) === pointer;
   if ([...journal.steps.keys(), ...running].findLast(hasKey) !== undefined) return undefined;
-  named.add(name);
+  names.reserve(name);
   state.push({ kind: "result", name, value: JSON.stringify(kept) });
   return name;
 }
@@ -210,7 +221,7 @@ function lastSuspension(lease: Lease): Promise<Wire["SuspensionAnswer"] | undefi
 }
 
 /** Returns the outcome of the last suspension, if this step has begun it and it has ended by a resume. */
-function keep(last: Wire["SuspensionAnswer"] | undefined, pointer: string): Kept | undefined {
+function outcomeOfWait(last: Wire["SuspensionAnswer"] | undefined, pointer: string): StoredOutcome | undefined {
   if (last?.continuation_metadata_pointer !== pointer || !last.closed) return undefined;
   const how = endOf(last);
   if (!how) return undefined;

@@ -4,8 +4,7 @@ import { Delay, Permanent } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
 import { limitId } from "../core/names.js";
 import { type Duration, optional, toMs } from "../core/time.js";
-import { currentBody } from "../steps/site.js";
-import { signalOf } from "../steps/state.js";
+import { currentBody, signalOf } from "../steps/body.js";
 import type { CancelReason, Lease } from "./lease.js";
 
 /** Whole amounts by dimension, such as `{ tokens: 350 }`. */

@@ -1,8 +1,8 @@
 // Gives a library the arguments of the handler that has called it.
 import { asyncScope } from "../core/scope.js";
-import type { Step } from "../steps/run.js";
-import { currentBody } from "../steps/site.js";
-import type { Steps } from "../steps/steps.js";
+import type { Step } from "../steps/tries.js";
+import { currentBody } from "../steps/body.js";
+import type { Steps } from "../steps/api.js";
 import type { Context } from "./context.js";
 import type { Lease } from "./lease.js";
 import { Rejections } from "./rejections.js";

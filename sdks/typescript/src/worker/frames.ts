@@ -4,7 +4,7 @@ import { MAILBOX_MARK } from "../client/follow.js";
 import { checkSize, encode, sizeOf, toBase64 } from "../core/codec.js";
 import { type Deferred, deferred, nextTurn, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
-import { currentBody } from "../steps/site.js";
+import { currentBody } from "../steps/body.js";
 import type { Lease } from "./lease.js";
 
 const FRAME_BYTES_MAX = 64 << 10;

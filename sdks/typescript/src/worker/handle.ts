@@ -9,7 +9,7 @@ import { inRunSpan } from "../core/telemetry.js";
 import type { Cache } from "../steps/cache.js";
 import { drive } from "../steps/driver.js";
 import type { Testing } from "../steps/state.js";
-import { Steps } from "../steps/steps.js";
+import { Steps } from "../steps/api.js";
 import type { Catalogue } from "./catalogue.js";
 import { needsOpening, openTask } from "./coding.js";
 import { Context } from "./context.js";

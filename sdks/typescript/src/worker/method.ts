@@ -9,8 +9,8 @@ import { decode, type Encoded, sizeOf, withValue } from "../core/codec.js";
 import { isRejection, Permanent } from "../core/errors.js";
 import { performance } from "../core/timers.js";
 import { DEFAULTS, type Journal } from "../steps/journal.js";
-import type { State } from "../steps/state.js";
-import type { Steps } from "../steps/steps.js";
+import type { RunState } from "../steps/state.js";
+import type { Steps } from "../steps/api.js";
 import { type Deployment, encodeResult, invoke, NO_STEPS, type Registration } from "./handle.js";
 import type { Lease } from "./lease.js";
 import { failure, type Outcome, outcomeOf } from "./outcome.js";
@@ -77,7 +77,7 @@ export class MessageRun {
   ) {}
 
   /** Returns the body of the finish. */
-  async start(steps: Steps, state: State): Promise<string> {
+  async start(steps: Steps, state: RunState): Promise<string> {
     const { lease, own } = this;
     const { actor: part, id, execution_id, handle } = lease.task;
     if (part?.name !== own.actor.name || part.ordered) {
@@ -91,7 +91,7 @@ export class MessageRun {
     const ends: Ended[] = [];
     const { pure } = own.method;
     const call = (activation: Activation) => {
-      this.#front = state.activation = activation;
+      this.#front = state.actor.activation = activation;
       const handler: Registration["handler"] = (argument, steps, ctx) =>
         own.call(meOf(activation, part.sent_at, ctx), argument, steps);
       return invoke(lease, { task: own.task, handler }, this.deployment.middleware, pure ? NO_STEPS : steps);
@@ -100,7 +100,7 @@ export class MessageRun {
       checkNumbers(own.actor, part.stored);
       ends.push(await this.#end(own, execution_id, before, call, drawnDefaults(state.journal)));
     } catch (error) {
-      if (error instanceof Unreadable && !state.activation) state.end({ type: "misuse", reason: error.message });
+      if (error instanceof Unreadable && !state.actor.activation) state.end({ type: "misuse", reason: error.message });
       throw error;
     }
     if (pure) await this.#follow(ends, JSON.parse(part.followers ?? "[]") as Wire["Follower"][]);

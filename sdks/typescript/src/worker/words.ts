@@ -1,5 +1,5 @@
 // Writes the text of one call of a model, in few frames.
-import { currentBody } from "../steps/site.js";
+import { currentBody } from "../steps/body.js";
 import { WORDS_MAX } from "./frames.js";
 import type { Lease } from "./lease.js";
 

@@ -10,7 +10,7 @@ import { hasFault, messageOf } from "../core/errors.js";
 import { nextTurn, pause } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import type { Write } from "../steps/plan.js";
-import type { NewEntry } from "../steps/state.js";
+import type { NewEntry } from "../steps/entries.js";
 import type { Lease } from "./lease.js";
 
 export const LINGER_MAX_MS = 3_600_000;

@@ -8,18 +8,18 @@ import { performance } from "../core/timers.js";
 import { UndecodedSignal } from "../worker/coding.js";
 import { isLockout } from "../worker/lease.js";
 import { checkRetryOn, type Failure, LEAVE, type Outcome, outcomeOf, postpone } from "../worker/outcome.js";
+import { inBody, signalOf } from "./body.js";
 import { isProgrammingError } from "./bugs.js";
+import type { NewEntry } from "./entries.js";
 import { BUG_PREFIX } from "./journal.js";
 import { PATIENCE_MS } from "./order.js";
-import type { Try } from "./run.js";
-import { inBody, type Site } from "./site.js";
-import { type NewEntry, signalOf } from "./state.js";
+import type { Site } from "./site.js";
+import type { Try } from "./tries.js";
 
-/** What a try has queued: the step's outcome, or a backoff after so many failed tries. */
-export interface Queued {
-  errors?: number;
-}
+/** What a try has queued: the step's result or final error, or a backoff after `errors` failed tries. */
+export type Queued = { type: "outcome" } | { type: "backoff"; errors: number };
 
+/** Calls the body, and returns its `result`. */
 export type Work = (next: Try) => Promise<NewEntry>;
 
 /** The consequence of a body's error. */
@@ -34,13 +34,15 @@ type Verdict =
   /** The step has no try left. */
   | { type: "exhausted"; failure: Failure };
 
-/** Returns true for an error of the worker's own calls that must use no try. */
+/** Returns true for an error of the worker's own calls. The step is not at fault, so it uses no retry. */
 const isNoFault = (error: unknown): boolean => isLockout(error) || error instanceof UndecodedSignal;
 
+/** Makes an error final: another try would repeat the effect, and then fail to store its value again. */
 export const unstorable = (error: unknown) =>
   isLockout(error) ? error : new Permanent(messageOf(error), { category: "step_refused" });
 
-export class Attempt {
+/** One try of a body. */
+export class OneTry {
   readonly #begun = performance.now();
 
   constructor(
@@ -54,10 +56,11 @@ export class Attempt {
     return this.next.step.retryCount - (this.site.state.journal.parkedSteps.get(this.site.name) ?? 0);
   }
 
-  /** Never settles if the try ends the run. */
+  /** Runs the try. Never settles if the try ends the run. The private methods return `undefined` in that case. */
   async make(work: Work): Promise<Queued> {
     const { state } = this.site;
     const { body } = this.next;
+
     let queued: Queued | undefined;
     try {
       queued = await this.#run(work);
@@ -65,8 +68,10 @@ export class Attempt {
       const error = state.lease.frames.takeFailure(thrown) ? unstorable(thrown) : thrown;
       queued = this.#fail(this.policy.onError ? await this.#mapped(error) : error);
     }
-    if (!queued || queued.errors !== undefined) this.#withdraw();
-    if (!state.overdue.has(body)) state.endBody(body);
+
+    if (queued?.type !== "outcome") this.#withdraw();
+    // `#timeOut` ends an overdue body when it returns, or when its grace period is over.
+    if (!state.bodies.isOverdue(body)) state.endBody(body);
     return queued ?? this.site.end(LEAVE);
   }
 
@@ -79,56 +84,66 @@ export class Attempt {
   }
 
   async #run(work: Work): Promise<Queued | undefined> {
-    const { state, name } = this.site;
-    const { lease } = this.site.state;
+    const { state } = this.site;
+    const { lease } = state;
     const { body } = this.next;
+    // A handler that has returned may have called this step without awaiting it. That body still runs.
     if (state.stop && !state.hasSucceeded) return undefined;
-    if (body.isShielded && !state.journal.isBegun && lease.hasSteps2)
-      state.opening ??= lease.writer.open(state.journal.length);
-    if (state.opening) {
+
+    // After a cancel, the server waits only for the bodies of an execution that has a journal.
+    if (body.isShielded && lease.hasSteps2) state.writes.requireJournal();
+    if (state.writes.beforeBodies) {
       try {
-        await state.opening;
+        await state.writes.beforeBodies;
       } catch (error) {
         return void state.end(lease.isLost ? LEAVE : postpone(lease, `cannot write the journal: ${messageOf(error)}`));
       }
     }
     if (lease.reason || lease.host.isStopping) return undefined;
-    const options = () => ({ attributes: { name } });
-    // The try before a park was final, so it has not withdrawn its frames.
-    const owesMark = state.journal.parkedSteps.has(name) || (!!lease.task.actor && lease.task.attempt_index > 0);
-    body.output = { label: state.journal.label(name), owesMark };
-    body.step = this.next.step;
-    const call = () => inBody(body, () => work(this.next));
-    const start = () =>
-      inSpan(
-        lease.host.telemetry,
-        `step ${name}`,
-        options,
-        () => state.activation?.guardBody(this.site, call) ?? call(),
-      );
+
     const limitMs = toMs(ifNegative(this.policy.timeout, 1), "timeout");
-    if (!limitMs) return this.#store(await start());
+    if (!limitMs) return this.#store(await this.#startBody(work));
+
     const limit = new AbortController();
     body.signal = AbortSignal.any([signalOf(body), limit.signal]);
-    const running = start();
+    const running = this.#startBody(work);
     const hasEnded = (await within(limitMs, running)) || (body.isShielded && (await this.#endsInGrace(running)));
     return hasEnded ? this.#store(await running) : this.#timeOut(running, limit, limitMs);
+  }
+
+  /** Calls the body in its span. In an actor's method, it also checks that the body leaves the state alone. */
+  #startBody(work: Work): Promise<NewEntry> {
+    const { state, name } = this.site;
+    const { lease } = state;
+    const { body, step } = this.next;
+
+    // Readers may still have the frames of an earlier try, so a `step_retry` frame must come first. The try before a
+    // park was final and has withdrawn nothing, and the readers of a message may rely on those frames alone.
+    const owesMark = state.journal.parkedSteps.has(name) || (!!lease.task.actor && lease.task.attempt_index > 0);
+    body.output = { label: state.journal.label(name), owesMark };
+    body.step = step;
+
+    const call = () => inBody(body, () => work(this.next));
+    const guarded = () => state.actor.activation?.guardBody(this.site, call) ?? call();
+    return inSpan(lease.host.telemetry, `step ${name}`, () => ({ attributes: { name } }), guarded);
   }
 
   #timed(entry: NewEntry): NewEntry {
     return { took_ms: Math.round(performance.now() - this.#begun), ...entry };
   }
 
+  /** Queues the body's result, unless the worker has asked the body to stop. */
   #store(result: NewEntry): Queued | undefined {
     const { state } = this.site;
-    // A body that was asked to stop may have returned early, with half its work.
+    // Such a body may have returned early, with half of its work done. Its result counts only if the lease has merely
+    // expired, and the body had finished before it could notice that.
     const isWhole = state.lease.hasLapsed && this.next.body.hasFinished;
     if (state.lease.reason && signalOf(this.next.body).aborted && !isWhole) {
       if (state.lease.hasEnded) state.lease.writer.logLost([result], "the step finished after the grace period");
       return undefined;
     }
     state.push(this.#timed(result));
-    return {};
+    return { type: "outcome" };
   }
 
   /** Returns the error that `onError` returns or throws in place of a body's. */
@@ -153,11 +168,11 @@ export class Attempt {
       case "retry":
         return this.#retry(verdict.failure, verdict.sleepMs);
       case "final":
-        return this.#giveUp(verdict.failure);
+        return this.#failStep(verdict.failure);
       case "bug":
-        return this.#giveUp({ ...verdict.failure, reason: fitted(BUG_PREFIX + verdict.failure.reason, 4096) });
+        return this.#failStep({ ...verdict.failure, reason: fitted(BUG_PREFIX + verdict.failure.reason, 4096) });
       case "exhausted":
-        return this.#giveUp(this.#withRetriesHint(verdict.failure));
+        return this.#failStep(this.#withRetriesHint(verdict.failure));
     }
   }
 
@@ -168,6 +183,7 @@ export class Attempt {
     const outcome = state.isMisused ? LEAVE : outcomeOf(lease, error);
     if (outcome.type !== "fail") return { type: "end", outcome };
     if (isNoFault(error)) return { type: "end", outcome: postpone(lease, messageOf(error)) };
+
     lease.log.warn(`A try of step ${JSON.stringify(name)} failed: ${outcome.reason}`);
     const categories = retriedCategories(this.policy, error, outcome);
     if (!checkRetryOn(log, outcome, categories)) return { type: "final", failure: outcome };
@@ -187,11 +203,11 @@ export class Attempt {
     const entry = this.#timed({ kind: "error", name, reason, category, sleep_ms: sleepMs });
     this.#avoidPark(sleepMs, entry.took_ms!);
     state.push(entry);
-    return { errors: this.#retriesUsed + 1 };
+    return { type: "backoff", errors: this.#retriesUsed + 1 };
   }
 
   /**
-   * Lets the run wait out a short backoff. A park would keep what the handler holds, such as a place in a limiter.
+   * Lets the run wait out a short backoff. A parked handler never runs its `finally`, so it would keep a lock.
    *
    * A park resets the attempt timeout, so the run stays only if the next try is known to have room too.
    */
@@ -202,15 +218,15 @@ export class Attempt {
     if (!terms || state.settings.testing) return;
     const spareMs = ((terms.attempt_timeout_at ?? Infinity) - state.lease.now()) / 2;
     if (sleepMs < Math.min(PATIENCE_MS, spareMs - tookMs)) {
-      state.backoffs.set(name, performance.now() + Math.min(PATIENCE_MS, spareMs));
+      state.holds.addBackoff(name, Math.min(PATIENCE_MS, spareMs));
     }
   }
 
   /** Keeps the step's final error for the handler. */
-  #giveUp({ reason, category }: Failure): Queued {
+  #failStep({ reason, category }: Failure): Queued {
     const { state, name } = this.site;
-    state.failStep(name, this.#timed({ kind: "error", name, reason, category }));
-    return {};
+    state.failures.holdBack(name, this.#timed({ kind: "error", name, reason, category }));
+    return { type: "outcome" };
   }
 
   /** Adds the remedy to the reason's first line, if the task sets retries and the step does not. */
@@ -221,7 +237,7 @@ export class Attempt {
     return { ...failure, reason: fitted(failure.reason.replace(/$/m, hint), 4096) };
   }
 
-  /** Acts as `within`, for the grace period. Its timer must not keep a process alive whose worker has stopped. */
+  /** Returns true if the body ends within the grace period. Unlike `within`, its timer keeps no process alive. */
   #endsInGrace(running: Promise<unknown>): Promise<boolean> {
     const over = AbortSignal.timeout(Math.min(this.site.state.lease.host.graceMs, 2 ** 31 - 1));
     const timedOut = new Promise<boolean>((resolve) => over.addEventListener("abort", () => resolve(false)));
@@ -235,12 +251,13 @@ export class Attempt {
     const error = new Transient(`the step timed out after ${limitMs} ms`, { category: "step_timeout" });
     const queued = this.#fail(error);
     state.endBody(body);
+
     if (body.isShielded) {
       log.warn(
         "The step did not finish within its timeout and the grace period, so the undo of this try will not run.",
       );
     } else {
-      state.overdue.add(body);
+      state.bodies.noteOverdue(body);
       const end = () => state.endBody(body);
       this.#endsInGrace(running).then(end, end);
     }

@@ -1,15 +1,18 @@
 // Runs the body of a step until it has a result or a final error.
+//
+// Each round asks the journal what to do, and then runs one try. A try only queues its entry. The handler gets the
+// outcome from the journal, so the first run sees the same as all later runs.
 import { checkSize, decode, encode, type Encoded, type Schema, sizeOf } from "../core/codec.js";
 import { checkDefaults } from "../core/defaults.js";
 import { checkStep, type Child, type StepDefaults, withoutUndefined } from "../core/task.js";
 import { TOO_OLD } from "../worker/outcome.js";
-import { Attempt, type Queued, unstorable, type Work } from "./attempt.js";
-import { markFallbacks } from "./fallbacks.js";
+import type { StepName } from "./api.js";
+import { type Body, currentBody, signalOf } from "./body.js";
+import { type NewEntry, VALUE_BYTES_MAX } from "./entries.js";
 import { stepKey } from "./keys.js";
-import { VALUE_BYTES_MAX } from "./plan.js";
-import { type Checked, currentBody, RENAME, type Site, unfit } from "./site.js";
-import { type Body, type NewEntry, signalOf, START } from "./state.js";
-import type { StepName } from "./steps.js";
+import { OneTry, type Queued, unstorable, type Work } from "./one-try.js";
+import { type Checked, RENAME, type Site, unfit } from "./site.js";
+import { START } from "./waiters.js";
 
 const REMEDY = `${RENAME}, or keep its schema compatible with stored results`;
 
@@ -37,37 +40,41 @@ export interface RunOptions<T> extends StepDefaults {
   undoes?: StepName;
 }
 
+/** A try that has begun. */
 export interface Try {
   step: Step;
   body: Body;
 }
 
 /** Returns the stored outcome of a step. Without one, `work` makes its `result` entry. */
-export function run<T>(site: Site, options: RunOptions<T>, work: Work, isTransaction = false): Promise<T> {
+export function run<T>(site: Site, options: RunOptions<T>, work: Work, { isShielded = false } = {}): Promise<T> {
   const { returns, undo, undoes, ...own } = options;
   if (!site.hasEnded) checkStep(own, "A step");
-  if (!site.hasEnded && undoes !== undefined) checkReversal(site, String(undoes), !!undo);
-  site.state.hasUndo ||= !!undo;
+  if (!site.hasEnded && undoes !== undefined) checkReversal(site, options);
+  if (undo) site.state.bodies.noteUndo();
+
   const stored = site.state.journal.steps.get(site.name);
   if (stored?.kind === "result" && !stored.of && !site.state.journal.givenUp.has(site.name)) {
     // Each run passes all stored steps, so they take the shortest way.
     site.reach(stored);
     return site.decode(stored.value, returns, REMEDY);
   }
+
   const once = (next: Try) => {
     warnOfOtherPath(site);
     if (own.retries === undefined) warnOfTaskRetries(site);
-    return new Attempt(site, next, { ...site.state.settings.stepDefaults, ...withoutUndefined(own) }).make(work);
+    return new OneTry(site, next, { ...site.state.settings.stepDefaults, ...withoutUndefined(own) }).make(work);
   };
-  return repeat(site, returns, once, isTransaction || !!undo || undoes !== undefined);
+  return repeat(site, returns, once, { isShielded: isShielded || !!undo || undoes !== undefined });
 }
 
 /** Refuses before the body, because a refusal of its result would start the undo that it replaces. */
-function checkReversal(site: Site, name: string, hasUndo: boolean): void {
-  const { journal, named, lease } = site.state;
-  const step = named.has(name) ? journal.steps.get(name) : undefined;
+function checkReversal<T>(site: Site, { undo, undoes }: RunOptions<T>): void {
+  const name = String(undoes);
+  const { journal, names, lease } = site.state;
+  const step = names.has(name) ? journal.steps.get(name) : undefined;
   const hasSucceeded = step?.kind === "result" || (step?.kind === "child" && step.endedBy && !step.failure);
-  if (hasUndo) {
+  if (undo) {
     site.misuse("undo and undoes cannot be combined; pass only one");
   } else if (!hasSucceeded) {
     site.misuse(
@@ -79,7 +86,7 @@ function checkReversal(site: Site, name: string, hasUndo: boolean): void {
   }
 }
 
-/** Warns at a body, because the parameters of a handler do not show that it has one: `ctx` comes after `steps`. */
+/** Warns only when a body runs, because a handler may declare `steps` just to reach the `ctx` after it. */
 function warnOfTaskRetries({ state: { settings, lease } }: Site): void {
   if (settings.taskRetries === undefined) return;
   lease.host.warnOnce(
@@ -88,7 +95,7 @@ function warnOfTaskRetries({ state: { settings, lease } }: Site): void {
   );
 }
 
-/** JavaScript does not show that a handler gives up on a step. A path that an earlier run took is all that shows. */
+/** JavaScript does not show that a handler abandons a step. The only sign is a stored step that this run skips. */
 function warnOfOtherPath(site: Site): void {
   const passed = site.state.order.passedOver();
   if (passed === undefined) return;
@@ -99,14 +106,15 @@ function warnOfOtherPath(site: Site): void {
   );
 }
 
+/** Calls `once` for each try, until the journal has the outcome of the step. */
 export async function repeat<T>(
   site: Site,
   returns: Schema<T> | undefined,
   once: (next: Try) => Promise<Queued>,
-  isShielded = false,
+  kind: Pick<Body, "isShielded">,
 ): Promise<T> {
   for (let queued: Queued | undefined; ;) {
-    const next = await site.until(() => nextTry(site, queued, isShielded));
+    const next = await site.until(() => nextTry(site, queued, kind));
     if ("step" in next) queued = await once(next);
     else if (queued && site.state.settings.testing?.rerun) return site.end({ type: "rerun" });
     else return site.decode(next.stored, returns, REMEDY);
@@ -114,26 +122,32 @@ export async function repeat<T>(
 }
 
 /** Finds the outcome of a step, or begins its next try. */
-function nextTry(site: Site, queued: Queued | undefined, isShielded: boolean): Checked<Try | { stored: Encoded }> {
+function nextTry(
+  site: Site,
+  queued: Queued | undefined,
+  kind: Pick<Body, "isShielded">,
+): Checked<Try | { stored: Encoded }> {
   const { state, name } = site;
   const stored = state.journal.steps.get(name);
   if (stored && stored.kind !== "backoff") {
-    state.backoffs.delete(name);
+    state.holds.releaseBackoff(name);
     if (stored.kind !== "result" || stored.of) throw unfit(name, stored);
     site.reach(stored);
     return { value: { stored: stored.value } };
   }
-  if (queued && queued.errors === undefined) return { need: "write", name };
-  // A backoff is a wait at once, so that its entry and the park share a write.
-  const isQueued = queued && queued.errors !== stored?.errors;
+
+  if (queued?.type === "outcome") return { need: "write", name };
+  // A backoff counts as a wait before it is stored, so that its entry and the park can share a write.
+  const isQueued = queued?.type === "backoff" && queued.errors !== stored?.errors;
   if (isQueued || (stored && !stored.endedBy)) return { need: "any", sources: [{ kind: "error", name }] };
-  if (!state.mayStartBody && !(isShielded && state.order.admitShielded())) return START;
-  state.backoffs.delete(name);
+  if (!state.mayStartBody && !(kind.isShielded && state.order.admitShielded())) return START;
+
+  state.holds.releaseBackoff(name);
   const { execution_id, created_at } = state.lease.task;
   const generation = state.journal.generation(name);
   const key = () => stepKey(execution_id, created_at, generation.seq, name);
-  markFallbacks(state);
-  const body = state.beginBody(isShielded);
+  state.fallbacks.mark();
+  const body = state.beginBody(kind);
   const step = {
     name,
     retryCount: (state.journal.parkedSteps.get(name) ?? 0) + (stored?.errors ?? 0),

@@ -10,9 +10,9 @@ import { asks, type StepAsks, tells } from "./asks.js";
 import { all, spawn, type Spawned, type Spawning, type SpawnOptions } from "./children.js";
 import { type Branch, cause, Choice, sleep, type Won } from "./choice.js";
 import { close } from "./close.js";
-import { encodeValue, resultEntry, run, type RunOptions, type Step } from "./run.js";
+import { encodeValue, resultEntry, run, type RunOptions, type Step } from "./tries.js";
 import { Site } from "./site.js";
-import type { State } from "./state.js";
+import type { RunState } from "./state.js";
 import { Transact } from "./transact.js";
 import { type Resumed, type Wait, waitFor } from "./wait.js";
 
@@ -30,10 +30,10 @@ type Untyped<T> = Omit<RunOptions<T>, "returns">;
  * When all branches wait, the run parks: its slot is free, and its promises never settle.
  */
 export class Steps {
-  readonly #state: State;
+  readonly #state: RunState;
   readonly #prefix: string;
 
-  constructor(state: State, prefix = "") {
+  constructor(state: RunState, prefix = "") {
     this.#state = state;
     this.#prefix = prefix;
   }
@@ -75,7 +75,9 @@ export class Steps {
   transact<Tx, T>(name: StepName, db: Database<Tx>, body: (tx: Tx, step: Step) => unknown, given: RunOptions<T> = {}) {
     const site = this.#site(name).claim();
     const options = this.#scoped(given);
-    return site.watch(run(site, options, (next) => new Transact(site, next, db, body, options).commit(), true));
+    return site.watch(
+      run(site, options, (next) => new Transact(site, next, db, body, options).commit(), { isShielded: true }),
+    );
   }
 
   /** Sleeps for a time or until a time, on the server's clock. */
@@ -191,7 +193,7 @@ export class Steps {
   /** Suspends the execution for votes or signals, and stores the outcome. No other wait may stand beside it. */
   wait(name: StepName, wait: Wait): Promise<Resumed> {
     const site = this.#site(name).claim();
-    site.checkHold();
+    site.checkHoldsKey();
     if (!wait?.rules) site.misuse("steps.wait needs a Wait, such as Wait.approval()");
     return site.watch(waitFor(site, wait));
   }
@@ -212,7 +214,7 @@ export class Steps {
   /** Runs the handler again with an empty journal, and this value as `carried`. Untaken messages stay. */
   restart(value: unknown = null): Promise<never> {
     const site = this.#site("restart");
-    this.#state.activation?.forbid(
+    this.#state.actor.activation?.forbid(
       site,
       "steps.restart would block the actor's other messages; keep the value in the state, and use me.tell",
     );
