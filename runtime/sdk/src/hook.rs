@@ -18,6 +18,9 @@ use serde_json::{Value, json};
 ///
 /// In a JSON policy, a hook is a kind, or an object of up to 16 KiB with `kind`, `lane`, `priority`, `tags` and
 /// `policy`.
+///
+/// An execution that is cancelled, skipped or replaced does not start the hook. Find an execution's hook with
+/// `leasehold search --tag leasehold.after_failure=ID`, and replay the hook if it fails.
 #[must_use = "a hook does nothing until it is given to after_failure"]
 #[derive(Clone, Debug)]
 pub struct Hook(pub(crate) Value);

@@ -89,6 +89,9 @@ macro_rules! queueing_options {
         ///
         /// By default a failure is retried for about a day, and then pauses the key.
         /// A handler's [permanent error](crate::HandlerError::permanent) lets the next one run.
+        ///
+        /// That holds even if `on_failure` is set to pause. Over HTTP, set the key with `"policy": {"mailbox": {"key":
+        /// "acme"}}`.
         pub fn ordered_by(mut self, key: impl Into<String>) -> Self {
             self.queueing().mailbox().key = key.into();
             self
@@ -139,6 +142,15 @@ macro_rules! queueing_options {
         }
 
         /// Makes its lane serve keys in turns, so that the flood of one tenant does not hold up the others.
+        ///
+        /// The first submit with a fair key enables fair scheduling for the lane. Children inherit the key, and so do
+        /// messages that an actor sends with `tell`. A task uses another turn each time it is retried or resumes.
+        ///
+        /// Fair scheduling never interrupts running work. If only one key has work, it can use all worker slots, so add
+        /// a concurrency quota per key to keep slots free for others.
+        ///
+        /// Derive the key from the authenticated user, or a customer can get extra turns by inventing keys. Do not let
+        /// customers choose the priority either: a higher priority overtakes other tasks whatever its key.
         pub fn fair_key(mut self, key: impl Into<String>) -> Self {
             self.queueing().fair_key = Some(key.into());
             self

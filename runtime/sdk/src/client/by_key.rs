@@ -14,6 +14,9 @@ impl<T> Submission<T> {
     /// Applies the limits of its [quota policy](Self::quota) to this key alone, such as a customer.
     ///
     /// A key has 1 to 256 bytes, and is not created.
+    ///
+    /// The limits are exact, even in a cluster. All executions without a quota key share one limit. Children inherit
+    /// the quota key unless you give them their own.
     pub fn quota_key(mut self, key: impl Into<String>) -> Self {
         self.draft.keys.quota = Some(key.into());
         self
@@ -25,6 +28,10 @@ impl<T> Submission<T> {
     }
 
     /// Cancels the open execution of this kind and key, in the commit that creates this one.
+    ///
+    /// A replaced handler without steps may keep running until its worker notices the cancellation. If the old and the
+    /// new handler must never overlap, submit both with the same `quota_key` and a quota whose concurrency limit is 1.
+    /// When you replace a workflow, the new one waits for the old one's undos.
     pub fn replacing(self, key: impl Into<String>) -> Self {
         self.with_mode("replacing", KeyMode::Replacing, key.into())
     }
@@ -32,6 +39,9 @@ impl<T> Submission<T> {
     /// Runs once no further submission of this kind and key has come for `wait`, with the last payload.
     ///
     /// The answer is a duplicate if an execution that has not started takes the payload.
+    ///
+    /// That also updates its delay and deadline. If the execution has started, it continues and a new one is created.
+    /// Like `singleton` and `replacing`, this also works inside your own transaction.
     pub fn debounce(self, key: impl Into<String>, wait: Duration) -> Self {
         self.with_mode("debounce", KeyMode::Debounce, key.into()).delay(wait)
     }
@@ -55,6 +65,8 @@ impl<T> Submission<T> {
     }
 
     /// Fails with `invalid_input` if it is a duplicate of another kind, payload, lane or policy.
+    ///
+    /// The error's message contains `idempotency_conflict`.
     pub const fn refuse_different(mut self) -> Self {
         self.draft.refuses_different = true;
         self

@@ -83,6 +83,10 @@ impl<A: DurableActor> ActorHandle<A> {
     }
 
     /// Sends a message and waits for its result. By default a failure is not retried, and the next message runs.
+    ///
+    /// The client waits 60 s by default, counted from when the message is stored. A timeout does not cancel the
+    /// message. If the method returns `HandlerError::permanent`, the caller gets `AskError::Rejected`, or in a workflow
+    /// a `StepFailed` whose `is_rejection` is true. Messages accept the same options as tasks, except for a delay.
     #[track_caller]
     pub fn ask<I: Serialize, O: DeserializeOwned + Send + 'static>(
         &self,

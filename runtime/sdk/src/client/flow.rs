@@ -80,6 +80,9 @@ impl Flow {
 
     /// Sets the flow's id, so that a submission with an unknown outcome can be repeated. The same flow is then a
     /// duplicate, and any other is refused.
+    ///
+    /// A repeat stores the rest of an interrupted flow. The id is recognised while the flow is stored, and for at least
+    /// a day.
     pub fn flow_id(mut self, id: FlowId) -> Self {
         self.draft.given_id = Some(id);
         self
@@ -105,6 +108,8 @@ impl Flow {
 
     /// Acts as [`Self::after`], and makes a result the node's payload: that of the upstream whose success lets the node
     /// run. Of several upstreams, that is logged unless the node has a quorum. [`Self::with_results`] passes all.
+    ///
+    /// If the upstream returns no result, the node keeps its own payload.
     pub fn takes<N: Into<String>>(self, upstreams: impl IntoIterator<Item = N>) -> Self {
         self.depends(upstreams, true)
     }
@@ -120,6 +125,8 @@ impl Flow {
     }
 
     /// Runs the node when all that it waits for have ended, however they ended.
+    ///
+    /// Cancelling the flow cancels this node too, and its success does not keep the flow from failing.
     pub fn always(self) -> Self {
         self.policy(EdgeGroupPolicy::Always)
     }

@@ -8,6 +8,9 @@ both_clients!(
     impl Clients {
         /// Yields the frames of all attempts as they become durable, and then the result.
         ///
+        /// If the store or the partition is unavailable, it keeps trying for about 30 s, and then fails with that
+        /// error.
+        ///
         /// # Errors
         ///
         /// `execution_not_found`, and `resource_exhausted` beyond 10,000 tails.

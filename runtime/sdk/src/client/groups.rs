@@ -31,6 +31,14 @@ both_clients!(
         /// This call writes to every partition, so `cancel` is cheaper if you want to cancel just one execution.
         ///
         /// If the server is down, the call waits up to 90 s and then continues. After an error, call it again.
+        ///
+        /// A group is a name within a namespace. Call this from outside the group, or the calling task is cancelled
+        /// too. Running handlers may need a moment to stop, and undos run afterwards. Undos, `after_failure` tasks and
+        /// messages to actors do not inherit the group, and `without_group` keeps a child out. A replayed execution
+        /// keeps its group.
+        ///
+        /// To list the members, search for the tag `leasehold.group`. The search can miss a member that finishes while
+        /// you page through the results, so for a complete list, search again after all members have finished.
         pub fn cancel_all(&self, group: impl Into<String>) -> CancelAll {
             CancelAll { target: self.target.clone(), args: CancelGroup::new(group), namespace: None }
         }

@@ -40,6 +40,9 @@ const SQLITE: &str = "INSERT INTO inbox (partition, execution, create_bytes) SEL
 /// the same database as the store. The role needs `USAGE` on the store's schema, `SELECT` on its table `meta`, and
 /// `INSERT` on its table `inbox`. The statement changes nothing in the session, so it works through a pooler.
 ///
+/// If the server rejects the task after your commit, it creates a failed execution with the category `create_refused`,
+/// which `leasehold doctor` reports.
+///
 /// ```
 /// # use leasehold_sdk::{Client, TaskDef};
 /// const WELCOME: TaskDef<u64> = TaskDef::new("welcome");

@@ -14,6 +14,20 @@ both_clients!(
         ///
         /// To change only some limits, call the engine's `update_quota_policy_with_total` with an
         /// `UpdateQuotaPolicyWithTotal`.
+        ///
+        /// If you call this at startup, every restart overwrites the limits that an operator has changed. To keep an
+        /// existing quota's limits, call `create_quota_policy_with_warnings` on `client.engine()`. Updating a quota
+        /// keeps the overrides of its keys, deleting it deletes them, and stopping it stops all keys.
+        ///
+        /// A rate counts each start of a handler. A step's retry counts only if the workflow parks during the backoff,
+        /// and retries inside an HTTP library never count. An execution counts toward the concurrency limit only while
+        /// it runs. After a cancellation or a timeout, it keeps counting until the handler has stopped or its lease has
+        /// expired.
+        ///
+        /// When a quota has capacity again, waiting executions start by priority, and then roughly oldest first.
+        /// Executions of a low priority also get a turn once they have waited a long time. The total rate uses the
+        /// quota's time window by default. When the total is reached, the keys take equal turns to start work of the
+        /// same priority, so one customer's backlog does not block the others.
         pub async fn put_quota(&self, quota: impl Into<CreateQuotaPolicyWithWarnings>) -> EngineResult<QuotaStatus> {
             put(super::Target::engine(&*self.target), quota.into()).await
         }

@@ -47,6 +47,18 @@ const WITHOUT_TOKENS_S: u64 = 60;
 /// A submission without an idempotency key or an id returns `outcome_unknown` instead.
 /// So does a singleton, a replacement or a debounce, on a server before 0.3.0.
 ///
+/// Each server has 30 s to respond. After a lost response, the client repeats a submit with an idempotency key or an
+/// id, a batch of such submits, a singleton, a replacement, a debounce, a flow, a message to a durable actor, and a
+/// signal with an idempotency key. `is_duplicate` is then true if the first request had arrived. If no server responds,
+/// the error code is `transport` or `outcome_unknown`. After 30 s of HTTP 429 it is `resource_exhausted`, or
+/// `outcome_unknown` if an earlier try lost its response.
+///
+/// If you drop the future of a submit, the client does not retry it, but a request that was already sent may still
+/// create the execution. A message to an actor or a submit with an ordered key is sent even if you drop its future.
+///
+/// `Flow::into_spec`, `actor`, `fleets`, `subscribe`, `ask` and `tell` need an embedded node. Durable actors, `events`
+/// and `follow` work with both clients.
+///
 /// If you have only an execution id, call `client.wait`, which returns an untyped `Outcome`. When that wait runs out,
 /// you get the error `timeout`, or the last connection error if the server is still unreachable.
 ///
@@ -113,6 +125,8 @@ impl RemoteClient {
     }
 
     /// Trusts the certificate authorities in this PEM file instead of those in `LEASEHOLD_CA_FILE`, or the system's.
+    ///
+    /// The file may also be a single DER certificate. Client certificates are not supported.
     ///
     /// # Errors
     ///

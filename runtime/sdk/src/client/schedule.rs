@@ -67,6 +67,14 @@ impl Schedule {
     /// - `@hourly`, `@daily` (or `@midnight`), `@weekly`, `@monthly` and `@yearly` (or `@annually`) run at the start of
     ///   that period. Weeks start on Sunday.
     /// - A prefix such as `CRON_TZ=Asia/Tokyo` or `TZ=Asia/Tokyo` sets the time zone.
+    ///
+    /// If you restrict both the day of the month and the weekday, the schedule runs when either one matches: `0 0 13 *
+    /// FRI` runs on every 13th and on every Friday. Both 0 and 7 mean Sunday. `*/45 * * * *` runs at minutes 0 and 45
+    /// of each hour, so use `every` for a 45-minute interval.
+    ///
+    /// When the clocks skip an hour, a fixed time of day such as `30 2 * * *` runs once, right after the skipped hour.
+    /// When they repeat an hour, it runs only the first time. An expression whose minute or hour field starts with `*`
+    /// does not run for a skipped hour, and runs both times in a repeated hour.
     pub fn cron(name: impl Into<String>, text: impl Into<String>) -> Self {
         let mut schedule = Self::new(name.into());
         schedule.args.cron = Some(text.into());
@@ -92,6 +100,9 @@ impl Schedule {
     /// Sets the time zone of the cron expression, such as `Europe/Berlin`. The default is UTC.
     ///
     /// Time zone rules are built into the server. When you upgrade it, existing schedules use the new rules too.
+    ///
+    /// Changing the time zone can drop or repeat that day's run, because its time may already have passed in the new
+    /// zone, or may come a second time. Intervals ignore time zones.
     pub fn time_zone(mut self, name: impl Into<String>) -> Self {
         self.args.time_zone = Some(name.into());
         self
@@ -106,6 +117,9 @@ impl Schedule {
     /// Sets what happens if a run is due before the previous run has finished. The default is [`Overlap::Skip`].
     ///
     /// Unless overlap is allowed, a new run also waits for the undos of earlier runs.
+    ///
+    /// If three runs in a row are skipped, or three are queued, you see a warning in the dashboard, in `leasehold
+    /// doctor`, and in `leasehold schedule show` and `list`.
     pub const fn overlap(mut self, overlap: Overlap) -> Self {
         self.args.overlap = overlap;
         self
@@ -190,6 +204,8 @@ impl Schedule {
     }
 
     /// Sets the policy of each execution for retries, timeouts and routing.
+    ///
+    /// It replaces the task's whole policy, including its retries.
     pub fn policy(mut self, policy: &ExecutionPolicy) -> Self {
         self.work().policy = self.checked("policy", to_raw_value(policy));
         self

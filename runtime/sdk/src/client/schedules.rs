@@ -32,6 +32,9 @@ both_clients!(
         /// The server remembers the owner's eight previous sets. Declaring one of them has the outcome `superseded` and
         /// leaves the current set in effect. If only a previous set is declared for three minutes, that set is
         /// restored.
+        ///
+        /// A worker declares its set when it starts, and again every minute. Keep the current time and host names out
+        /// of the set, or each worker looks like a new deploy.
         pub async fn declare_schedules(
             &self,
             owner: impl Into<String>,
@@ -108,6 +111,8 @@ impl ScheduleHandle {
     }
 
     /// Creates one run now. A repeat with the same key finds that run, for as long as it is stored.
+    ///
+    /// The run starts even while the schedule is paused. It ignores `overlap`, and does not block scheduled runs.
     pub async fn trigger(&self, idempotency_key: Option<&str>) -> EngineResult<ScheduleTriggered> {
         let mut args = args!(self, TriggerSchedule);
         args.idempotency_key = idempotency_key.map(str::to_owned);
@@ -125,6 +130,8 @@ impl ScheduleHandle {
     /// Creates the missing runs of all past times in a range. After an error, the same call finishes the work.
     ///
     /// Without `again` it refuses a time whose run retention may have removed.
+    ///
+    /// The runs start even while the schedule is paused. They ignore `overlap`, and do not block scheduled runs.
     pub async fn backfill(&self, range: std::ops::Range<TimestampMs>, again: bool) -> EngineResult<ScheduleBackfilled> {
         let check = |at: TimestampMs| leasehold_input::instant_ms(at.0);
         let mut args = args!(self, BackfillSchedule, check(range.start)?, check(range.end)?);

@@ -50,6 +50,10 @@ both_clients!(
 
         /// Replays an execution that has ended, from a step or a scope on. Earlier steps keep their results.
         ///
+        /// A failed step runs again with the same idempotency key, and a step that had a result gets a new key. A plain
+        /// replay does not repeat a finished sleep, so name the sleep here to sleep again. A plain replay can also
+        /// repeat an undone step while it keeps a later step that used the old result, and warns about that.
+        ///
         /// # Errors
         ///
         /// `invalid_input` if the journal has no such step, and the refusals of [`Self::replay`].

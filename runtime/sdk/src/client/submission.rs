@@ -109,12 +109,21 @@ impl<T> Submission<T> {
     }
 
     /// Sets the priority, 0 to 9000; higher runs first. Other values are refused.
+    ///
+    /// Tasks with the same priority start roughly oldest first. Workers claim in batches, so a task can overtake
+    /// hundreds of older tasks, or more if you have many workers. After every eight tasks with a priority above 0, one
+    /// task of a lower priority starts if it has waited five minutes for a worker.
+    ///
+    /// A worker with several lanes serves them in turn, and lanes with tasks of a higher priority go first. After those
+    /// have had eight turns, a lane with a lower priority gets one.
     pub fn priority(mut self, priority: i32) -> Self {
         self.draft.args.priority = priority;
         self.check("priority", leasehold_input::priority(priority.into()))
     }
 
     /// Adds a label that searches can filter by. A key is in lower case and has a dot, as `shop.order` does.
+    ///
+    /// An execution has at most 64 tags, each with a value of up to 1,024 bytes.
     pub fn tag(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.draft.args.tags.insert(key.into(), value.into());
         self
@@ -199,6 +208,10 @@ impl<T> Submission<T> {
     ///
     /// By default the key lasts a day from the first submission, or until the end if that is later.
     /// See [`Self::keep_key`] and [`Self::refuse_different`].
+    ///
+    /// It also works on messages to a durable actor. If you repeat a failed `ask` with the same key, you get the
+    /// original error, so use a new key to run the method again. To see how a duplicate differs from the first submit,
+    /// use `send_compared`.
     pub fn idempotency_key(mut self, key: impl Into<Arc<str>>) -> Self {
         self.draft.args.idempotency_key = Some(key.into());
         self

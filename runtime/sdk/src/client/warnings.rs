@@ -1,4 +1,8 @@
 //! Logs what an accepted call may have got wrong: a duplicate that differs, or a limit that does not exist.
+//!
+//! The server also answers some mistakes with a warning instead of an error: a limit of 0, an existing quota or budget
+//! that is created again with different values, a name that does not exist, and an unknown dimension. The clients log
+//! these. On `client.engine()`, the methods that end in `_with_warnings` return them.
 
 use super::codec::corrected;
 use super::draft::{Declared, Draft, FlowDraft};

@@ -91,6 +91,9 @@ impl RemoteWorker {
     ///
     /// The worker stays with one address until it fails.
     ///
+    /// Each address has 30 s to answer a report, and 32 s to answer a poll. For a renewal it has a sixth of the lease
+    /// but at least 1 s, which leaves time to try the other addresses.
+    ///
     /// # Errors
     ///
     /// [`RemoteError::Address`].
@@ -100,6 +103,12 @@ impl RemoteWorker {
     }
 
     /// Trusts the certificate authorities in this PEM file instead of the system's.
+    ///
+    /// The file may also be a single DER certificate. Client certificates are not supported. Without this call, the
+    /// worker reads the file that `LEASEHOLD_CA_FILE` names.
+    ///
+    /// A worker exits on a certificate error if it has never reached the server. Once it has connected, it treats such
+    /// errors as an outage and keeps retrying.
     ///
     /// # Errors
     ///
@@ -124,6 +133,8 @@ impl RemoteWorker {
     }
 
     /// Sets the lanes from which it claims, in place of the lanes of its tasks.
+    ///
+    /// The worker always polls its actors' lanes too.
     #[must_use]
     pub fn lanes<L: Into<String>>(mut self, lanes: impl IntoIterator<Item = L>) -> Self {
         self.handlers.has_explicit_lanes = true;
@@ -139,6 +150,8 @@ impl RemoteWorker {
     }
 
     /// Sets the number of executions that run at once; at least 1.
+    ///
+    /// Actor methods have a separate pool of the same size.
     #[must_use]
     pub fn slots(mut self, slots: u32) -> Self {
         self.slots = slots.max(1);
@@ -163,6 +176,8 @@ impl RemoteWorker {
     /// Sets the time that a stopping worker waits for its handlers after cancelling their tokens. It then drops them
     /// and releases their leases. A handler that has lost its lease is dropped after this time or one lease, whichever
     /// is longer.
+    ///
+    /// The default is 5 s.
     #[must_use]
     pub fn cancel_grace(mut self, grace: Duration) -> Self {
         self.cancel_grace = grace;

@@ -167,12 +167,16 @@ impl Wait {
 
     /// Waits for the first vote, at a waitpoint with the name of the step. A rejection ends the wait too, so check
     /// [`Resumed::is_approved`](super::Resumed::is_approved).
+    ///
+    /// A repeated vote counts once. A signal with another name than `approved` or `rejected` ends the wait as neither.
     pub fn approval() -> Self {
         Self::new(Condition::Single, SuspensionReason::WaitingForApproval)
     }
 
     /// Waits until `n` of these approvers have voted `approved`. Each approver has a waitpoint and a token, so that
     /// nobody votes for another. Rejections count only with [`Self::until_rejected`].
+    ///
+    /// Other signals are ignored. Someone who has rejected can still approve later.
     pub fn quorum<K: Into<String>>(n: u32, approvers: impl IntoIterator<Item = K>) -> Self {
         let keys = approvers.into_iter().map(Into::into).collect();
         Self::new(Condition::Waitpoints(n, keys), SuspensionReason::WaitingForApproval).named(super::resumed::APPROVED)
@@ -227,6 +231,12 @@ impl Wait {
     ///
     /// If the function fails, the waitpoints are closed. With one waitpoint, that is a failed try of the step.
     /// A wait with several starts again after five seconds, with new waitpoints.
+    ///
+    /// With one waitpoint, the function counts toward the task's timeout and the quota's concurrency, and the workflow
+    /// does not continue until it returns. With several, it counts toward neither, and the workflow continues about 5 s
+    /// after the wait ends even if the function is still running. If the handler drops such a wait while the function
+    /// runs, the execution waits anyway, so use the wait's own timeout. After a crash, the function is not called again
+    /// if the wait has ended.
     pub fn telling<F, Fut, E>(self, tell: F) -> Wait<Telling<F>>
     where
         F: FnOnce(Vec<Issued>) -> Fut + Send,
@@ -249,6 +259,8 @@ impl<T> Wait<T> {
     ///
     /// It then ends as a rejected [approval](Wait::approval) does, so check
     /// [`Resumed::is_approved`](super::Resumed::is_approved).
+    ///
+    /// Each approver's first vote is then final.
     pub const fn until_rejected(mut self) -> Self {
         self.until_rejected = true;
         self
@@ -275,6 +287,8 @@ impl<T> Wait<T> {
     }
 
     /// Shows approvers what they decide, as text or JSON. More than 4,096 bytes are shortened.
+    ///
+    /// An approver needs an API key with the scope `payloads` to see it.
     pub fn subject(mut self, subject: impl AsRef<str>) -> Self {
         self.subject = Some(fitted(subject.as_ref(), SUBJECT_BYTES_MAX)).filter(|subject| !subject.is_empty());
         self

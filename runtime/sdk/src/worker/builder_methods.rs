@@ -25,6 +25,15 @@ macro_rules! builder_methods {
         ///
         /// A waiting task is renewed, and goes back when the worker stops or pauses. A task with a quota never waits.
         /// A task with a timeout waits only under the default, and only if the timeout is at least 10 s. At most [`SLOTS_MAX`](crate::SLOTS_MAX).
+        ///
+        /// The default holds at most 512 tasks or 4 MiB, and nothing if the worker has one slot. If a task has waited
+        /// 250 ms for a slot, the worker gives all its prefetched tasks back.
+        ///
+        /// With an explicit count, urgent tasks skip the worker's queue as soon as it has capacity to claim them, and a
+        /// worker that serves a fair lane prefetches at most one task per slot. If a prefetched task has a quota or a
+        /// time limit, the worker gives it back and stops prefetching for a minute.
+        ///
+        /// Prefetched tasks start by priority and then by arrival, which may differ from the order of submission.
         #[must_use]
         pub fn prefetch(mut self, count: u32) -> Self {
             self.prefetch = Some(count);

@@ -1,4 +1,7 @@
 //! Extractors: what the arguments of a handler are made of.
+//!
+//! The handler of a `TaskDef` takes its input and up to six extractors. A handler of `on` takes up to four, such as
+//! `Payload<T>` or `PayloadBytes`. Implement [`FromCall`] to add an extractor.
 
 use super::{Coded, category};
 use crate::codec::Codec;
@@ -318,6 +321,10 @@ impl FromCall for TaskInfo {
 }
 
 /// The token that is cancelled when the lease is lost or the worker drains.
+///
+/// A timeout cancels the token immediately. After a shutdown has cancelled a handler, its result or its step's result
+/// is stored only if the handler uses neither `Cancel` nor `context.token()`, because it might have stopped halfway. An
+/// interrupted `transact` step is rolled back.
 ///
 /// ```
 /// # use leasehold_sdk::Cancel;

@@ -8,6 +8,13 @@ use leasehold_contract::{AppendFrameOutcome, EngineResult, Frame};
 ///
 /// Each call returns once its frames are durable. It outlasts an outage while the lease does, and never appends twice.
 ///
+/// The stream stays open while the handler sleeps, waits or is delayed. It closes when the attempt ends or the worker
+/// loses its lease. After a retry of the whole task or a worker crash, the new attempt starts a new stream, which does
+/// not repeat the frames of finished steps.
+///
+/// A frame from `Frame::summary` is a JSON merge patch: objects are merged, `null` deletes a field, and any other value
+/// replaces the old one. To store an actual null, also inside an array, write the string `__ff_null__`.
+///
 /// ```
 /// # use leasehold_sdk::Frames;
 /// async fn echo(text: String, frames: Frames) -> anyhow::Result<()> {

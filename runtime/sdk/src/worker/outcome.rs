@@ -79,6 +79,11 @@ pub(super) fn with_clock<F: Future>(context: &HandlerContext, handler: F) -> imp
 }
 
 /// A handler's return value.
+///
+/// A handler of `on` completes without a result for `()`, with JSON for `Json<T>`, and with raw bytes for `String`,
+/// `&'static str`, `Vec<u8>` and `Bytes`. A Rust caller can read such bytes as a `String`, unless the text is `null` or
+/// a JSON string, array or object, so return `Json<String>` to be safe. `Err` fails the attempt, and
+/// `HandlerOutcome::Cancel` cancels the execution.
 pub trait IntoOutcome {
     /// Converts the value into the outcome reported to the engine.
     fn into_outcome(self) -> HandlerOutcome;
@@ -158,6 +163,10 @@ impl<T: IntoOutcome, E: Into<HandlerError>> IntoOutcome for Result<T, E> {
 ///
 /// Your own error type keeps the class of a `HandlerError` or a failed step that is its source, as with thiserror's
 /// `#[from]`, or that it displays, as with `#[error("{}", HandlerError::permanent("card declined"))]`.
+///
+/// The outermost `HandlerError` of a chain decides. If a variant has one as its source and displays another, the
+/// displayed one decides. An error that you rebuild from text, as with `anyhow!("{error}")`, is transient. With eyre,
+/// add context to a step with `.map_err(eyre::Report::from).wrap_err(..)`.
 ///
 /// ```
 /// use leasehold_sdk::HandlerError;

@@ -95,6 +95,8 @@ impl WorkerBuilder {
     }
 
     /// Sets the 1 to 64 lanes from which it claims, in place of the lanes of its tasks.
+    ///
+    /// The worker always polls its actors' lanes too.
     #[must_use]
     pub fn lanes<L: AsRef<str>>(mut self, lanes: impl IntoIterator<Item = L>) -> Self {
         self.handlers.has_explicit_lanes = true;
@@ -105,6 +107,8 @@ impl WorkerBuilder {
     /// Claims only while this node owns the partition of the worker's name. Start such a worker on every node.
     ///
     /// Handlers that run when the partition moves go on to their end, beside those of the next owner.
+    ///
+    /// On the other nodes, the fleet's state is `Standby`.
     #[must_use]
     pub fn single(mut self) -> Self {
         self.is_single = true;
@@ -118,6 +122,8 @@ impl WorkerBuilder {
     }
 
     /// Sets the number of executions that run at once; 1 to [`SLOTS_MAX`](crate::SLOTS_MAX).
+    ///
+    /// Actor methods have a separate pool of the same size.
     #[must_use]
     pub fn slots(mut self, slots: u32) -> Self {
         self.options.slots = slots;
@@ -143,6 +149,8 @@ impl WorkerBuilder {
 
     /// Sets the time that a drain waits after cancelling the tokens. It then drops the futures of handlers that still
     /// run. A handler that has lost its lease is dropped after this time or one lease, whichever is longer.
+    ///
+    /// The default is 1 s.
     #[must_use]
     pub fn cancel_grace(mut self, grace: Duration) -> Self {
         self.options.cancel_grace = grace;

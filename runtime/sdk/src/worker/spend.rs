@@ -138,6 +138,10 @@ impl Spend {
 
     /// Counts amounts, unless the budget has counted this key within a day.
     /// Pass the step's key for a charge that a repeated body does not cause again.
+    ///
+    /// If you build the key yourself, include the execution id. Otherwise two executions could use the same key, and
+    /// the budget would ignore the second amount. Without a key, a step that runs again after a crash is counted again,
+    /// which matches your bill if the step calls a paid API again.
     pub async fn report_once(
         &self,
         budget_id: BudgetId,
