@@ -4,7 +4,7 @@ use serde::ser::{self, Error as _, Serialize, Serializer};
 use serde_json::{Error, Result};
 use std::fmt::Display;
 
-/// Encodes a value. It is checked only if its JSON has a `null`.
+/// Serialises a value. An infinity or a NaN becomes `null`, so [`check`] runs only if the JSON contains that word.
 pub(crate) fn to_vec<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
     let json = serde_json::to_vec(value)?;
     if str::from_utf8(&json).is_ok_and(|json| json.contains("null")) {
@@ -26,7 +26,7 @@ fn within(field: impl Display, error: &Error) -> Error {
     Error::custom(format_args!("{field}: {error}"))
 }
 
-/// Fails at the first number of a value that it looks for, and writes nothing.
+/// A serializer that writes nothing, and fails at the first number for which its predicate is true.
 struct Finder(fn(f64) -> bool);
 
 const fn finish(_: Finder) {}

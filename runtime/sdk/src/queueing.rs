@@ -6,6 +6,7 @@ use leasehold_core::time::TimestampMs;
 use serde_json::{Value, json};
 use std::time::Duration;
 
+/// The options that a builder has collected. `None` leaves the policy's own value.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queueing {
     pub mailbox: Option<MailboxPolicy>,
@@ -29,7 +30,7 @@ impl Queueing {
         self.mailbox.get_or_insert_with(|| MailboxPolicy::ordered_by(""))
     }
 
-    /// Adds them to a policy, for which `null` stands for none.
+    /// Adds the options to a JSON policy, which may be `null`.
     pub fn attach(&self, policy: &mut Value) -> Result<(), &'static str> {
         if let Some(mailbox) = &self.mailbox {
             if mailbox.key.is_empty() {

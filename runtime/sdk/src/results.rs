@@ -16,6 +16,7 @@ pub(crate) fn decode_value<T: DeserializeOwned>(value: Option<&[u8]>) -> Result<
     json_or_text(value, |text| !is_json(text))
 }
 
+/// Decodes JSON. If that fails and `may_be_text` agrees, decodes the bytes as the content of a string.
 fn json_or_text<T: DeserializeOwned>(bytes: Option<&[u8]>, may_be_text: fn(&str) -> bool) -> Result<T> {
     let bytes = bytes.unwrap_or(b"null");
     serde_json::from_slice(bytes).or_else(|error| match str::from_utf8(bytes) {

@@ -89,6 +89,12 @@ impl std::error::Error for AskError {
     }
 }
 
+/// The reason and the category of a failure as the engine has them. The reason may be encrypted.
+pub(super) struct StoredFailure {
+    reason: Option<String>,
+    category: Option<String>,
+}
+
 /// The answer to a send.
 pub(super) struct Sent {
     pub message: SentMessage,
@@ -140,24 +146,26 @@ impl<O> fmt::Debug for Asked<O> {
     }
 }
 
+/// Returns the result of a message. It waits only if the response to the send did not already include the outcome.
 async fn result(target: &dyn Target, sent: &Sent, max: Duration) -> Result<Option<bytes::Bytes>, AskError> {
     let &Sent { message: ref sent, is_repeat } = sent;
     let execution_id = sent.execution_id;
     let (state, stored) = match sent.public_state {
         Some(PublicState::Completed) => {
             let stored = sent.result.as_ref().map(|json| json.bytes().clone());
-            // As below, this is no refusal.
+
+            // The message has run, so a failure to decode its result must not look like a refusal.
             let unread = |error: EngineError| AskError::Timeout { execution_id, cause: error.to_string() };
             return target.codec().open_bytes(stored).await.map_err(unread);
         }
         Some(state @ (PublicState::Failed | PublicState::Expired | PublicState::Cancelled)) => {
-            (state, Ok((sent.reason.clone(), sent.category.clone())))
+            (state, Ok(StoredFailure { reason: sent.reason.clone(), category: sent.category.clone() }))
         }
         _ => match target::wait(target, execution_id, max).await {
             Ok(outcome) if outcome.is_success() => return Ok(outcome.result),
-            Ok(outcome) => (outcome.public_state, failure(target, execution_id).await),
+            Ok(outcome) => (outcome.public_state, read_failure(target, execution_id).await),
             Err(EngineError::Timeout { .. }) => {
-                return Err(AskError::Timeout { execution_id, cause: cause(target, execution_id).await });
+                return Err(AskError::Timeout { execution_id, cause: explain_delay(target, execution_id).await });
             }
             Err(error @ EngineError::NotFound { .. }) => return Err(error.into()),
             Err(error) if error.refusal_cause() == Some(RefusalCause::ResultErased) => return Err(error.into()),
@@ -165,7 +173,8 @@ async fn result(target: &dyn Target, sent: &Sent, max: Duration) -> Result<Optio
             Err(error) => return Err(AskError::Timeout { execution_id, cause: error.to_string() }),
         },
     };
-    let (reason, category) = readable(target, state, stored).await;
+
+    let (reason, category) = describe_failure(target, state, stored).await;
     Err(if is_rejection(&category) {
         let category = category.trim_start_matches(REJECTED).to_owned();
         AskError::Rejected { execution_id, reason, category, is_repeat }
@@ -181,29 +190,36 @@ pub(super) fn decode<O: DeserializeOwned>(id: ExecutionId, result: Option<&[u8]>
     })
 }
 
-/// Decrypts the reason of a [`failure`], and fills in a missing reason or category.
-pub(super) async fn readable(
+/// Returns the decrypted reason and the category of a failure. Without a category, it uses the name of the state.
+pub(super) async fn describe_failure(
     target: &dyn Target,
     state: PublicState,
-    stored: EngineResult<(Option<String>, Option<String>)>,
+    stored: EngineResult<StoredFailure>,
 ) -> (String, String) {
-    let (mut reason, category) =
-        stored.unwrap_or_else(|error| (Some(format!("could not read the failure reason: {error}")), None));
+    let StoredFailure { mut reason, category } = stored.unwrap_or_else(|error| StoredFailure {
+        reason: Some(format!("could not read the failure reason: {error}")),
+        category: None,
+    });
     let category = category.filter(|_| state == PublicState::Failed).unwrap_or_else(|| state.to_string());
     target.codec().open_reason(&mut reason).await;
     (reason.unwrap_or_default(), category)
 }
 
-/// Reads the reason and the category of an end without success.
-pub(super) async fn failure(target: &dyn Target, id: ExecutionId) -> EngineResult<(Option<String>, Option<String>)> {
-    let Some(status) = target.engine().read_execution_status(id).await? else { return Ok((None, None)) };
+/// Reads the reason and the category of an execution that has ended without success.
+pub(super) async fn read_failure(target: &dyn Target, id: ExecutionId) -> EngineResult<StoredFailure> {
+    let Some(status) = target.engine().read_execution_status(id).await? else {
+        return Ok(StoredFailure { reason: None, category: None });
+    };
+
+    // List only the current attempt, by starting after the one before it.
     let before = status.info.current_attempt_index.0.checked_sub(1).map(AttemptIndex);
     let last = target.engine().list_attempts(id, before, 1).await?.attempts.pop();
     let reason = status.cancellation_reason.or(status.failure_reason).or(status.reason);
-    Ok((reason, last.and_then(|attempt| attempt.failure_category)))
+    Ok(StoredFailure { reason, category: last.and_then(|attempt| attempt.failure_category) })
 }
 
-pub(super) async fn cause(target: &dyn Target, id: ExecutionId) -> String {
+/// Returns why an execution has not ended yet, for the text of a timeout.
+pub(super) async fn explain_delay(target: &dyn Target, id: ExecutionId) -> String {
     let explained = tokio::select! {
         biased;
         explained = target.engine().explain_execution(ExplainExecution::new(id)) => explained,

@@ -1,6 +1,7 @@
 //! Adds keys to a submission: for its quota, against other executions of its kind, and for its turn.
 
 use super::Submission;
+use super::keys::UniqueKey;
 use crate::queueing::{Queueing, queueing_options};
 use leasehold_contract::EngineError;
 use leasehold_input::KeyMode;
@@ -93,8 +94,8 @@ impl<T> Submission<T> {
     }
 
     fn with_mode(mut self, method: &'static str, mode: KeyMode, key: String) -> Self {
-        match self.draft.keys.mode.replace((method, mode, key)) {
-            Some((earlier, ..)) if earlier != method => self
+        match self.draft.keys.mode.replace(UniqueKey { method, mode, key }) {
+            Some(UniqueKey { method: earlier, .. }) if earlier != method => self
                 .refuse(EngineError::invalid_input(format!("{earlier} and {method} cannot be combined; use only one"))),
             _ => self,
         }

@@ -1,4 +1,4 @@
-//! Encodes the payloads of submissions, and tends the keys and the objects of stored values.
+//! Encodes the payloads of submissions, and gives the clients their methods for key rotation and object cleanup.
 
 use super::draft::{Draft, FlowDraft};
 use super::target::Target;
@@ -17,7 +17,8 @@ both_clients!(
             sweep(&*self.target, older_than, Sweep::DryRun).await
         }
 
-        /// Marks this engine's objects that are so old and have no use, and deletes those whose mark is so old.
+        /// Marks this engine's unused objects that are older than `older_than`, and deletes those that an earlier call
+        /// marked at least that long ago.
         ///
         /// It returns the names of the deleted ones. It reads all executions, actors and schedules, so it needs an
         /// unconfined key with `read` and `payloads`.
@@ -51,7 +52,7 @@ both_clients!(
             self.target.codec().usage(self.engine()).await
         }
 
-        /// Writes the states and schedules anew that are plain or have an old key.
+        /// Rewrites the actor states and schedules that are unencrypted or use an old key.
         ///
         /// It skips an actor that is running a method, values that it cannot decode, and states that would exceed the
         /// size limit once encrypted. To encrypt such large states, add object storage to the codec. An actor's state
@@ -75,12 +76,14 @@ async fn sweep(target: &dyn Target, older_than: Duration, mode: Sweep) -> Engine
 }
 
 impl Draft {
-    /// Returns a salt that is the same for a repeat, or `None` if the payload stays as it is.
+    /// Returns the salt of the payload, or `None` if the codec leaves the payload unchanged. A repeated submit must get
+    /// the same salt, so it is the idempotency key, the flow's id or the given id. Without those it is random.
     fn salt(&self, target: &dyn Target, flow: Option<&str>) -> Option<String> {
         if !target.codec().changes(&self.args.input_payload) {
             return None;
         }
-        // One that is refused is never sent.
+
+        // An invalid draft is never sent, so it needs no salt.
         let key = self.clone().finish(TimestampMs(0)).ok()?.idempotency_key;
         let own = || self.given_id.map_or_else(|| target.entropy().uuid(), |id| id.uuid()).to_string();
         Some(key.as_deref().or(flow).map_or_else(own, str::to_owned))
@@ -103,7 +106,7 @@ impl Draft {
         Ok(())
     }
 
-    /// Leaves the store out, for a caller that cannot wait.
+    /// Encodes the payload without moving it to object storage, for callers that are not async.
     #[cfg(feature = "engine")]
     pub(super) fn encode_inline(&mut self, target: &dyn Target, flow: Option<&str>) -> EngineResult<()> {
         if let Some(salt) = self.salt(target, flow) {
@@ -125,7 +128,8 @@ impl FlowDraft {
     }
 }
 
-/// After a failure it refuses all later submissions too, so that none overtakes another in a mailbox.
+/// Encodes the payloads of a batch. After a failure, every draft from the first unconfirmed upload on gets the error,
+/// so that none overtakes another in a mailbox.
 pub(super) async fn encode_all(target: &dyn Target, drafts: &mut [Draft]) {
     let mut encoder = target.codec().encoder(target.engine(), || ()).parallel();
     let mut stored = 0;
@@ -146,14 +150,17 @@ pub(super) async fn encode_all(target: &dyn Target, drafts: &mut [Draft]) {
     }
 }
 
-/// Corrects the parts in which a duplicate differs, where no digest helps: the first submit had no codec, say.
-pub(super) async fn corrected<P: AsRef<str>>(
+/// Removes `payload` from the parts in which a duplicate differs, if the decoded payloads are equal. The engine
+/// compares only encoded payloads, which differ if the first submit had no codec, for example.
+pub(super) async fn recheck_payload<P: AsRef<str>>(
     target: &dyn Target,
-    (id, payload): (ExecutionId, &Bytes),
+    id: ExecutionId,
+    payload: &Bytes,
     mut differs: Vec<P>,
 ) -> Vec<P> {
     let place = differs.iter().position(|part| part.as_ref() == "payload").filter(|_| target.codec().is_set());
-    // Its key need not read payloads. The engine's verdict then stands.
+
+    // The API key may not be allowed to read payloads. The engine's comparison then stands.
     if let Some(place) = place
         && let Ok(stored) = target.engine().read_execution_context(id).await
         && target.codec().decode(stored.input_payload).await.is_ok_and(|first| canonical(&first) == canonical(payload))

@@ -18,7 +18,7 @@ use std::time::Duration;
 /// The marker of a dependency whose upstream's result becomes the payload.
 const RESULT: &str = "result";
 
-/// The arguments before any is set. Clones share its names, and its id stands for none.
+/// The default arguments. Cloning them shares their strings. The nil id is a placeholder.
 static BLANK: LazyLock<CreateExecution> = LazyLock::new(|| CreateExecution {
     execution_id: ExecutionId::from_parts(0, uuid::Uuid::nil()),
     namespace: Namespace::new(DEFAULT_NAMESPACE),
@@ -40,7 +40,9 @@ static BLANK: LazyLock<CreateExecution> = LazyLock::new(|| CreateExecution {
 pub(super) struct Draft {
     pub args: CreateExecution,
     pub given_id: Option<ExecutionId>,
+    /// False if the server may use the namespace to which the API key is confined.
     pub names_namespace: bool,
+    /// True if a duplicate with other content is an error, and not only a warning.
     pub refuses_different: bool,
     pub budgets: Vec<BudgetId>,
     pub quota: Option<QuotaPolicyId>,
@@ -49,7 +51,7 @@ pub(super) struct Draft {
     pub delay: Option<Duration>,
     pub deadline: Option<Duration>,
     pub trace: Option<TraceContext>,
-    /// The first refused argument.
+    /// The error of the first invalid argument.
     pub refused: Option<EngineError>,
 }
 
@@ -71,7 +73,7 @@ impl Draft {
         }
     }
 
-    /// Returns true if `finish` reads its argument.
+    /// Returns true if [`Self::finish`] needs the current time.
     #[cfg(feature = "remote")]
     pub const fn needs_now(&self) -> bool {
         self.refused.is_none() && (self.delay.is_some() || self.deadline.is_some())
@@ -99,7 +101,8 @@ impl Draft {
         Ok(())
     }
 
-    /// Returns the arguments with an id, in the partition where a duplicate or the rest of its mailbox is.
+    /// Returns the arguments with an id. A generated id selects the partition that would hold a duplicate, or that
+    /// holds the rest of its mailbox.
     pub fn place(
         self,
         now: TimestampMs,
@@ -119,8 +122,7 @@ impl Draft {
         Ok(args)
     }
 
-    /// Makes it a node of a flow: under this id, and in this
-    /// namespace, unless it names its own.
+    /// Makes the submission a member of a flow. It gets this id and this namespace, unless it has its own.
     pub fn into_member(mut self, id: ExecutionId, namespace: &Namespace) -> Self {
         self.given_id = self.given_id.or(Some(id));
         if !self.names_namespace {
@@ -134,6 +136,8 @@ impl Draft {
         if let Some(error) = self.refused {
             return Err(error);
         }
+
+        // These options are stored in the policy, so they are merged into the one that the caller gave.
         let mut args = self.args;
         if !self.budgets.is_empty() || self.quota.is_some() || self.retention_ms.is_some() || self.keys.change_policy()
         {
@@ -147,6 +151,7 @@ impl Draft {
             self.keys.attach(&mut policy, &mut args)?;
             args.policy_json = Some(policy.to_string().into());
         }
+
         self.keys.spread(&mut args.lane_id)?;
         let after = |time: Duration| now.plus(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
         if let Some(delay) = self.delay {
@@ -155,6 +160,7 @@ impl Draft {
         if let Some(deadline) = self.deadline {
             args.execution_deadline_at = Some(after(deadline));
         }
+
         args.execution_id = self.given_id.unwrap_or(args.execution_id);
         if let Some(trace) = &self.trace {
             trace.attach(&mut args.policy_json);
@@ -171,19 +177,21 @@ pub(super) struct FlowDraft {
     /// False if a server may use the namespace of a confined key.
     pub names_namespace: bool,
     pub given_id: Option<FlowId>,
-    pub nodes: Vec<Declared>,
-    /// The first refused argument.
+    pub nodes: Vec<NodeDraft>,
+    /// The error of the first invalid argument.
     pub refused: Option<EngineError>,
 }
 
-/// A node as it is filled in.
+/// One member of a flow, with its dependencies.
 #[derive(Clone, Debug)]
-pub(super) struct Declared {
+pub(super) struct NodeDraft {
     pub name: String,
     pub submission: Draft,
     /// The name of each upstream, with true if the member takes its result.
     pub upstreams: Vec<(String, bool)>,
+    /// How many upstreams must succeed. `None` means all.
     pub policy: Option<EdgeGroupPolicy>,
+    /// True if the member gets the results of all its upstreams, by name.
     pub takes_results: bool,
 }
 
@@ -198,11 +206,13 @@ impl FlowDraft {
         if let Some(error) = self.refused {
             return Err(error);
         }
-        let (mut nodes, mut edges) = (Vec::with_capacity(self.nodes.len()), Vec::new());
-        for Declared { name, submission, upstreams, policy, takes_results } in self.nodes {
+
+        let mut nodes = Vec::with_capacity(self.nodes.len());
+        let mut edges = Vec::new();
+        for NodeDraft { name, submission, upstreams, policy, takes_results } in self.nodes {
             let id = FlowSpec::node_id(flow_id, partition, &name);
             let execution = submission.into_member(id, &self.namespace).finish(now)?;
-            for (upstream, takes) in once_each(upstreams) {
+            for (upstream, takes) in merge_repeats(upstreams) {
                 edges.push(FlowEdgeSpec {
                     edge_id: FlowSpec::edge_id(flow_id, edges.len()),
                     upstream,
@@ -210,6 +220,7 @@ impl FlowDraft {
                     data_passing_ref: takes.then(|| RESULT.to_owned()),
                 });
             }
+
             let mut node = FlowNodeSpec { name, execution, policy: policy.map(EdgeGroupPolicy::spec) };
             if takes_results {
                 node.take_results();
@@ -221,7 +232,7 @@ impl FlowDraft {
 }
 
 /// Merges repeated upstreams. The member takes an upstream's result if any of its entries does.
-fn once_each(upstreams: Vec<(String, bool)>) -> Vec<(String, bool)> {
+fn merge_repeats(upstreams: Vec<(String, bool)>) -> Vec<(String, bool)> {
     let mut places = HashMap::with_capacity(upstreams.len());
     let mut once: Vec<(String, bool)> = Vec::with_capacity(upstreams.len());
     for (name, takes) in upstreams {
@@ -241,6 +252,9 @@ mod tests {
     #[test]
     fn a_node_waits_once_for_each_other() {
         let named = |all: &[(&str, bool)]| all.iter().map(|(name, takes)| ((*name).to_owned(), *takes)).collect();
-        assert_eq!(once_each(named(&[("a", false), ("b", false), ("a", true)])), named(&[("a", true), ("b", false)]));
+        assert_eq!(
+            merge_repeats(named(&[("a", false), ("b", false), ("a", true)])),
+            named(&[("a", true), ("b", false)])
+        );
     }
 }

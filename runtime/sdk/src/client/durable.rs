@@ -1,7 +1,7 @@
 //! Sends messages to one durable actor, and reads its state.
 
 use super::asked::{AskError, Asked};
-use super::outbox::{Destination, is_passing};
+use super::outbox::{Destination, is_temporary};
 use super::sending::{Sending, Unsent, Verb};
 use super::target::Target;
 use crate::durable::{Address, DurableActor, Method, read};
@@ -137,11 +137,11 @@ impl<A: DurableActor> ActorHandle<A> {
         self.target.engine().watch_actor(args).await
     }
 
-    /// Returns the next item, from a new feed if this one is cut.
+    /// Returns the next snapshot, and reconnects if the feed is interrupted.
     async fn next(&self, feed: &mut ActorFeed) -> EngineResult<ActorSnapshot> {
         loop {
             match feed.next().await {
-                Some(Err(error)) if is_passing(&error) || error.code() == "stream_disconnected" => {
+                Some(Err(error)) if is_temporary(&error) || error.code() == "stream_disconnected" => {
                     tracing::debug!(actor = %self.address, %error, "reconnecting to watch an actor's state");
                 }
                 Some(item) => return item,
@@ -164,7 +164,8 @@ impl<A: DurableActor> ActorHandle<A> {
 
     #[track_caller]
     fn unsent<I: Serialize, O>(&self, verb: Verb, method: Method<A, I, O>, argument: I) -> Unsent {
-        let (name, key) = (self.address.name().to_owned(), self.address.key().to_owned());
+        let name = self.address.name().to_owned();
+        let key = self.address.key().to_owned();
         Unsent {
             target: self.target.clone(),
             to: Destination { namespace: self.namespace.clone(), name, key },

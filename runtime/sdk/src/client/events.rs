@@ -4,10 +4,10 @@ use leasehold_actors::events::{Received, Subscription};
 use ractor::{ActorRef, Message};
 use tokio::task::AbortHandle;
 
-/// Sends everything a subscription receives to an actor, losses included,
-/// until the actor or the node has ended. The actor's mailbox is not bounded:
-/// one that is slower than the events must drop some itself. The handle ends
-/// it before that.
+/// Forwards everything that a subscription receives to an actor, including notices of lost events. It stops when the
+/// actor or the node ends, or when you abort the returned handle.
+///
+/// The actor's mailbox is unbounded, so an actor that is slower than the events must drop some itself.
 pub fn forward_events<M: Message>(
     mut subscription: Subscription,
     actor: ActorRef<M>,

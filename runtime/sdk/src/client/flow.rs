@@ -1,7 +1,7 @@
 //! A flow, declared in one expression and submitted as one.
 
 use super::DEFAULT_NAMESPACE;
-use super::draft::{Declared, FlowDraft};
+use super::draft::{FlowDraft, NodeDraft};
 use super::outcome::SubmittedFlow;
 use super::submission::Submission;
 use super::target::Target;
@@ -14,10 +14,9 @@ use std::sync::Arc;
 
 /// A flow that is not submitted yet; await it, or [`Self::send`] it.
 ///
-/// [`Self::node`] adds a node, and what follows speaks of that node: what it
-/// waits for and how many of these it needs. Nodes may be named before they
-/// are declared. At most 10,000 nodes and 50,000 dependencies; a large flow is
-/// built in parts, and nothing of it runs before all of it is there.
+/// [`Self::node`] adds a node. The calls after it set which nodes that one waits for, and how many of them it needs.
+/// You can refer to a node before you add it. A flow has at most 10,000 nodes and 50,000 dependencies. A large flow is
+/// stored in parts, and nothing runs until all of them are stored.
 ///
 /// ```no_run
 /// # use leasehold_sdk::{Client, TaskDef, client::OnSatisfied};
@@ -88,10 +87,10 @@ impl Flow {
         self
     }
 
-    /// Adds a node, 1 to 256 bytes of a name that no other node has. It has no
-    /// idempotency key; the flow's id makes a repeat safe.
+    /// Adds a node with a unique name of 1 to 256 bytes. A node has no idempotency key: use [`Self::flow_id`] to make a
+    /// repeat safe.
     pub fn node(mut self, name: impl Into<String>, submission: Submission) -> Self {
-        self.draft.nodes.push(Declared {
+        self.draft.nodes.push(NodeDraft {
             name: name.into(),
             submission: submission.draft,
             upstreams: Vec::new(),
@@ -167,13 +166,12 @@ impl Flow {
         }
     }
 
-    /// Submits it; the answer is durable.
+    /// Submits the flow, and returns once it is stored.
     ///
     /// # Errors
     ///
-    /// `invalid_input` and its kin for what it was filled with,
-    /// `self_referencing_edge` and `cycle_detected`, and the retryable errors
-    /// of the machinery.
+    /// A validation error such as `invalid_input`, `self_referencing_edge` or `cycle_detected`, or a retryable error
+    /// during an outage.
     pub async fn send(mut self) -> EngineResult<SubmittedFlow> {
         super::warnings::warn_of_dropped_results(&self.draft);
         self.draft.encode(&*self.target).await?;

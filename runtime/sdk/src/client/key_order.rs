@@ -5,10 +5,10 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tokio::sync::OwnedMutexGuard;
 
-/// A key, with its kind if it counts only within that.
+/// An idempotency key, or a kind with its singleton, replacing or debounce key.
 type Key = (Option<Arc<str>>, String);
 
-/// Counts the calls that have entered.
+/// The fair lock of one key. It counts the calls that have taken it, so that a retry can notice a later call.
 type Queue = tokio::sync::Mutex<u64>;
 
 #[derive(Default)]
@@ -28,6 +28,7 @@ impl KeyOrder {
         guards
     }
 
+    /// Returns the lock of a key. Before the map would grow, it drops the keys that no call uses.
     fn queue(&self, key: Key) -> Arc<Queue> {
         let mut queues = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if queues.len() == queues.capacity() {
@@ -68,7 +69,7 @@ impl Position {
 
 fn key_of(draft: &Draft) -> Option<Key> {
     match &draft.keys.mode {
-        Some((_, _, key)) => Some((Some(draft.args.execution_kind.clone()), key.clone())),
+        Some(unique) => Some((Some(draft.args.execution_kind.clone()), unique.key.clone())),
         None => draft.args.idempotency_key.as_deref().filter(|key| !key.is_empty()).map(|key| (None, key.to_owned())),
     }
 }

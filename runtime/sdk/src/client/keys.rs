@@ -12,15 +12,24 @@ use std::time::Duration;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Keys {
     pub quota: Option<String>,
-    /// The mode and its key, with the name of the method that set them.
-    pub mode: Option<(&'static str, KeyMode, String)>,
+    pub mode: Option<UniqueKey>,
     pub debounce_max: Option<Duration>,
     pub debounce_waits: bool,
     pub keep_key: bool,
     /// Identifies one call, so that the server recognises its repeat.
     pub token: Option<uuid::Uuid>,
+    /// The key and the number of lanes of `fair_by`.
     pub fair: Option<(String, NonZeroU8)>,
     pub queueing: Option<Box<Queueing>>,
+}
+
+/// The key of `singleton`, `replacing` or `debounce`. It applies among the executions of one kind.
+#[derive(Clone, Debug)]
+pub(super) struct UniqueKey {
+    /// The builder method that set the key, for error messages.
+    pub method: &'static str,
+    pub mode: KeyMode,
+    pub key: String,
 }
 
 impl Keys {
@@ -34,7 +43,7 @@ impl Keys {
             || self.queueing.is_some()
     }
 
-    /// Adds them to the policy, and sets the idempotency key that they need.
+    /// Adds the keys to the policy. A [`UniqueKey`] also sets the idempotency key.
     pub fn attach(&self, policy: &mut Value, args: &mut CreateExecution) -> EngineResult<()> {
         if let Some(queueing) = &self.queueing {
             queueing.attach(policy).map_err(EngineError::invalid_input)?;
@@ -53,7 +62,8 @@ impl Keys {
         if let Some(token) = self.token {
             policy["submit_token"] = token.to_string().into();
         }
-        let Some((method, mode, key)) = &self.mode else { return Ok(()) };
+
+        let Some(UniqueKey { method, mode, key }) = &self.mode else { return Ok(()) };
         if args.idempotency_key.is_some() {
             return Err(EngineError::invalid_input(format!(
                 "{method} and idempotency_key cannot be combined; use only one"
@@ -65,7 +75,7 @@ impl Keys {
         Ok(())
     }
 
-    /// Replaces a lane by the numbered one of the key.
+    /// Applies `fair_by`: replaces the lane with the numbered lane that the key hashes to.
     pub fn spread(&self, lane: &mut LaneId) -> EngineResult<()> {
         if let Some((key, count)) = &self.fair {
             *lane = LaneId::try_new(crate::fair::lane_of(lane.as_str(), key, *count))?;

@@ -52,26 +52,39 @@ pub struct Client {
     pub(super) target: Arc<Local>,
 }
 
-pub(super) struct Local(EngineHandle, SeenLimits, Outboxes, Codec, KeyOrder);
+/// The [`Target`] of an embedded client.
+pub(super) struct Local {
+    engine: EngineHandle,
+    seen_limits: SeenLimits,
+    outboxes: Outboxes,
+    codec: Codec,
+    order: KeyOrder,
+}
+
+/// The arguments of a create, and true if its id was generated for this call. The engine need not look such an id up.
+type Create = (CreateExecution, bool);
 
 type Results = Vec<EngineResult<CreateOutcome>>;
 
 impl Local {
-    /// Sends creates, and retries those that are refused for overload. `turns` holds their keys.
+    /// Sends creates, and retries those that are refused for overload.
+    ///
+    /// `key_guards` holds back this client's later submissions of the same keys. See [`KeyOrder`].
     async fn create_all<F: Future<Output = Results>>(
         &self,
-        creates: &[(CreateExecution, bool)],
-        mut turns: Vec<OwnedMutexGuard<u64>>,
-        send: impl Fn(Vec<(CreateExecution, bool)>) -> F,
+        creates: &[Create],
+        mut key_guards: Vec<OwnedMutexGuard<u64>>,
+        send: impl Fn(Vec<Create>) -> F,
     ) -> Results {
-        // The engine keeps the order of arrival. Holding a key until the commit would cost a commit for each submit.
-        let position = Position::of(&turns);
+        // Without a codec, the keys are released after the first poll, because the engine keeps the order of arrival.
+        // Holding a key until the commit would cost one commit for each submit.
+        let position = Position::of(&key_guards);
         let mut results = {
             let mut first_try = pin!(send(creates.to_vec()));
             poll_fn(|cx| {
                 let polled = first_try.as_mut().poll(cx);
-                if !self.3.is_set() {
-                    turns.clear();
+                if !self.codec.is_set() {
+                    key_guards.clear();
                 }
                 polled
             })
@@ -81,8 +94,9 @@ impl Local {
             return results;
         }
 
-        let turns = if turns.is_empty() { position.reenter().await } else { Some(turns) };
-        if turns.is_some() {
+        // Retry only if no later submission of these keys was sent meanwhile, because the retry could replace it.
+        let key_guards = if key_guards.is_empty() { position.reenter().await } else { Some(key_guards) };
+        if key_guards.is_some() {
             let resend = |refused| send(refused).map(Ok);
             Box::pin(resend_refused(
                 &ClockTimer(self.clock()),
@@ -97,13 +111,17 @@ impl Local {
         results
     }
 
-    async fn create_one(&self, (args, minted): (CreateExecution, bool)) -> Results {
-        vec![if minted { self.0.create_new_execution(args).await } else { self.0.create_execution(args).await }]
+    async fn create_one(&self, (args, is_new_id): Create) -> Results {
+        vec![if is_new_id {
+            self.engine.create_new_execution(args).await
+        } else {
+            self.engine.create_execution(args).await
+        }]
     }
 
-    async fn create_many(&self, creates: Vec<(CreateExecution, bool)>) -> Results {
+    async fn create_many(&self, creates: Vec<Create>) -> Results {
         let count = creates.len();
-        self.0.create_new_executions(creates).await.unwrap_or_else(|error| vec![Err(error); count])
+        self.engine.create_new_executions(creates).await.unwrap_or_else(|error| vec![Err(error); count])
     }
 }
 
@@ -120,12 +138,19 @@ impl Client {
     }
 
     fn of(engine: EngineHandle, codec: Codec) -> Self {
-        Self { target: Arc::new(Local(engine, SeenLimits::default(), Outboxes::default(), codec, KeyOrder::default())) }
+        let local = Local {
+            engine,
+            seen_limits: SeenLimits::default(),
+            outboxes: Outboxes::default(),
+            codec,
+            order: KeyOrder::default(),
+        };
+        Self { target: Arc::new(local) }
     }
 
     /// Returns the engine, which has every operation of the contract.
     pub fn engine(&self) -> &EngineHandle {
-        &self.target.0
+        &self.target.engine
     }
 
     /// Sends an engine command, not an actor message, and waits until it is committed or rejected.
@@ -142,9 +167,9 @@ impl Client {
         self.engine().router().tell(operation.into_command()).await
     }
 
-    /// Events as they become durable, from now on. A subscriber that is too slow is told how many it lost.
+    /// Returns the events that are committed from now on. A subscriber that is too slow is told how many it has missed.
     ///
-    /// Those of another node arrive only while it can be reached. [`Self::events`] has no gaps.
+    /// The events of another node arrive only while that node is reachable. [`Self::events`] has no gaps.
     ///
     /// # Errors
     ///
@@ -196,41 +221,42 @@ fn declare(engine: &EngineHandle, flow: FlowDraft) -> EngineResult<FlowSpec> {
     flow.finish(flow_id, env.options.partitions.of_flow(flow_id), now)
 }
 
-/// Returns the arguments with an id, and true if that was minted just now.
-fn place(engine: &EngineHandle, submission: Draft) -> EngineResult<(CreateExecution, bool)> {
-    let (env, minted) = (engine.env(), !submission.has_id());
+/// Turns a draft into the arguments of a create, and generates its id unless the caller chose one.
+fn place(engine: &EngineHandle, submission: Draft) -> EngineResult<Create> {
+    let env = engine.env();
+    let is_new_id = !submission.has_id();
     let args = submission.place(env.time.now(), &*env.entropy, &env.options.partitions, &env.new_executions)?;
-    Ok((args, minted))
+    Ok((args, is_new_id))
 }
 
 #[async_impl]
 impl Target for Local {
     fn engine(&self) -> &dyn Engine {
-        &self.0
+        &self.engine
     }
 
     fn codec(&self) -> &Codec {
-        &self.3
+        &self.codec
     }
 
     fn clock(&self) -> &dyn Clock {
-        &*self.0.env().clock
+        &*self.engine.env().clock
     }
 
     fn entropy(&self) -> &dyn Entropy {
-        &*self.0.env().entropy
+        &*self.engine.env().entropy
     }
 
     fn local(&self) -> Option<&EngineHandle> {
-        Some(&self.0)
+        Some(&self.engine)
     }
 
     fn seen_limits(&self) -> &SeenLimits {
-        &self.1
+        &self.seen_limits
     }
 
     fn outboxes(&self) -> &Outboxes {
-        &self.2
+        &self.outboxes
     }
 
     fn overload_limit(&self) -> Duration {
@@ -238,50 +264,52 @@ impl Target for Local {
     }
 
     async fn create(&self, mut submission: Draft) -> EngineResult<Created> {
-        let turns = self.4.enter(std::slice::from_ref(&submission)).await;
+        let key_guards = self.order.enter(std::slice::from_ref(&submission)).await;
         submission.encode(self, None).await?;
         let can_resend = lost_response::can_resend(&submission);
-        let creates = [place(&self.0, submission)?];
+        let creates = [place(&self.engine, submission)?];
 
-        let mut replies = self.create_all(&creates, turns, |mut one| self.create_one(one.remove(0))).await;
+        let mut replies = self.create_all(&creates, key_guards, |mut one| self.create_one(one.remove(0))).await;
         if can_resend {
-            lost_response::resolve(&self.0, &creates, &mut replies).await;
+            lost_response::resolve(&self.engine, &creates, &mut replies).await;
         }
         replies.remove(0).map(created)
     }
 
     async fn place_in_inbox(&self, submission: Draft) -> EngineResult<(CreateExecution, u16)> {
         // Every submission fits format 6, which is the oldest that a node serves.
-        Ok((place(&self.0, submission)?.0, self.0.env().options.partitions.num_flow_partitions))
+        Ok((place(&self.engine, submission)?.0, self.engine.env().options.partitions.num_flow_partitions))
     }
 
     async fn create_batch(&self, mut submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {
-        let turns = self.4.enter(&submissions).await;
+        let key_guards = self.order.enter(&submissions).await;
         encode_all(self, &mut submissions).await;
         let can_resend = submissions.iter().all(lost_response::can_resend);
-        let (commands, places) = sendable(submissions.into_iter().map(|submission| place(&self.0, submission)));
+        let (commands, places) = sendable(submissions.into_iter().map(|submission| place(&self.engine, submission)));
 
-        let mut replies = self.create_all(&commands, turns, |many| self.create_many(many)).await;
+        let mut replies = self.create_all(&commands, key_guards, |many| self.create_many(many)).await;
         if can_resend {
-            lost_response::resolve(&self.0, &commands, &mut replies).await;
+            lost_response::resolve(&self.engine, &commands, &mut replies).await;
         }
         in_order(places, replies.into_iter().map(|reply| reply.map(created)))
     }
 
     async fn submit_flow(&self, flow: FlowDraft) -> EngineResult<SubmittedFlow> {
-        // A node's own id was not minted for this call.
-        let minted = flow.given_id.is_none() && !flow.submissions().any(Draft::has_id);
-        let spec = declare(&self.0, flow)?;
+        // The engine can skip its search for an earlier copy only if every id was generated for this call.
+        let is_new_id = flow.given_id.is_none() && !flow.submissions().any(Draft::has_id);
+        let spec = declare(&self.engine, flow)?;
         let member = |node: &FlowNodeSpec| (node.name.clone(), node.execution.execution_id);
-        let (flow_id, members) = (spec.flow_id, spec.nodes.iter().map(member).collect());
+        let flow_id = spec.flow_id;
+        let members = spec.nodes.iter().map(member).collect();
+
         // A large flow is stored in several commands, so a retry must look for the parts that exist.
-        let is_new = AtomicBool::new(minted);
+        let is_new = AtomicBool::new(is_new_id);
         let submit = || async {
             let spec = spec.clone();
             if is_new.swap(false, Ordering::Relaxed) {
-                self.0.submit_new_flow(spec).await
+                self.engine.submit_new_flow(spec).await
             } else {
-                self.0.submit_flow(spec).await
+                self.engine.submit_flow(spec).await
             }
         };
         let outcome = retrying(self, submit).await?;
@@ -291,13 +319,13 @@ impl Target for Local {
     async fn signal(&self, args: DeliverSignal, is_new: bool) -> EngineResult<SignalOutcome> {
         let deliver = || async {
             let args = args.clone();
-            if is_new { self.0.deliver_new_signal(args).await } else { self.0.deliver_signal(args).await }
+            if is_new { self.engine.deliver_new_signal(args).await } else { self.engine.deliver_signal(args).await }
         };
         retrying(self, deliver).await
     }
 
     async fn outcome(&self, id: ExecutionId, max: Duration) -> EngineResult<Option<Outcome>> {
-        Ok(self.0.wait_outcome(id, max).await?.map(|(public_state, result)| Outcome { public_state, result }))
+        Ok(self.engine.wait_outcome(id, max).await?.map(|(public_state, result)| Outcome { public_state, result }))
     }
 }
 

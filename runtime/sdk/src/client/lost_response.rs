@@ -14,7 +14,8 @@ use std::time::Duration;
 /// Long enough for another node to take over from a crashed one.
 const RESEND_MAX: Duration = Duration::from_secs(30);
 
-/// The time for which the first copy must be kept. The last resend may itself take as long as all before it.
+/// How long retention must keep the first copy. It is twice [`RESEND_MAX`], because the last resend may itself take
+/// that long.
 const KEEP_MIN_MS: u64 = 2 * RESEND_MAX.as_secs() * 1000;
 
 /// Returns false if a late second copy could overtake or replace a later submission of its key.
@@ -49,6 +50,8 @@ fn is_unknown(result: &EngineResult<CreateOutcome>) -> bool {
     result.as_ref().is_err_and(|error| matches!(error.root(), EngineError::OutcomeUnknown { .. }))
 }
 
+/// Resends the submissions whose outcome is unknown. It gives up if retention could have removed a first copy, because
+/// a resend would then run the task twice.
 async fn resend(
     engine: &EngineHandle,
     creates: &[(CreateExecution, bool)],

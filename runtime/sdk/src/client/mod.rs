@@ -1,4 +1,11 @@
 //! The clients of an embedded node and of a server, with the options and results of their calls.
+//!
+//! `Client` and `RemoteClient` have nearly the same methods, which the macro `both_clients!` defines once. What differs
+//! between them is behind the private trait `Target`, which `local` and `remote` implement.
+//!
+//! A builder such as [`Submission`] collects its options in a `Draft`. Its methods never fail: the draft remembers the
+//! first invalid argument, and awaiting the builder returns that error. Sends that must keep their order pass through
+//! `outbox` (for a mailbox) or `key_order` (for a key that only one execution can hold).
 
 /// Gives methods to both clients. They reach the engine through the field `target`.
 macro_rules! both_clients {
@@ -117,8 +124,8 @@ both_clients!(
             Flow::new(self.target.clone(), kind.into())
         }
 
-        /// Sends many submissions, up to 500 at a time; an answer each, in order.
-        /// Those of one partition become durable together.
+        /// Sends submissions in batches of up to 500, and returns one result for each, in order. The submissions of a
+        /// batch that share a partition are committed together.
         pub async fn submit_many(&self, submissions: impl IntoIterator<Item = Submission>) -> Vec<EngineResult<Submitted>> {
             submission::submit_many(&*self.target, submissions.into_iter().map(|submission| submission.draft)).await
         }
@@ -127,8 +134,8 @@ both_clients!(
         ///
         /// # Errors
         ///
-        /// `timeout` when it has not; `execution_not_found`. A partition without
-        /// an owner is waited for. An erased result is an error with the cause `result_erased`.
+        /// `timeout` if it has not ended by then, and `execution_not_found`. If its partition has no owner, the call
+        /// waits for one. An erased result is an error with the cause `result_erased`.
         pub async fn wait(&self, id: ExecutionId, max: Duration) -> EngineResult<Outcome> {
             target::wait(&*self.target, id, max).await
         }
@@ -159,8 +166,8 @@ both_clients!(
         ///
         /// # Errors
         ///
-        /// `execution_not_found`, `execution_not_active` where it has ended
-        /// otherwise, and the retryable errors of the machinery.
+        /// `execution_not_found`, `execution_not_active` if it has already ended in another way, or a retryable error
+        /// during an outage.
         pub async fn cancel(&self, id: ExecutionId, reason: impl Into<String>) -> EngineResult<Cancelled> {
             let args = CancelExecution {
                 execution_id: id,

@@ -42,7 +42,8 @@ both_clients!(
             from: Option<&str>,
             reason: impl Into<String>,
         ) -> EngineResult<Vec<ReplayedMember>> {
-            let (requested_by, reason) = (Some(super::CREATOR.to_owned()), Some(reason.into()));
+            let requested_by = Some(super::CREATOR.to_owned());
+            let reason = Some(reason.into());
             self.engine().replay_flow(ReplayFlow { flow_id, from: from.map(str::to_owned), requested_by, reason }).await
         }
     }

@@ -1,4 +1,8 @@
-//! Keeps one client's sends to a mailbox in order. One request is under way, and the later sends gather for the next.
+//! Keeps one client's sends to a mailbox in order.
+//!
+//! Each mailbox has a queue and at most one request in flight. Sends that arrive meanwhile form the next request. If a
+//! send fails with a temporary error, all queued sends fail too, because the caller may retry the first and they must
+//! not overtake it.
 
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::{EngineError, EngineResult, SEND_ITEMS_MAX};
@@ -18,15 +22,16 @@ pub(super) struct Destination {
     pub key: String,
 }
 
-struct Gathered<T, R> {
+struct Queued<T, R> {
     item: T,
     bytes: usize,
     port: oneshot::Sender<EngineResult<R>>,
 }
 
 /// Has an entry for each mailbox that has a [`Sender`].
-type Queues<T, R> = HashMap<Destination, VecDeque<Gathered<T, R>>>;
+type Queues<T, R> = HashMap<Destination, VecDeque<Queued<T, R>>>;
 
+/// Queues items `T`, each of which gets a response `R`.
 pub(super) struct Outbox<T, R>(Arc<Mutex<Queues<T, R>>>);
 
 impl<T, R> Default for Outbox<T, R> {
@@ -36,13 +41,13 @@ impl<T, R> Default for Outbox<T, R> {
 }
 
 /// Returns true if a send may succeed later, or may have succeeded.
-pub(super) fn is_passing(error: &EngineError) -> bool {
+pub(super) fn is_temporary(error: &EngineError) -> bool {
     error.is_retryable() || matches!(error.root(), EngineError::Timeout { .. })
 }
 
-/// Returns the error of a send that must not overtake one with a passing error, because the caller may repeat that.
+/// If an earlier send has failed with a temporary error, returns the error for the sends behind it.
 pub(super) fn held_back<R>(earlier: &[EngineResult<R>]) -> Option<EngineError> {
-    let error = earlier.iter().find_map(|answer| answer.as_ref().err().filter(|error| is_passing(error)))?;
+    let error = earlier.iter().find_map(|answer| answer.as_ref().err().filter(|error| is_temporary(error)))?;
     Some(error.clone().with_context("this message was not sent, because an earlier send to a mailbox failed"))
 }
 
@@ -53,17 +58,21 @@ impl<T, R> Outbox<T, R> {
 }
 
 impl<T: Send + 'static, R: Send + 'static> Outbox<T, R> {
-    /// Queues an item of so many bytes. It is sent also if the returned future is dropped.
+    /// Queues an item whose payload has `bytes` bytes. It is sent even if the returned future is dropped. `send` makes
+    /// one request, and is used only if the mailbox has no [`Sender`] yet.
     pub fn push(
         &self,
         to: Destination,
-        (item, bytes): (T, usize),
+        item: T,
+        bytes: usize,
         send: impl Fn(Vec<T>) -> BoxFuture<'static, Vec<EngineResult<R>>> + Send + 'static,
     ) -> BoxFuture<'static, EngineResult<R>> {
-        let ((port, answer), mut queues) = (oneshot::channel(), self.lock());
+        let (port, answer) = oneshot::channel();
+        let mut queues = self.lock();
         let is_first = !queues.contains_key(&to);
-        queues.entry(to.clone()).or_default().push_back(Gathered { item, bytes, port });
+        queues.entry(to.clone()).or_default().push_back(Queued { item, bytes, port });
         drop(queues);
+
         if is_first {
             tokio::spawn(Sender { outbox: Self(self.0.clone()), to: Some(to) }.run(send));
         }
@@ -80,7 +89,7 @@ struct Sender<T, R> {
 
 impl<T, R> Sender<T, R> {
     async fn run(mut self, send: impl Fn(Vec<T>) -> BoxFuture<'static, Vec<EngineResult<R>>>) {
-        while let Some(batch) = self.next() {
+        while let Some(batch) = self.next_batch() {
             let (items, mut ports): (_, Vec<_>) = batch.into_iter().map(|one| (one.item, one.port)).unzip();
             let mut answers = send(items).await;
             if let Some(error) = held_back(&answers) {
@@ -92,13 +101,17 @@ impl<T, R> Sender<T, R> {
         }
     }
 
-    fn next(&mut self) -> Option<Vec<Gathered<T, R>>> {
+    /// Takes the items of the next request. If the queue is empty, removes it under the same lock, so that the next
+    /// push starts a new sender.
+    fn next_batch(&mut self) -> Option<Vec<Queued<T, R>>> {
         let mut queues = self.outbox.lock();
-        let (queue, mut bytes) = (queues.get_mut(self.to.as_ref()?)?, 0);
+        let queue = queues.get_mut(self.to.as_ref()?)?;
         if queue.is_empty() {
             queues.remove(&self.to.take()?);
             return None;
         }
+
+        let mut bytes = 0;
         let fitting = queue.iter().take(SEND_ITEMS_MAX).take_while(|one| {
             bytes += one.bytes;
             bytes <= BYTES_MAX
@@ -107,12 +120,14 @@ impl<T, R> Sender<T, R> {
         Some(queue.drain(..count).collect())
     }
 
-    fn close(&mut self) -> VecDeque<Gathered<T, R>> {
+    /// Removes the queue, and returns the items that were not sent.
+    fn close(&mut self) -> VecDeque<Queued<T, R>> {
         self.to.take().and_then(|to| self.outbox.lock().remove(&to)).unwrap_or_default()
     }
 }
 
-/// A client may outlive the runtime of its first send.
+/// Removes the queue if the sender's runtime shuts down. The client may outlive that runtime, and its later sends would
+/// otherwise wait for ever.
 impl<T, R> Drop for Sender<T, R> {
     fn drop(&mut self) {
         self.close();

@@ -34,6 +34,7 @@ both_clients!(
     }
 );
 
+/// Creates the quota unless it exists, sets its limits, and then removes any total that `quota` leaves out.
 async fn put(engine: &dyn Engine, quota: CreateQuotaPolicyWithWarnings) -> EngineResult<QuotaStatus> {
     let mut limits = UpdateQuotaPolicyWithTotal::new(quota.quota_policy_id);
     limits.window_seconds = Some(quota.window_seconds.unwrap_or(WINDOW_SECONDS));
@@ -43,9 +44,12 @@ async fn put(engine: &dyn Engine, quota: CreateQuotaPolicyWithWarnings) -> Engin
     limits.total_max_concurrent = quota.total_max_concurrent;
     limits.total_max_requests_per_window = quota.total_max_requests_per_window;
     limits.total_window_seconds = quota.total_max_requests_per_window.map(|_| quota.total_window_seconds.unwrap_or(0));
+
     engine.create_quota_policy_with_warnings(quota).await?;
     let mut status = engine.update_quota_policy_with_total(limits.clone()).await?;
-    // An older server refuses the fields of a total, so a limit that was left out is lifted only if it exists.
+
+    // A total is removed by setting it to 0. An older server refuses these fields, so they are sent only if a total
+    // exists.
     let Some(total) = &status.total else { return Ok(status) };
     let lift = |given: Option<u64>, stored: u64| (given.is_none() && stored > 0).then_some(0);
     let mut lifted = UpdateQuotaPolicyWithTotal::new(limits.quota_policy_id);

@@ -1,6 +1,9 @@
 //! The client of a server.
 //!
 //! Only the server knows its partitions, so it chooses the ids of executions. Delays count from its clock.
+//!
+//! A singleton, replacing or debounced submission carries a random *submit token*, by which the server recognises a
+//! retry of the same call. An older server refuses the token, and the client then sends the submission without it.
 
 use super::codec::encode_all;
 use super::draft::{Draft, FlowDraft};
@@ -35,7 +38,7 @@ const BATCH_BYTES: usize = 512 << 10;
 /// The time beyond a wait's limit that the server has for its answer.
 const ANSWER_GRACE: Duration = Duration::from_secs(2);
 
-/// The seconds for which a client sends no token after a server has refused one.
+/// For this many seconds after a server has refused a submit token, the client sends none.
 const WITHOUT_TOKENS_S: u64 = 60;
 
 /// Submits executions to a server and reads them, with the builders of the local `Client`.
@@ -90,6 +93,7 @@ pub struct RemoteClient {
     pub(super) target: Arc<Remote>,
 }
 
+/// The [`Target`] of a remote client.
 pub(super) struct Remote {
     addresses: Addresses,
     codec: Codec,
@@ -107,6 +111,8 @@ pub(super) struct Remote {
 
 impl RemoteClient {
     /// Creates a client of the server at `http[s]://host[:port]`, without sending anything.
+    ///
+    /// The client does not follow redirects or read `HTTPS_PROXY`.
     ///
     /// # Errors
     ///
@@ -160,19 +166,18 @@ impl RemoteClient {
     }
 
     fn of(addresses: Addresses, codec: Codec) -> Self {
-        let (engine, clock, entropy) = (addresses.engine().merging(), SystemClock::default(), SystemEntropy::default());
-        let (seen_limits, order, outboxes, tokens_from_s) = Default::default();
+        let engine = addresses.engine().merging();
         Self {
             target: Arc::new(Remote {
                 addresses,
                 codec,
                 engine,
-                clock,
-                entropy,
-                seen_limits,
-                order,
-                outboxes,
-                tokens_from_s,
+                clock: SystemClock::default(),
+                entropy: SystemEntropy::default(),
+                seen_limits: SeenLimits::default(),
+                order: KeyOrder::default(),
+                outboxes: Outboxes::default(),
+                tokens_from_s: AtomicU64::default(),
                 partitions: OnceCell::new(),
             }),
         }
@@ -185,8 +190,9 @@ impl Remote {
         if is_needed { self.engine.server_time_ms().await } else { Ok(self.clock.now()) }
     }
 
-    /// Gives a call so much time. A silent server must not stretch a wait by the deadline of a request.
-    async fn answered<T>(&self, within: Duration, call: impl Future<Output = T>) -> Option<T> {
+    /// Returns `None` if the call takes longer than `within`. Otherwise a silent server would extend a wait until the
+    /// request's own deadline.
+    async fn with_timeout<T>(&self, within: Duration, call: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
             answer = call => Some(answer),
@@ -194,26 +200,28 @@ impl Remote {
         }
     }
 
-    /// Lets the server recognise a repeat of this call. Returns the submission as it was, if it has got a token.
+    /// Adds a submit token if the submission needs one. In that case it returns a copy without the token, for
+    /// [`Self::or_without_token`].
     fn add_token(&self, submission: &mut Draft) -> Option<Box<Draft>> {
         submission.keys.mode.as_ref()?;
         if self.clock.monotonic().as_secs() < self.tokens_from_s.load(Ordering::Relaxed) {
             return None;
         }
-        let plain = Box::new(submission.clone());
+        let without_token = Box::new(submission.clone());
         submission.keys.token = Some(self.entropy.uuid());
-        Some(plain)
+        Some(without_token)
     }
 
-    /// Sends a submission again if an older server or store format has refused its token. That has created nothing.
+    /// Resends a submission without its token if an older server or store format has refused it. That is safe, because
+    /// the refused request created nothing.
     async fn or_without_token(
         &self,
         answer: EngineResult<Created>,
-        plain: Option<Box<Draft>>,
+        without_token: Option<Box<Draft>>,
     ) -> EngineResult<Created> {
-        match (answer, plain) {
-            (Err(error), Some(plain)) if matches!(error.code(), "invalid_policy_json" | "unavailable") => {
-                let created = self.send_one(*plain).await?;
+        match (answer, without_token) {
+            (Err(error), Some(without_token)) if matches!(error.code(), "invalid_policy_json" | "unavailable") => {
+                let created = self.send_one(*without_token).await?;
                 self.tokens_from_s.store(self.clock.monotonic().as_secs() + WITHOUT_TOKENS_S, Ordering::Relaxed);
                 Ok(created)
             }
@@ -227,11 +235,13 @@ impl Remote {
         self.engine.routes().submit(&request).await.map(compared)
     }
 
+    /// Sends submissions in requests of at most [`BATCH_BYTES`], and returns their results in order.
     async fn send_many(&self, submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {
         let now = match self.now(submissions.iter().any(Draft::needs_now)).await {
             Ok(now) => now,
             Err(error) => return vec![Err(error); submissions.len()],
         };
+
         let is_ordered = submissions.iter().any(|submission| submission.destination().is_some());
         let (mut requests, places) = sendable(submissions.into_iter().map(|submission| request(submission, now)));
         let mut replies = Vec::with_capacity(requests.len());
@@ -244,6 +254,8 @@ impl Remote {
             let count = fitting.count().max(1);
             let batch = requests.drain(..count).map(|(request, _)| request).collect();
             replies.extend(self.send_batch(batch).await);
+
+            // The caller may retry a failed submission, so later ones must not overtake it in a mailbox.
             if is_ordered && let Some(error) = held_back(&replies) {
                 replies.extend(requests.drain(..).map(|_| Err(error.clone())));
             }
@@ -260,6 +272,7 @@ impl Remote {
     }
 }
 
+/// Converts a response, and keeps the server's list of the parts in which a duplicate differs.
 fn compared(answer: CreateExecutionAnswer) -> Created {
     let differs = match &answer {
         CreateExecutionAnswer::Duplicate { differs, .. } => Some(differs.clone()),
@@ -270,14 +283,16 @@ fn compared(answer: CreateExecutionAnswer) -> Created {
 
 /// Returns the request of a submission, and the bytes of its payload and policy.
 fn request(submission: Draft, now: TimestampMs) -> EngineResult<(CreateExecutionRequest, usize)> {
-    let (has_id, names_namespace) = (submission.has_id(), submission.names_namespace);
+    let has_id = submission.has_id();
+    let names_namespace = submission.names_namespace;
     let args = submission.finish(now)?;
     // The server would refuse a whole batch for one payload beyond its limit on bodies.
     args.check()?;
+
     let bytes = args.input_payload.len() + args.policy_json.as_ref().map_or(0, bytes::Bytes::len);
     let mut request = CreateExecutionRequest::try_from(args)?;
     request.execution_id.take_if(|_| !has_id);
-    // The server then uses the namespace of a confined key.
+    // Without a namespace, the server uses the one to which the API key is confined.
     request.namespace.take_if(|_| !names_namespace);
     Ok((request, bytes))
 }
@@ -315,8 +330,8 @@ impl Target for Remote {
     async fn create(&self, mut submission: Draft) -> EngineResult<Created> {
         let _turn = self.order.enter(std::slice::from_ref(&submission)).await;
         submission.encode(self, None).await?;
-        let plain = self.add_token(&mut submission);
-        self.or_without_token(self.send_one(submission).await, plain).await
+        let without_token = self.add_token(&mut submission);
+        self.or_without_token(self.send_one(submission).await, without_token).await
     }
 
     async fn place_in_inbox(&self, submission: Draft) -> EngineResult<(CreateExecution, u16)> {
@@ -332,10 +347,10 @@ impl Target for Remote {
     async fn create_batch(&self, mut submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {
         let _turns = self.order.enter(&submissions).await;
         encode_all(self, &mut submissions).await;
-        let plain: Vec<_> = submissions.iter_mut().map(|submission| self.add_token(submission)).collect();
-        let mut answers = Vec::with_capacity(plain.len());
-        for (answer, plain) in self.send_many(submissions).await.into_iter().zip(plain) {
-            answers.push(self.or_without_token(answer, plain).await);
+        let without_token: Vec<_> = submissions.iter_mut().map(|submission| self.add_token(submission)).collect();
+        let mut answers = Vec::with_capacity(without_token.len());
+        for (answer, without_token) in self.send_many(submissions).await.into_iter().zip(without_token) {
+            answers.push(self.or_without_token(answer, without_token).await);
         }
         answers
     }
@@ -343,15 +358,19 @@ impl Target for Remote {
     async fn submit_flow(&self, flow: FlowDraft) -> EngineResult<SubmittedFlow> {
         let needs_now = flow.submissions().any(Draft::needs_now);
         let now = self.now(needs_now).await?;
-        // With an id of its own the request can be repeated.
+
+        // The client chooses the flow's id, so that the request is safe to retry.
         let flow_id = flow.given_id.unwrap_or_else(|| self.entropy.ordered_uuid(now.0).into());
         let has_ids: Vec<_> = flow.submissions().map(Draft::has_id).collect();
         let names_namespace = flow.names_namespace;
+
+        // Only the server knows the partitions, so 0 is a placeholder, and the ids made from it are removed again.
         let mut request = CreateFlowRequest::try_from(flow.finish(flow_id, 0, now)?)?;
         request.namespace.take_if(|_| !names_namespace);
         for (member, has_id) in request.members.iter_mut().flatten().zip(has_ids) {
             member.execution_id.take_if(|_| !has_id);
         }
+
         let (flow, duplicate) = match self.engine.routes().create_flow(&request).await? {
             CreateFlowAnswer::Created(flow) | CreateFlowAnswer::Submitted(flow) => (flow, false),
             CreateFlowAnswer::AlreadySatisfied(flow) => (flow, true),
@@ -368,15 +387,18 @@ impl Target for Remote {
     }
 
     async fn outcome(&self, id: ExecutionId, max: Duration) -> EngineResult<Option<Outcome>> {
+        // First ask for the state and the result in one request.
         let end = self.clock.monotonic() + max;
-        let (left, grace) = match self.answered(max + ANSWER_GRACE / 2, self.engine.wait_result(id, max)).await {
-            // The server is older.
+        let (left, grace) = match self.with_timeout(max + ANSWER_GRACE / 2, self.engine.wait_result(id, max)).await {
+            // An older server lacks `wait_result`.
             Some(Err(EngineError::Unavailable { .. })) => (end.saturating_sub(self.clock.monotonic()), ANSWER_GRACE),
             Some(ending) => return Ok(ending?.map(|(public_state, result)| Outcome { public_state, result })),
-            // A large result may be on its way, and its read has no part in the limit.
+            // The response may be slow because the result is large. Reading a result does not count toward `max`.
             None => (Duration::ZERO, ANSWER_GRACE / 2),
         };
-        let ended = self.answered(left + grace, self.engine.wait_terminal(id, left)).await;
+
+        // Otherwise wait for the state alone, and then read the result without a time limit.
+        let ended = self.with_timeout(left + grace, self.engine.wait_terminal(id, left)).await;
         let Some(public_state) = ended.transpose()?.flatten() else { return Ok(None) };
 
         let outcome = Outcome { public_state, result: self.engine.get_execution_result(id).await? };

@@ -88,11 +88,12 @@ impl Schedule {
         schedule
     }
 
-    /// Returns an argument, or notes its refusal.
+    /// Returns a valid argument. For an invalid one, it remembers the error for [`Self::finish`].
     fn checked<T>(&mut self, argument: &str, value: Result<T, impl Display>) -> Option<T> {
         value.map_err(|error| self.refused.get_or_insert(format!("{argument}: {error}"))).ok()
     }
 
+    /// Returns the execution that each run creates.
     fn work(&mut self) -> &mut ScheduledExecution {
         self.args.execution.get_or_insert_default()
     }
@@ -152,7 +153,8 @@ impl Schedule {
         self
     }
 
-    /// Leaves out the times before this one. Give a fixed time to a declared schedule, or each worker declares another set.
+    /// Skips the times before this one. In a declared schedule, use a fixed time, or each worker declares a different
+    /// set.
     pub fn starts_at(mut self, at: TimestampMs) -> Self {
         self.args.starts_at = self.checked("starts_at", leasehold_input::instant_ms(at.0)).map(Rfc3339);
         self
@@ -289,6 +291,7 @@ impl Schedule {
             });
             self.work().policy = self.checked("policy", policy);
         }
+
         match self.refused {
             Some(cause) => Err(EngineError::invalid_input(format!("schedule {}: {cause}", self.args.name))),
             None => Ok(self.args),

@@ -136,12 +136,16 @@ impl ScheduleHandle {
         let check = |at: TimestampMs| leasehold_input::instant_ms(at.0);
         let mut args = args!(self, BackfillSchedule, check(range.start)?, check(range.end)?);
         args.again = again;
-        let (mut created, mut existing) = (0, 0);
+
+        let mut created = 0;
+        let mut existing = 0;
         loop {
             let mut done = self.target.engine().backfill_schedule(args.clone()).await?;
-            (created, existing) = (done.created.saturating_add(created), done.existing.saturating_add(existing));
+            created = done.created.saturating_add(created);
+            existing = done.existing.saturating_add(existing);
             let Some(next) = done.next else {
-                (done.created, done.existing) = (created, existing);
+                done.created = created;
+                done.existing = existing;
                 return Ok(done);
             };
             args.from_at = next;

@@ -4,7 +4,7 @@ use leasehold_core::ids::{BudgetId, QuotaPolicyId};
 use std::collections::HashSet;
 use std::sync::{Mutex, PoisonError};
 
-/// The most limits that one client looks up. An application with a budget for each job soon pays nothing more.
+/// The most limits that one client looks up. It bounds the extra requests of an application with a budget for each job.
 const LIMITS_MAX: usize = 256;
 
 #[derive(PartialEq, Eq, Hash)]

@@ -1,8 +1,8 @@
 //! Builds a client's message to a durable actor, and sends it until the outcome is known.
 
 use super::asked::{AskError, Asked, Sent};
-use super::codec::corrected;
-use super::outbox::{Destination, is_passing};
+use super::codec::recheck_payload;
+use super::outbox::{Destination, is_temporary};
 use super::overload::ClockTimer;
 use super::target::{Letter, Target};
 use super::warnings::judge_duplicate;
@@ -20,17 +20,20 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-/// The time for which a request waits for results. A longer one would hold later sends back.
-const WAIT: Duration = Duration::from_millis(100);
+/// How long the request of an ask waits for its result. A longer wait would delay later sends to the same actor.
+const RESULT_WAIT_MAX: Duration = Duration::from_millis(100);
 
-/// The time for which a generated idempotency key counts.
-const KEY_MS: u64 = 3_600_000;
+/// How long the engine remembers an idempotency key that the client has generated: one hour.
+const GENERATED_KEY_TTL_MS: u64 = 3_600_000;
 
 /// The time for which a request is repeated during an outage.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_MAX: Duration = Duration::from_secs(30);
 
-const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+/// The pause before a retry equals the time since the first try, within these bounds.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
+/// The method of `ActorHandle` that created a message.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verb {
     Tell,
@@ -44,9 +47,11 @@ pub(super) struct Unsent {
     pub to: Destination,
     pub verb: Verb,
     pub message: ActorMessage,
+    /// The argument and the options, which are the same as those of a child task.
     pub child: Child,
     pub refuses_different: bool,
     pub timeout: Duration,
+    /// The caller's source location, for the error if an actor's method misuses the client.
     pub line: &'static Location<'static>,
 }
 
@@ -125,7 +130,8 @@ impl<T> std::fmt::Debug for Sending<T> {
 
 impl Unsent {
     pub async fn ask<O: DeserializeOwned>(self) -> Result<O, AskError> {
-        let (target, timeout) = (self.target.clone(), self.timeout);
+        let target = self.target.clone();
+        let timeout = self.timeout;
         let began = target.clock().monotonic();
         let asked = self.submit().await?;
         asked.result(timeout.saturating_sub(target.clock().monotonic().saturating_sub(began))).await
@@ -138,6 +144,8 @@ impl Unsent {
     async fn send(self) -> EngineResult<Sent> {
         let Self { target, to, verb, mut message, mut child, refuses_different, timeout, line } = self;
         check_send(line, (verb == Verb::Ask).then_some((to.namespace.as_ref(), &*to.name, &*to.key)))?;
+
+        // Every message gets an idempotency key, so that `deliver` can safely retry it.
         if let Some(mailbox) = child.queueing.mailbox.take() {
             message.on_failure = mailbox.on_failure;
             message.idempotency_key = message.idempotency_key.or(mailbox.idempotency_key);
@@ -145,37 +153,51 @@ impl Unsent {
         let has_own_key = message.idempotency_key.is_some();
         if !has_own_key {
             message.idempotency_key = Some(target.entropy().uuid().simple().to_string());
-            child = child.with_member("dedup_window_ms", KEY_MS);
+            child = child.with_member("dedup_window_ms", GENERATED_KEY_TTL_MS);
         }
+
         let request = *child.into_request(target.codec()).map_err(EngineError::invalid_input)?;
         let bytes = request.size();
         let payload = request.payload.as_ref().map(|json| json.bytes().clone()).unwrap_or_default();
-        (message.ask, message.payload, message.policy) = (verb != Verb::Tell, request.payload, request.policy);
-        (message.lane_id, message.priority, message.tags) = (request.lane_id, request.priority, request.tags);
+        message.ask = verb != Verb::Tell;
+        message.payload = request.payload;
+        message.policy = request.policy;
+        message.lane_id = request.lane_id;
+        message.priority = request.priority;
+        message.tags = request.tags;
         message.execution_deadline_at = request.execution_deadline_at;
-        let (sender, args) = (target.clone(), SendToActor::new(&to.name, &to.key).in_namespace(to.namespace.clone()));
+
+        let sender = target.clone();
+        let args = SendToActor::new(&to.name, &to.key).in_namespace(to.namespace.clone());
         let send = move |letters| deliver(sender.clone(), args.clone(), letters).boxed();
-        let letter = (message, (verb == Verb::Ask).then_some(timeout));
-        let sent = target.outboxes().messages.push(to, (letter, bytes), send).await?;
+        let letter = Letter { message, result_timeout: (verb == Verb::Ask).then_some(timeout) };
+        let sent = target.outboxes().messages.push(to, letter, bytes, send).await?;
+
+        // A duplicate under a generated key comes from the client's own retry, so it is not reported.
         let is_repeat = has_own_key && sent.duplicate;
         if is_repeat {
-            let differs = corrected(&*target, (sent.execution_id, &payload), sent.differs.clone()).await;
+            let differs = recheck_payload(&*target, sent.execution_id, &payload, sent.differs.clone()).await;
             judge_duplicate(sent.execution_id, &differs.join(", "), refuses_different)?;
         }
         Ok(Sent { message: sent, is_repeat })
     }
 }
 
-/// Repeats a request during an outage. Each message has an idempotency key.
+/// Encodes a batch of messages and sends it, with retries during an outage. Each message has an idempotency key, so the
+/// whole batch can be repeated.
 async fn deliver(
     target: Arc<dyn Target>,
     mut args: SendToActor,
     letters: Vec<Letter>,
 ) -> Vec<EngineResult<SentMessage>> {
-    args.wait_ms =
-        letters.iter().filter_map(|(_, timeout)| *timeout).min().map(|least| least.min(WAIT).as_millis() as u64);
-    args.items = letters.into_iter().map(|(message, _)| message).collect();
+    args.wait_ms = letters
+        .iter()
+        .filter_map(|letter| letter.result_timeout)
+        .min()
+        .map(|least| least.min(RESULT_WAIT_MAX).as_millis() as u64);
+    args.items = letters.into_iter().map(|letter| letter.message).collect();
     let count = args.items.len();
+
     let mut encoder = target.codec().encoder(target.engine(), || ()).parallel();
     for item in &mut args.items {
         let role = Role::Payload(item.idempotency_key.as_deref().unwrap_or_default());
@@ -187,7 +209,9 @@ async fn deliver(
         return vec![Err(error); count];
     }
 
-    let (clock, began, mut is_repeat) = (target.clock(), target.clock().monotonic(), false);
+    let clock = target.clock();
+    let began = clock.monotonic();
+    let mut is_repeat = false;
     loop {
         let mut items = send_once(&*target, args.clone()).await;
         let resend = |refused| {
@@ -197,14 +221,17 @@ async fn deliver(
         };
         resend_refused(&ClockTimer(clock), target.overload_limit(), &args.items, &mut items, is_overload, resend).await;
 
-        // A lack of room that remains goes to the caller, unless an earlier try may have stored the message.
-        let is_open = |error: &EngineError| is_passing(error) && (is_repeat || error.code() != "resource_exhausted");
-        if !items.iter().any(|item| item.as_ref().is_err_and(is_open)) {
+        // If the engine is still overloaded, the caller gets that error, unless an earlier try may have stored the
+        // message.
+        let is_unresolved =
+            |error: &EngineError| is_temporary(error) && (is_repeat || error.code() != "resource_exhausted");
+        if !items.iter().any(|item| item.as_ref().is_err_and(is_unresolved)) {
             return items;
         }
+
         let elapsed = clock.monotonic().saturating_sub(began);
-        if elapsed >= PATIENCE {
-            for error in items.iter_mut().filter_map(|item| item.as_mut().err()).filter(|error| is_open(error)) {
+        if elapsed >= RETRY_MAX {
+            for error in items.iter_mut().filter_map(|item| item.as_mut().err()).filter(|error| is_unresolved(error)) {
                 tracing::warn!(
                     actor = args.name,
                     key = args.key,
@@ -216,7 +243,7 @@ async fn deliver(
             return items;
         }
         is_repeat = true;
-        clock.sleep(elapsed.clamp(PAUSES.0, PAUSES.1)).await;
+        clock.sleep(elapsed.clamp(PAUSE_MIN, PAUSE_MAX)).await;
     }
 }
 

@@ -80,7 +80,8 @@ both_clients!(
 
 async fn vote(target: &dyn Target, id: ExecutionId, key: &str, by: &str, name: &str) -> EngineResult<SignalOutcome> {
     let lane = target.engine().read_execution_info(id).await?.ok_or_else(EngineError::execution_not_found)?.lane_id;
-    let (waitpoint, signal_id) = (WaitpointName::Key(key.to_owned()), target.entropy().uuid().into());
+    let waitpoint = WaitpointName::Key(key.to_owned());
+    let signal_id = target.entropy().uuid().into();
     let mut args = DeliverApproval::new(id, lane, waitpoint, signal_id, name, by);
     by.clone_into(&mut args.source_identity);
     target.engine().deliver_approval(args).await
@@ -140,8 +141,7 @@ impl Signal {
     /// # Errors
     ///
     /// `invalid_token`, `target_not_signalable`, `waitpoint_closed`,
-    /// `signal_limit_exceeded`, `payload_too_large`, and the retryable errors
-    /// of the machinery.
+    /// `signal_limit_exceeded`, `payload_too_large`, or a retryable error during an outage.
     pub async fn send(mut self) -> EngineResult<SignalOutcome> {
         if let Some(refused) = self.refused {
             return Err(refused);
@@ -150,7 +150,8 @@ impl Signal {
         if let Some(new) = encoder.bytes(self.args.payload.as_ref(), Role::Inline).await? {
             self.args.payload = Some(new);
         }
-        // What a clone has sent may be stored under the same id.
+
+        // Clones share the signal's id, so the engine must look for it if one of them was sent before.
         let is_new = !self.sent.swap(true, Ordering::Relaxed);
         self.target.signal(self.args, is_new).await
     }

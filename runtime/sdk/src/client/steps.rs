@@ -34,7 +34,8 @@ both_clients!(
         ///
         /// The markers that workers store before a fallback are left out, so `seq` can have gaps.
         pub async fn steps(&self, id: ExecutionId) -> EngineResult<Vec<StepEntry>> {
-            let (mut args, mut entries) = (ListSteps::new(id), Vec::new());
+            let mut args = ListSteps::new(id);
+            let mut entries = Vec::new();
             loop {
                 let page = self.engine().list_steps(args).await?;
                 let is_marker = |entry: &StepEntry| entry.name.as_deref().is_some_and(is_fallback_marker);
@@ -81,7 +82,8 @@ impl IntoFuture for Message {
 
     fn into_future(self) -> Self::IntoFuture {
         async move {
-            let (target, mut args) = (self.target, self.args?);
+            let target = self.target;
+            let mut args = self.args?;
             let mut encoder = target.codec().encoder(target.engine(), || target.entropy().uuid());
             encoder.json(&mut args.value, Role::Value).await?;
             retrying(&*target, || target.engine().send_message(args.clone())).await

@@ -42,6 +42,7 @@ use std::time::Duration;
 pub struct Submission<T = Submitted> {
     pub(super) target: Arc<dyn Target>,
     pub(super) draft: Draft,
+    /// Builds the value that awaiting the submission returns.
     respond: fn(Arc<dyn Target>, Submitted) -> T,
 }
 
@@ -114,8 +115,8 @@ impl<T> Submission<T> {
     /// hundreds of older tasks, or more if you have many workers. After every eight tasks with a priority above 0, one
     /// task of a lower priority starts if it has waited five minutes for a worker.
     ///
-    /// A worker with several lanes serves them in turn, and lanes with tasks of a higher priority go first. After those
-    /// have had eight turns, a lane with a lower priority gets one.
+    /// A worker with several lanes serves them in turn, by default with up to 16 tasks in each turn. Lanes with tasks
+    /// of a higher priority go first. After those have had eight turns, a lane with a lower priority gets one.
     pub fn priority(mut self, priority: i32) -> Self {
         self.draft.args.priority = priority;
         self.check("priority", leasehold_input::priority(priority.into()))
@@ -209,9 +210,9 @@ impl<T> Submission<T> {
     /// By default the key lasts a day from the first submission, or until the end if that is later.
     /// See [`Self::keep_key`] and [`Self::refuse_different`].
     ///
-    /// It also works on messages to a durable actor. If you repeat a failed `ask` with the same key, you get the
-    /// original error, so use a new key to run the method again. To see how a duplicate differs from the first submit,
-    /// use `send_compared`.
+    /// A key has at most 256 bytes. It also works on messages to a durable actor. If you repeat a failed `ask` with the
+    /// same key, you get the original error, so use a new key to run the method again. To see how a duplicate differs
+    /// from the first submit, use `send_compared`.
     pub fn idempotency_key(mut self, key: impl Into<Arc<str>>) -> Self {
         self.draft.args.idempotency_key = Some(key.into());
         self
@@ -242,12 +243,11 @@ impl<T> Submission<T> {
         self
     }
 
-    /// Sends it; the answer is durable.
+    /// Sends the submission, and returns once it is stored.
     ///
     /// # Errors
     ///
-    /// `invalid_input` and its kin for what it was filled with, and the
-    /// retryable errors of the machinery.
+    /// A validation error such as `invalid_input` for an invalid option, or a retryable error during an outage.
     pub async fn send(self) -> EngineResult<T> {
         let submitted = submit(&self.target, self.draft).await?;
         Ok((self.respond)(self.target, submitted))
@@ -277,17 +277,19 @@ impl<T: 'static> IntoFuture for Submission<T> {
     }
 }
 
+/// Sends one submission. One with an ordered key goes through the outbox of its mailbox, which keeps the order.
 async fn submit(target: &Arc<dyn Target>, draft: Draft) -> EngineResult<Submitted> {
     let review = Review::of(&draft);
     let created = match draft.destination() {
         None => target.create(draft).await,
         Some(to) => {
-            let (sender, bytes) = (target.clone(), draft.args.input_payload.len());
+            let sender = target.clone();
+            let bytes = draft.args.input_payload.len();
             let send = move |drafts| {
                 let sender = sender.clone();
                 async move { sender.create_batch(drafts).await }.boxed()
             };
-            target.outboxes().tasks.push(to, (draft, bytes), send).await
+            target.outboxes().tasks.push(to, draft, bytes, send).await
         }
     };
     review.judge(&**target, created).await
@@ -296,6 +298,8 @@ async fn submit(target: &Arc<dyn Target>, draft: Draft) -> EngineResult<Submitte
 /// The most executions in one batch.
 const BATCH_MAX: usize = 500;
 
+/// Sends submissions in batches. After a temporary error for a mailbox, its submissions in later batches fail too, so
+/// that they cannot overtake a retry.
 pub(super) async fn submit_many(
     target: &dyn Target,
     submissions: impl Iterator<Item = Draft>,
@@ -308,6 +312,7 @@ pub(super) async fn submit_many(
         for draft in batch.iter_mut().filter(|draft| draft.refused.is_none()) {
             draft.refused = draft.destination().and_then(|to| held.get(&to).cloned());
         }
+
         let reviews: Vec<_> = batch.iter().map(|draft| (Review::of(draft), draft.destination())).collect();
         for ((review, to), created) in reviews.into_iter().zip(target.create_batch(batch).await) {
             if let Some((to, error)) = to.zip(held_back(std::slice::from_ref(&created))) {

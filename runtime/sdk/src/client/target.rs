@@ -19,8 +19,12 @@ const WAIT_PAUSE: Duration = Duration::from_millis(50);
 /// Keeps `Duration::MAX` within the range of a clock.
 const WAIT_MAX: Duration = Duration::from_secs(u32::MAX as u64);
 
-/// A message, with the time for which its sender waits for the result.
-pub(super) type Letter = (ActorMessage, Option<Duration>);
+/// A message to a durable actor, as it waits in the outbox.
+pub(super) struct Letter {
+    pub message: ActorMessage,
+    /// How long the sender waits for the result. Only an ask waits.
+    pub result_timeout: Option<Duration>,
+}
 
 /// The sends of one client that keep their order.
 #[derive(Default)]
@@ -70,14 +74,15 @@ pub(super) trait Target: std::fmt::Debug + Send + Sync {
     async fn outcome(&self, id: ExecutionId, max: Duration) -> EngineResult<Option<Outcome>>;
 }
 
-/// Separates the items that can be sent. The second list notes for each item if it is among them.
+/// Separates the valid items of a batch from the invalid ones. The second list has one entry for each item: its error,
+/// or `Ok` if it is in the first list.
 pub(super) fn sendable<T>(items: impl Iterator<Item = EngineResult<T>>) -> (Vec<T>, Vec<EngineResult<()>>) {
     let mut sent = Vec::with_capacity(items.size_hint().0);
     let places = items.map(|item| item.map(|item| sent.push(item))).collect();
     (sent, places)
 }
 
-/// Puts the replies into the places that [`sendable`] has left for them.
+/// Merges the replies with the errors from [`sendable`], in the order of the original batch.
 pub(super) fn in_order(
     places: Vec<EngineResult<()>>,
     mut replies: impl Iterator<Item = EngineResult<Created>>,
@@ -86,6 +91,7 @@ pub(super) fn in_order(
     places.into_iter().map(|place| place.and_then(|()| next())).collect()
 }
 
+/// Waits at most `max` for an execution to end, retrying during an outage, and decodes its result.
 pub(super) async fn wait(target: &dyn Target, id: ExecutionId, max: Duration) -> EngineResult<Outcome> {
     let clock = target.clock();
     let end = clock.monotonic() + max.min(WAIT_MAX);

@@ -1,6 +1,6 @@
 //! Submits typed tasks, and waits for their output.
 
-use super::asked::{cause, decode, failure, readable};
+use super::asked::{decode, describe_failure, explain_delay, read_failure};
 use super::target::{self, Target};
 use super::{Submission, Submitted};
 use crate::TaskDef;
@@ -102,7 +102,7 @@ async fn wait_for_result(
         Ok(outcome) if outcome.is_success() => return Ok(outcome.result),
         Ok(outcome) => outcome.public_state,
         Err(EngineError::Timeout { .. }) => {
-            return Err(TaskError::Timeout { execution_id, cause: cause(target, execution_id).await });
+            return Err(TaskError::Timeout { execution_id, cause: explain_delay(target, execution_id).await });
         }
         // The wait has retried until `max`. A retryable error would invite the caller to submit the task again.
         Err(error) if error.is_retryable() => {
@@ -111,7 +111,7 @@ async fn wait_for_result(
         Err(error) => return Err(error.into()),
     };
 
-    let (reason, category) = readable(target, state, failure(target, execution_id).await).await;
+    let (reason, category) = describe_failure(target, state, read_failure(target, execution_id).await).await;
     let category = category.trim_start_matches(REJECTED).to_owned();
     Err(TaskError::Failed { execution_id, state, reason, category })
 }

@@ -4,8 +4,8 @@
 //! that is created again with different values, a name that does not exist, and an unknown dimension. The clients log
 //! these. On `client.engine()`, the methods that end in `_with_warnings` return them.
 
-use super::codec::corrected;
-use super::draft::{Declared, Draft, FlowDraft};
+use super::codec::recheck_payload;
+use super::draft::{Draft, FlowDraft, NodeDraft};
 use super::outcome::{Created, Submitted};
 use super::seen_limits::Limit;
 use super::target::Target;
@@ -20,6 +20,7 @@ pub(crate) fn log_warnings<'a>(warnings: impl IntoIterator<Item = &'a String>) {
     }
 }
 
+/// Logs the warnings of a replay, and returns the rest of its response.
 pub(super) fn replayed(answer: ReplayAnswer) -> Replayed {
     for warning in &answer.warnings {
         tracing::warn!(execution = %answer.execution_id, warning, "a replay returned a warning");
@@ -27,7 +28,7 @@ pub(super) fn replayed(answer: ReplayAnswer) -> Replayed {
     answer.into()
 }
 
-/// The parts of a submission that are needed again once it has its answer.
+/// The parts of a submission that are kept while it is sent, to check the response for mistakes.
 pub(super) struct Review {
     /// Absent if a duplicate is impossible, or is expected to differ.
     compared: Option<Box<Draft>>,
@@ -42,16 +43,21 @@ impl Review {
         Self { compared: compares.then(|| Box::new(draft.clone())), limits: limits.collect() }
     }
 
+    /// Warns of limits that do not exist, and of a duplicate with other content. With `refuse_different`, that
+    /// duplicate is an error.
     pub async fn judge(self, target: &dyn Target, created: EngineResult<Created>) -> EngineResult<Submitted> {
         let Created { submitted, differs } = created?;
         let execution = submitted.execution_id;
         if !self.limits.is_empty() && !submitted.duplicate && target.seen_limits().add(self.limits) {
             warn_of_missing_limits(target, execution).await;
         }
+
         let Some(draft) = self.compared.filter(|_| submitted.duplicate) else { return Ok(submitted) };
         let refuses = draft.refuses_different;
         let differs = match differs {
-            Some(differs) => Ok(corrected(target, (execution, &draft.args.input_payload), differs).await.join(", ")),
+            Some(differs) => {
+                Ok(recheck_payload(target, execution, &draft.args.input_payload, differs).await.join(", "))
+            }
             None => compare(target, execution, *draft).await.map(|differs| differs.join(", ")),
         };
         match differs {
@@ -70,7 +76,7 @@ impl Review {
     }
 }
 
-/// Logs a submission that a handler puts into its own group. It is a new root, which a running cancel spares.
+/// Warns if a handler submits to its own group. That work is not its child, so a running `cancel_all` may miss it.
 fn warn_of_own_group(draft: &Draft) {
     let named = draft.keys.queueing.as_ref().and_then(|queueing| queueing.group.as_deref());
     if let Some(group) = named.filter(|name| crate::steps::Steps::runs_in_group(name)) {
@@ -101,7 +107,7 @@ pub(super) fn judge_duplicate(execution: ExecutionId, differs: &str, refuses: bo
 
 /// Logs each node that takes the results of several upstreams, because it gets only one of them.
 pub(super) fn warn_of_dropped_results(flow: &FlowDraft) {
-    let waits_for_all = |node: &&Declared| node.policy.is_none_or(|policy| policy == EdgeGroupPolicy::Always);
+    let waits_for_all = |node: &&NodeDraft| node.policy.is_none_or(|policy| policy == EdgeGroupPolicy::Always);
     for node in flow.nodes.iter().filter(|node| !node.takes_results).filter(waits_for_all) {
         let mut taken = node.upstreams.iter().filter(|(_, takes)| *takes).map(|(name, _)| name);
         if taken.next().is_some_and(|first| taken.any(|other| other != first)) {
@@ -124,7 +130,7 @@ pub(super) async fn compare(target: &dyn Target, id: ExecutionId, mut draft: Dra
     match target.engine().compare_execution(id, &draft.finish(TimestampMs(0))?).await {
         // A key may outlive its execution.
         Err(EngineError::NotFound { .. }) => Ok(vec![DIFFERS_UNKNOWN]),
-        differs => Ok(corrected(target, (id, &payload), differs?).await),
+        differs => Ok(recheck_payload(target, id, &payload, differs?).await),
     }
 }
 

@@ -1,6 +1,9 @@
 //! Decodes the values in a task or an answer.
+//!
+//! Each `open_*` method decodes the values in one kind of response. A value is *stale* if this codec would now write it
+//! with another layer or key.
 
-use super::encoder::{Object, Target, payload_of, set_payload, targets};
+use super::encoder::{Object, PayloadFields, payload_of, set_payload, targets};
 use super::envelope::{Codec, STORED, TRANSFERS_MAX, is_marked, unreadable};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -17,6 +20,13 @@ use leasehold_core::stream::FrameEncoding;
 use serde_json::value::{RawValue, to_raw_value};
 use std::sync::Arc;
 
+/// A decoded value inside a payload that the engine has composed.
+struct Part {
+    /// False if the value is not JSON, in which case `value` is a base64 string.
+    is_json: bool,
+    value: Box<RawValue>,
+}
+
 fn raw(value: &impl serde::Serialize) -> EngineResult<Box<RawValue>> {
     to_raw_value(value).map_err(unreadable)
 }
@@ -32,7 +42,7 @@ pub(super) fn mentions_envelope(data: &[u8]) -> bool {
     std::str::from_utf8(data).is_ok_and(|text| text.contains("$leasehold"))
 }
 
-/// Returns the envelope of a state, also if a person's editor has indented it.
+/// Returns the envelope of a state without its public fields, even if an editor has indented the JSON.
 pub(super) fn unindented(data: &[u8]) -> Option<Bytes> {
     data.strip_prefix(b"{")?.trim_ascii_start().strip_prefix(br#""$leasehold""#)?;
     let whole: Object = serde_json::from_slice(data).ok()?;
@@ -81,7 +91,9 @@ impl Codec {
             *entry = std::mem::take(entry).with_value(value);
         }
         let opened = self.open_text(&mut entry.reason).await;
-        // An older engine cuts the reason of `kept`, and that of a cancel has passed no codec.
+
+        // Two reasons may be undecodable without harm: an older engine truncates that of a `kept` entry, and that of a
+        // cancel never passed through a codec.
         if entry.kind != EntryKind::Kept && entry.outcome != Some(PublicState::Cancelled) {
             opened?;
         }
@@ -112,7 +124,7 @@ impl Codec {
         self.open_stored(stored).await.map(|(stored, _)| stored)
     }
 
-    /// Also returns true if the state is stale.
+    /// Decodes the state of an actor, and also returns true if it is stale.
     pub(super) async fn open_stored(&self, mut stored: ActorSnapshot) -> EngineResult<(ActorSnapshot, bool)> {
         let Some(state) = &stored.state else { return Ok((stored, false)) };
         let Some(envelope) = unindented(state.bytes()) else { return Ok((stored, self.has_layers())) };
@@ -128,8 +140,8 @@ impl Codec {
         Ok(answer)
     }
 
-    /// Returns true if one of the payloads was stale.
-    pub(super) async fn open_targets(&self, targets: Vec<Target<'_>>) -> EngineResult<bool> {
+    /// Decodes the payloads of a schedule. Returns true if one of them was stale.
+    pub(super) async fn open_targets(&self, targets: Vec<PayloadFields<'_>>) -> EngineResult<bool> {
         let mut has_stale = false;
         for (json, binary) in targets {
             let (data, is_stale) = self.decode_stored(payload_of(json.as_deref(), binary.as_deref())?).await?;
@@ -139,11 +151,12 @@ impl Codec {
         Ok(has_stale)
     }
 
-    /// Also returns true if the state is stale.
+    /// Decodes the state and the batched messages of an actor, and also returns true if the state is stale.
     pub(crate) async fn open_actor(&self, mut actor: ActorTask) -> EngineResult<(ActorTask, bool)> {
         let (stored, is_stale) = self.open_stored(actor.stored).await?;
         actor.stored = stored;
-        // A follower that is large or unreadable runs as the next front.
+
+        // The batch ends before a message that needs a download or cannot be decoded. That message gets its own claim.
         for mut follower in std::mem::take(&mut actor.followers) {
             let data = follower.payload.bytes().clone();
             if data.starts_with(STORED) {
@@ -178,19 +191,22 @@ impl Codec {
             *stored = raw(&reason)?;
         }
         if let Some(stored) = whole.get_mut("payload").map(std::mem::take) {
-            let (is_json, value) = self.open_part(&stored).await?;
+            let Part { is_json, value } = self.open_part(&stored).await?;
             whole.insert(if is_json { "payload" } else { "payload_base64" }.to_owned(), value);
         }
+
+        // A decoded result that is not JSON moves from `results` to `results_base64`.
         let parse = |name: &str| serde_json::from_str::<Object>(whole.get(name).map_or("{}", |part| part.get()));
-        let (stored, mut binary) =
-            (parse("results").map_err(unreadable)?, parse("results_base64").map_err(unreadable)?);
+        let stored = parse("results").map_err(unreadable)?;
+        let mut binary = parse("results_base64").map_err(unreadable)?;
         let mut json = Object::new();
         let downloads = stored.values().map(|part| self.open_part(part).boxed()).collect();
         let opened = in_parallel(downloads).await?;
-        for (name, (is_json, value)) in stored.into_keys().zip(opened) {
+        for (name, Part { is_json, value }) in stored.into_keys().zip(opened) {
             let results = if is_json { &mut json } else { &mut binary };
             results.insert(name, value);
         }
+
         if let Some(results) = whole.get_mut("results") {
             *results = raw(&json)?;
         }
@@ -200,12 +216,12 @@ impl Codec {
         serde_json::to_vec(&whole).map(Bytes::from).map_err(unreadable)
     }
 
-    /// Returns true with JSON, or false with base64.
-    async fn open_part(&self, stored: &RawValue) -> EngineResult<(bool, Box<RawValue>)> {
+    /// Decodes one value of a composed payload.
+    async fn open_part(&self, stored: &RawValue) -> EngineResult<Part> {
         let data = self.decode(stored.get().to_owned().into()).await?;
         match serde_json::from_slice(&data) {
-            Ok(json) => Ok((true, json)),
-            Err(_) => Ok((false, raw(&STANDARD.encode(&data))?)),
+            Ok(json) => Ok(Part { is_json: true, value: json }),
+            Err(_) => Ok(Part { is_json: false, value: raw(&STANDARD.encode(&data))? }),
         }
     }
 

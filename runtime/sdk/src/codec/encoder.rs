@@ -1,4 +1,7 @@
 //! Encodes the values in the arguments of a call.
+//!
+//! An [`Encoder`] serves one call to the engine, and has a method for each kind of argument that holds values. It
+//! derives each value's salt from the call's seed and a counter, so a retry of the call produces the same bytes.
 
 use super::envelope::{Codec, Large, TRANSFERS_MAX, UNDECODED, is_marked, refused};
 use super::notes;
@@ -20,16 +23,19 @@ use std::fmt::Debug;
 /// Queued uploads are sent once they hold this many bytes, which bounds the encoded copies in memory.
 const QUEUED_BYTES_MAX: usize = 32 << 20;
 
+/// A reason is no longer shortened once it is this short, even if its envelope is still too large.
+const REASON_BYTES_MIN: usize = 64;
+
 pub(super) type Object = BTreeMap<String, Box<RawValue>>;
 
 /// The use of a value.
 #[derive(Clone, Copy, Debug)]
 pub enum Role<'a> {
-    /// The engine compares it with earlier ones, so all SDKs give it this salt.
+    /// A payload with its salt. The engine compares it with earlier submits, so all SDKs must choose the same salt.
     Payload(&'a str),
     /// Any value that may go to a store.
     Value,
-    /// No read shows all of these, so they never go to a store.
+    /// A value that never moves to the store, because no read lists all such values and a cleanup could not find them.
     Inline,
 }
 
@@ -44,7 +50,8 @@ pub struct Encoder<'a> {
 }
 
 impl Codec {
-    /// A repeat of a call needs the same seed, so that the engine recognises it. Any other call needs another.
+    /// Returns the encoder of one call. A retry of the call needs the same seed, so that the engine recognises it, and
+    /// any other call needs a different one. `owner` is recorded as the owner of uploaded objects.
     #[doc(hidden)]
     pub fn encoder<'a, S: Debug>(&'a self, owner: &'a dyn Engine, seed: impl FnOnce() -> S) -> Encoder<'a> {
         let seed = if self.is_set() { format!("{:?}", seed()) } else { String::new() };
@@ -93,6 +100,7 @@ impl Encoder<'_> {
         self.queue.as_ref().is_none_or(Vec::is_empty)
     }
 
+    /// Encodes a value. If it is large, uploads it or queues its upload.
     async fn place(&mut self, data: Bytes, salt: &[u8]) -> EngineResult<Bytes> {
         let Some(queue) = &mut self.queue else { return self.codec.encode_for(self.owner, data, salt).await };
         let (encoded, large) = self.codec.split(data, salt)?;
@@ -127,7 +135,7 @@ impl Encoder<'_> {
     pub async fn state(&mut self, actor: &str, plain: JsonText) -> EngineResult<JsonText> {
         let Some(encoded) = self.bytes(Some(plain.bytes()), Role::Value).await? else { return Ok(plain) };
         let whole = match self.codec.0.public.get(actor).filter(|_| is_marked(&encoded)) {
-            Some(public) => beside(&encoded, plain.bytes(), public).into(),
+            Some(public) => with_public_fields(&encoded, plain.bytes(), public).into(),
             None => encoded,
         };
         JsonText::new(whole).ok_or_else(|| malformed("the codec's output is not valid JSON"))
@@ -152,6 +160,8 @@ impl Encoder<'_> {
         self.codec.inline(text.into(), &salt).map(|new| String::from_utf8_lossy(&new).into_owned())
     }
 
+    /// Encodes the reason of a failure if the codec covers reasons. Encoding makes it longer, so it is shortened by a
+    /// third at a time until the envelope fits.
     pub(crate) fn reason(&mut self, reason: &mut String) -> EngineResult<()> {
         let mut most = REASON_BYTES_MAX;
         if !(self.codec.0.reasons || is_marked(reason.as_bytes())) || reason.starts_with(UNDECODED) {
@@ -159,7 +169,7 @@ impl Encoder<'_> {
         }
         loop {
             let new = self.text(fitted(reason, most))?;
-            if new.len() <= REASON_BYTES_MAX || most <= 64 {
+            if new.len() <= REASON_BYTES_MAX || most <= REASON_BYTES_MIN {
                 *reason = new;
                 return Ok(());
             }
@@ -173,6 +183,8 @@ impl Encoder<'_> {
         self.binary(&mut child.input_payload, role).await
     }
 
+    /// Encodes new journal entries. The payload of a child is salted with the id of its parent, so it is the same in
+    /// each run.
     pub(crate) async fn entries(
         mut self,
         parent: ExecutionId,
@@ -228,8 +240,10 @@ impl Encoder<'_> {
 }
 
 /// Adds the public fields of a state to its envelope. A state that is no object has none.
-fn beside(envelope: &[u8], state: &[u8], public: &[String]) -> Vec<u8> {
-    let (mut whole, fields) = (envelope[..envelope.len() - 1].to_vec(), serde_json::from_slice::<Object>(state));
+fn with_public_fields(envelope: &[u8], state: &[u8], public: &[String]) -> Vec<u8> {
+    // Leave off the closing brace, to append the fields.
+    let mut whole = envelope[..envelope.len() - 1].to_vec();
+    let fields = serde_json::from_slice::<Object>(state);
     for (name, value) in fields.iter().flatten().filter(|(name, _)| public.contains(name)) {
         whole.extend(format!(",{}:{value}", serde_json::Value::from(name.as_str())).bytes());
     }
@@ -238,7 +252,7 @@ fn beside(envelope: &[u8], state: &[u8], public: &[String]) -> Vec<u8> {
 }
 
 /// The payload of a schedule's execution or member, as JSON or as base64.
-pub(super) type Target<'a> = (&'a mut Option<Box<RawValue>>, &'a mut Option<String>);
+pub(super) type PayloadFields<'a> = (&'a mut Option<Box<RawValue>>, &'a mut Option<String>);
 
 impl Codec {
     pub(crate) async fn encode_schedules(&self, owner: &dyn Engine, schedules: &mut [PutSchedule]) -> EngineResult<()> {
@@ -252,7 +266,7 @@ impl Codec {
     }
 }
 
-pub(super) fn set_payload((json, binary): Target<'_>, data: &[u8]) -> EngineResult<()> {
+pub(super) fn set_payload((json, binary): PayloadFields<'_>, data: &[u8]) -> EngineResult<()> {
     if let Some(json) = json {
         *json = serde_json::from_slice(data).map_err(malformed)?;
     } else if let Some(binary) = binary {
@@ -271,7 +285,7 @@ pub(super) fn payload_of(json: Option<&RawValue>, binary: Option<&str>) -> Engin
 pub(super) fn targets<'a>(
     execution: Option<&'a mut ScheduledExecution>,
     flow: Option<&'a mut ScheduledFlow>,
-) -> Vec<Target<'a>> {
+) -> Vec<PayloadFields<'a>> {
     let members = flow.into_iter().flat_map(|flow| &mut flow.members);
     let own = execution.map(|execution| (&mut execution.payload, &mut execution.input_payload));
     members.map(|member| (&mut member.payload, &mut member.input_payload)).chain(own).collect()

@@ -16,7 +16,7 @@ pub struct Encryption {
     keys: BTreeMap<String, Key>,
 }
 
-/// `ring` shows no secret in their `Debug`.
+/// Three keys that are derived from one secret, one for each purpose. `ring` leaves secrets out of their `Debug`.
 #[derive(Clone, Debug)]
 struct Key {
     cipher: LessSafeKey,
@@ -74,7 +74,9 @@ impl Layer for Encryption {
 
     fn encode(&self, data: &[u8], salt: &[u8]) -> Result<Members, BoxError> {
         let key = &self.keys[&self.current];
-        // The engine recognises a repeat by its bytes. A nonce returns only with the same content, which is safe.
+
+        // The nonce is an HMAC of the salt and the data, because the engine recognises a repeat by its bytes. A nonce
+        // therefore repeats only for the same content, which is safe.
         let mut signing = hmac::Context::with_key(&key.nonces);
         signing.update(digest(&SHA256, salt).as_ref());
         signing.update(data);

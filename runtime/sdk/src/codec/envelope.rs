@@ -1,4 +1,13 @@
-//! Puts one value into envelopes, and takes it out again.
+//! Encodes one value into envelopes, and decodes it again.
+//!
+//! An *envelope* is the JSON object `{"$leasehold":{"codec":NAME, ...}}`, whose other fields are its *members*.
+//! Envelopes nest. From the inside out, a value can have:
+//!
+//! * `plain`, if the user's own value looks like an envelope.
+//! * One envelope for each [`Layer`], such as encryption.
+//! * `stored`, if the result is large. It names an *object* in the [`Store`], which holds the content.
+//!
+//! Encoding is deterministic for a value and its *salt*, so that the engine can recognise a repeated call.
 
 use async_trait::async_trait;
 use base64::Engine as _;
@@ -12,12 +21,13 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Begins the reason of a park. Operators must read it, so it is never encoded.
+/// The prefix of the error for a value that cannot be decoded. Operators must be able to read such a reason, so it is
+/// never encrypted.
 pub(super) const UNDECODED: &str = "a value cannot be decoded: ";
 
 pub(super) const DAMAGED: &str = "its envelope is damaged";
 
-/// The length of an object's name: 64 hex digits, a dash and 16 more.
+/// The length of an object's name: 64 hex digits of its content's SHA-256, a dash, and 16 of its salt's.
 pub(super) const NAME_BYTES: usize = 81;
 
 /// Begins the envelope of a large value.
@@ -27,7 +37,9 @@ pub(super) const STORED: &[u8] = br#"{"$leasehold":{"codec":"stored""#;
 pub(super) const TRANSFERS_MAX: usize = 16;
 
 const REMEDY: &str = "configure this program with the codec that wrote the value";
+/// An encoded value that is larger than this moves to the store.
 const INLINE_BYTES_MAX: usize = 32 << 10;
+/// The most bytes that a layer is assumed to add, besides the third that base64 adds.
 const LAYER_BYTES: usize = 256;
 
 /// The error of a layer or a store. Its text is shown to operators.
@@ -92,7 +104,9 @@ type Digest = fn(&[u8]) -> String;
 pub(super) struct Settings {
     layers: Vec<Arc<dyn Layer>>,
     pub store: Option<(Arc<dyn Store>, Digest)>,
+    /// True if the reasons of failures are encoded too.
     pub reasons: bool,
+    /// The fields of a state that stay readable, by the name of the actor.
     pub public: BTreeMap<String, Vec<String>>,
 }
 
@@ -133,7 +147,7 @@ pub(super) fn hex_digest(data: &[u8]) -> String {
     ring::digest::digest(&ring::digest::SHA256, data).as_ref().iter().flat_map(digits).collect()
 }
 
-/// Returns the spelling of which 0.3.0 has made its digests.
+/// Returns JSON with sorted keys, which is the form that 0.3.0 computes its digests from.
 fn sorted_json(data: &[u8]) -> Option<Vec<u8>> {
     let mut value = serde_json::from_slice::<serde_json::Value>(data).ok()?;
     // Another crate of the program may have turned on `preserve_order`.
@@ -150,7 +164,7 @@ pub(super) fn refused(cause: &BoxError) -> EngineError {
     outage("store failed to write a value", cause)
 }
 
-/// Returns false for nearly all values that are no envelope, without a look at their whole content.
+/// Returns true if a value begins like an envelope. It does not parse the value.
 pub(super) fn is_marked(data: &[u8]) -> bool {
     data.starts_with(MARK)
 }
@@ -188,7 +202,7 @@ impl Codec {
         self
     }
 
-    /// Includes the reasons of errors.
+    /// Also encodes the messages of errors.
     #[must_use]
     pub fn reasons(mut self) -> Self {
         Arc::make_mut(&mut self.0).reasons = true;
@@ -218,20 +232,23 @@ impl Codec {
         let data = self.inline(data, salt)?;
         let store = self.0.store.as_ref().filter(|_| data.len() > INLINE_BYTES_MAX);
         let Some((store, digest)) = store else { return Ok((data, None)) };
-        // With the salt, new work does not take up an old object that is just being removed.
+
+        // The salt keeps new work from reusing the name of an equal old object, which a cleanup may be deleting.
         let name = format!("{}-{}", digest(&data), &digest(salt)[..16]);
         Ok((envelope("stored", [("name".to_owned(), name.clone())]), Some(Large { store: &**store, name, data })))
     }
 
-    /// Returns the digests of a payload's value, and then those by which 0.3.0 knows it.
+    /// Returns the digests of a payload's canonical form, followed by those that 0.3.0 would compute, if they differ.
     fn keyed_digests(&self, plain: &[u8], salt: &[u8]) -> Vec<String> {
         let of = |data: &[u8]| self.0.layers.iter().flat_map(|layer| layer.digests(data, salt)).collect::<Vec<_>>();
-        let (spelled, sorted) = (canonical(plain), sorted_json(plain));
-        let released = sorted.as_deref().unwrap_or(plain);
-        if *spelled == *released { of(&spelled) } else { [of(&spelled), of(released)].concat() }
+        let current = canonical(plain);
+        let sorted = sorted_json(plain);
+        let legacy = sorted.as_deref().unwrap_or(plain);
+        if *current == *legacy { of(&current) } else { [of(&current), of(legacy)].concat() }
     }
 
-    /// Adds the digests of a payload to its envelope. That of a schedule has no salt, and is compared with no repeat.
+    /// Adds digests to the envelope of a payload, by which the engine recognises a duplicate submit. An empty salt
+    /// means a schedule's payload, which is never compared and gets none.
     pub(crate) fn with_digests(&self, encoded: Bytes, plain: &Bytes, salt: &[u8]) -> Bytes {
         let digests = match (salt, self.has_layers()) {
             (b"", _) => Vec::new(),
@@ -247,6 +264,7 @@ impl Codec {
         [&encoded[..encoded.len() - 1], member.as_bytes()].concat().into()
     }
 
+    /// Passes a value through the layers, and never moves it to the store.
     pub(crate) fn inline(&self, mut data: Bytes, salt: &[u8]) -> EngineResult<Bytes> {
         if !self.changes(&data) {
             return Ok(data);
@@ -281,7 +299,7 @@ impl Codec {
         Ok((data, is_stale))
     }
 
-    /// Notes each layer that it meets, also one that it cannot open.
+    /// Removes all envelopes from a value. Adds each layer to `passed`, including one that it cannot decode.
     pub(super) async fn open(&self, mut data: Bytes, passed: &mut Vec<Passed>) -> Result<Bytes, BoxError> {
         while is_marked(&data) {
             let Some((codec, members)) = parse(&data) else {
@@ -307,6 +325,7 @@ impl Codec {
         names.any(|name| rest.starts_with(name.as_bytes()))
     }
 
+    /// Downloads the object of a `stored` envelope, and checks it against the digest in its name.
     async fn fetch(&self, members: &Members) -> Result<Bytes, String> {
         let name = members.get("name").filter(|name| is_name(name.as_bytes())).ok_or(DAMAGED)?;
         let (store, digest) =

@@ -39,9 +39,11 @@ fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 #[async_impl]
 impl Store for Folder {
     async fn put(&self, name: &str, data: Bytes) -> Result<(), BoxError> {
-        // The draft has the form of a name, so one that a crash has left counts as an object without an owner.
+        // Write a temporary file and rename it. Its name has the form of an object's, so one that a crash leaves behind
+        // counts as an object without an owner.
         let draft = self.0.join(format!("{name:.64}-{:016x}", RandomState::new().hash_one(name)));
-        let (folder, path) = (self.0.clone(), self.0.join(name));
+        let folder = self.0.clone();
+        let path = self.0.join(name);
         self.run(move || {
             let mut file = File::create_new(&draft)?;
             let written = file.write_all(&data).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&draft, path));
@@ -62,9 +64,10 @@ impl Store for Folder {
             let mut found = Vec::new();
             for entry in fs::read_dir(folder)? {
                 let entry = entry?;
-                // A draft may have got its name meanwhile.
-                let Some(facts) = if_present(entry.metadata())? else { continue };
-                let time = facts.modified()?.duration_since(UNIX_EPOCH).map_err(io::Error::other)?;
+
+                // A temporary file may have been renamed meanwhile.
+                let Some(metadata) = if_present(entry.metadata())? else { continue };
+                let time = metadata.modified()?.duration_since(UNIX_EPOCH).map_err(io::Error::other)?;
                 found.push((entry.file_name().to_string_lossy().into_owned(), TimestampMs(time.as_millis() as i64)));
             }
             Ok(found)

@@ -102,6 +102,7 @@ impl Store for Hedged {
     }
 }
 
+/// Runs a transfer with repeats. In a worker, its time does not count toward the task's timeout.
 async fn transfer<T: Send + 'static>(
     open: &mut Requests<T>,
     patience: Duration,
@@ -158,7 +159,7 @@ async fn next_result<T>(open: &mut Requests<T>) -> Option<Result<T, BoxError>> {
     }
 }
 
-/// A store may reject a second request for an object while the first one is healthy.
+/// Discards the error of a repeated request, because a store may reject it while the first request is healthy.
 fn unless_failed<T>(result: Result<T, BoxError>) -> Option<Result<T, BoxError>> {
     result.inspect_err(|error| tracing::warn!(%error, "a retried request to the codec's store failed")).ok().map(Ok)
 }

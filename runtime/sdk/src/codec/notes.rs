@@ -1,6 +1,7 @@
-//! Records beside an object which engines use it.
+//! Records which engines own an object, so that several can share one object storage.
 //!
-//! A *note* is the small object `NAME.STORE_ID`. It says `used`, or `unused` from the time of its mark on.
+//! A *note* is the small object `NAME.STORE_ID` next to the object `NAME`. It contains `used`, or `unused` once a
+//! [sweep](super::unused) has *marked* the object. The note's modification time is then the time of the mark.
 
 use super::envelope::{BoxError, Store, is_name, outage};
 use bytes::Bytes;
@@ -18,9 +19,10 @@ pub(super) struct Notes<'a> {
     pub store_id: &'a str,
 }
 
-/// All that a store lists under one name.
+/// What a listing of the store shows about one object and its notes.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Listed {
+    /// The time of the object itself, or `None` if only notes exist.
     pub written_at: Option<TimestampMs>,
     /// The time of this engine's note.
     pub noted_at: Option<TimestampMs>,
@@ -34,7 +36,7 @@ impl Listed {
     }
 }
 
-/// Writes the note first, so that a removal which runs now sees it in time.
+/// Uploads an object. Its note is written first, so that a concurrent sweep sees the note in time.
 pub(super) async fn put(store: &dyn Store, owner: &dyn Engine, name: &str, data: Bytes) -> Result<(), BoxError> {
     match owner.store_id().await {
         Ok(Some(store_id)) => store.put(&Notes { store, store_id: &store_id }.name(name), USED).await?,

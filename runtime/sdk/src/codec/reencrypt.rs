@@ -1,4 +1,4 @@
-//! Writes states and schedules anew under the current key. Unlike executions, they never expire.
+//! Rewrites actor states and schedules with the current key. Unlike executions, they never expire.
 
 use super::encoder::targets;
 use super::envelope::Codec;

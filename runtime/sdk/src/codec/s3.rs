@@ -58,11 +58,15 @@ impl S3 {
             Some(body) => request.json(body).deadline(REQUEST_TIME),
             None => request.deadline(SILENCE),
         };
-        let (mut download, mut data) = (self.client.download(request).await?, Vec::new());
-        // Its page may repeat the signature, so only the status is shown.
+
+        let mut download = self.client.download(request).await?;
+
+        // The body of an error may repeat the request's signature, so only the status is reported.
         if !download.status().is_success() {
             return Err(format!("the bucket {} returned {}", self.bucket.name(), download.status()).into());
         }
+
+        let mut data = Vec::new();
         while let Some(chunk) = download.chunk(SILENCE).await? {
             data.extend_from_slice(&chunk);
         }
@@ -85,7 +89,8 @@ impl Store for S3 {
     }
 
     async fn list(&self) -> Result<Vec<(String, TimestampMs)>, BoxError> {
-        let ((credentials, prefix), mut found) = (self.locate(""), Vec::new());
+        let (credentials, prefix) = self.locate("");
+        let mut found = Vec::new();
         let mut action = self.bucket.list_objects_v2(credentials.as_ref());
         action.with_prefix(prefix.as_str());
         loop {

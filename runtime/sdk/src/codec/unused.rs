@@ -1,6 +1,8 @@
-//! Removes the large values that nothing in the engine names.
+//! Deletes the objects to which no value in the engine refers.
 //!
-//! One call marks an object, and a later one deletes it. So a backup that is younger than the mark has all its values.
+//! A *sweep* reads all the engine's values to find the names in use. It then *marks* each old unused object, by
+//! changing its [note](super::notes). Only a later sweep deletes the object, so a backup that is younger than the mark
+//! still has all its values.
 
 use super::envelope::{Codec, NAME_BYTES, Store, is_name, outage};
 use super::notes::{Listed, Notes};
@@ -53,7 +55,8 @@ impl Codec {
         Ok(count)
     }
 
-    /// Returns the objects of this engine that were marked before a time, and have no use.
+    /// Marks this engine's unused objects, and deletes and returns those that were marked before `before`. A dry run
+    /// changes nothing.
     pub(crate) async fn sweep(
         &self,
         engine: &dyn Engine,
@@ -70,10 +73,12 @@ impl Codec {
             return Ok(Vec::new());
         };
         let mut used = Used(BTreeSet::new());
-        // The engine may copy a name to a place that the first pass has left behind.
+
+        // Read everything twice, because the engine may copy a name to a place that the first pass has already read.
         for _ in 0..2 {
             walk(engine, &mut used).await?;
         }
+
         let sweeper = Sweeper { notes: Notes { store, store_id: &store_id }, before, mode };
         let marked = sweeper.mark(&used.0).await?;
         sweeper.remove(marked).await
@@ -92,7 +97,8 @@ impl Sweeper<'_> {
         listed.noted_at.is_some() && listed.noted_at.max(listed.written_at) <= Some(self.before)
     }
 
-    /// Brings the notes up to date. Returns the names that had a mark already.
+    /// Marks old unused objects, and clears the marks of used ones. Returns the unused objects that were already
+    /// marked.
     async fn mark(&self, used: &BTreeSet<String>) -> EngineResult<Vec<String>> {
         let notes = self.notes;
         let writes = self.mode == Sweep::Remove;
@@ -109,7 +115,7 @@ impl Sweeper<'_> {
             } else if listed.noted_at.is_none() {
                 foreign += 1;
             } else if self.is_old(listed) {
-                // A write without a note clears the mark too.
+                // A mark does not count if the object was written after it.
                 if listed.noted_at >= listed.written_at && notes.is_marked(&name).await? {
                     marked.push(name);
                 } else if writes {
@@ -117,6 +123,7 @@ impl Sweeper<'_> {
                 }
             }
         }
+
         if unowned > 0 {
             tracing::warn!(unowned, "kept codec objects without an owner; `adopt_objects` assigns them to this engine");
         }
@@ -126,6 +133,8 @@ impl Sweeper<'_> {
         Ok(marked)
     }
 
+    /// Deletes marked objects, and returns their names. If another engine also owns one, only this engine's note is
+    /// deleted.
     async fn remove(&self, marked: Vec<String>) -> EngineResult<Vec<String>> {
         if marked.is_empty() {
             return Ok(marked);
@@ -146,9 +155,10 @@ impl Sweeper<'_> {
         Ok(removed)
     }
 
-    /// Returns false if a writer has taken the object up meanwhile.
+    /// Deletes an object. Returns false, and restores the object if necessary, if a writer has reused it meanwhile.
     ///
-    /// A writer puts its note before its object. So the last read sees that note, or the object follows the delete.
+    /// A writer stores its note before its object. So either the check after the delete sees that note, or the writer
+    /// stores the object again after the delete.
     async fn delete(&self, name: &str) -> EngineResult<bool> {
         let store = self.notes.store;
         if !self.notes.is_marked(name).await? {

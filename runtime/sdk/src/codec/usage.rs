@@ -16,7 +16,7 @@ const UNKNOWN: &str = "?";
 
 const PLACES_MAX: usize = 10;
 
-/// The levels to which the engine nests values: the results of upstreams lie deepest.
+/// How deep the engine nests values in a payload. The deepest are the results of upstreams, at `results.NAME`.
 const LEVELS: u8 = 2;
 
 /// The keys and the objects that an engine's values need.
@@ -111,6 +111,8 @@ impl Codec {
             Counter { codec: self.clone(), usage: Usage::default(), tells_keys_of_reminders, unread: Vec::new() };
         walk(engine, &mut counter).await?;
         let Counter { mut usage, unread, .. } = counter;
+
+        // An unread object is missing if the store does not list it. Otherwise its key is unknown.
         let all = match &self.0.store {
             Some((store, _)) => Some(Notes { store: &**store, store_id: &store_id.unwrap_or_default() }.list().await?),
             None => None,

@@ -1,4 +1,4 @@
-//! Reads the values that an engine stores, as it stores them.
+//! Visits every value that an engine stores, still encoded. Cleanup and the count of key usage are its visitors.
 
 use super::encoder::{payload_of, targets};
 use async_trait::async_trait;
@@ -25,13 +25,13 @@ pub(super) trait Visitor: Send {
         false
     }
 
-    /// No read shows the argument of a reminder.
+    /// Visits a reminder. It has its own method, because no read returns its argument.
     fn reminder(&mut self, _place: &str, _reminder: &ReminderView) {}
 }
 
 /// Visits all values once.
 pub(super) async fn walk(engine: &dyn Engine, visitor: &mut dyn Visitor) -> EngineResult<()> {
-    // Refuses a key without `payloads`, for which other reads would leave the values out.
+    // Fail early if the API key lacks the scope `payloads`. Other reads would silently leave the values out.
     engine.read_actor(ReadActor::new("any", "any")).await?;
     let mut walk = Walk { engine, visitor, place: String::new() };
     // Reminders and schedules come before the executions into which the engine copies their values.
@@ -60,14 +60,14 @@ pub(super) fn schedules(engine: &dyn Engine) -> BoxStream<'_, EngineResult<Sched
     stream::try_unfold(Some(ListSchedules::default()), next).try_flatten().boxed()
 }
 
-/// Returns the state of an actor, after its place.
+/// Returns the place of an actor's state, and the state.
 pub(super) async fn state(engine: &dyn Engine, actor: &MailboxView) -> EngineResult<(String, ActorSnapshot)> {
     let read = ReadActor::new(&actor.name, &actor.key).in_namespace(actor.namespace.clone());
     let stored = if actor.has_state { engine.read_actor(read).await? } else { ActorSnapshot::default() };
     Ok((format!("state {}/{}/{}", actor.namespace, actor.name, actor.key), stored))
 }
 
-/// Returns a schedule with its target, after its place.
+/// Returns the place of a schedule, and its whole definition.
 pub(super) async fn definition(engine: &dyn Engine, listed: ScheduleView) -> EngineResult<(String, ScheduleAnswer)> {
     let place = format!("schedule {}/{}", listed.namespace, listed.name);
     let mut get = GetSchedule::new(listed.name);

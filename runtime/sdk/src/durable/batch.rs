@@ -7,6 +7,7 @@ use leasehold_core::mailbox::{
 };
 use leasehold_core::steps::JsonText;
 
+/// The changes of the messages that will be finished together.
 #[derive(Clone)]
 pub(super) struct Batch {
     pub finish: FinishMessages,
@@ -14,11 +15,13 @@ pub(super) struct Batch {
     pub stored: ActorSnapshot,
     /// True after a tell to the actor itself, which must run before the other messages.
     pub is_closed: bool,
+    /// The number of reminder changes so far.
     reminders: usize,
     /// The bytes without the state.
     bytes: usize,
 }
 
+/// Returns the most bytes that a value has after encoding.
 pub(super) fn size(json: Option<&JsonText>, codec: &Codec) -> usize {
     json.map_or(0, |json| codec.size(json.bytes().len()))
 }
@@ -41,7 +44,7 @@ impl Batch {
         }
     }
 
-    /// Adds a message, or returns the limit that it would pass.
+    /// Adds the changes of a message. If they would exceed a limit, returns the reason and leaves the batch unchanged.
     pub fn add(&mut self, changes: Changes, codec: &Codec) -> Result<(), String> {
         let Changes { message, stored, tells_itself } = changes;
         let reminders = self.reminders + message.reminders.len();

@@ -1,4 +1,8 @@
 //! Reads and writes the state of an actor, and keeps the members that only newer code knows.
+//!
+//! [`Baseline::open`] reads the state before a method, and [`Baseline::close`] decides afterwards whether to store it.
+//! During a deploy, the stored JSON may have fields that this worker's type lacks. Top-level ones are kept and written
+//! back. A nested one would be lost, so the worker refuses to run the method.
 
 use super::defaults::Drawn;
 use super::definition::DurableActor;
@@ -45,8 +49,10 @@ pub(crate) fn read<A: DurableActor>(stored: &ActorSnapshot) -> Result<(A, Option
 
 /// Describes a state as it was before the method ran, to decide afterwards whether it must be stored.
 pub(super) struct Baseline {
-    /// The state as this code writes it. Only the same value gives the same bytes, because a hash map has its own order.
+    /// The state as this code serialises it. An equal state may give other bytes, because each hash map has its own
+    /// order.
     written: Vec<u8>,
+    /// True if the state must be stored even if the method leaves it unchanged, as after a migration.
     must_write: bool,
     /// True if a top-level member is not stored, and has its default.
     has_defaults: bool,
@@ -63,6 +69,7 @@ impl Baseline {
         let is_migrated = stored.schema.is_some_and(|from| from < A::SCHEMA);
         baseline.must_write = is_migrated;
 
+        // Look for fields that this code lacks or adds. A migrated state skips that, because it is rewritten anyway.
         match json {
             _ if is_migrated && drawn.is_none() => return Ok((state, baseline)),
             Some(json) if !is_migrated && json == baseline.written => {
@@ -74,7 +81,8 @@ impl Baseline {
             _ => {}
         }
 
-        // A default such as a new id must be stored, or the next message would see another.
+        // Read the state a second time, to find defaults that differ each time, such as a new id. Those must be stored,
+        // or the next message would see other values.
         let again = encode("state", &read::<A>(stored)?.0)?;
         baseline.must_write |= again != baseline.written;
         if let Some(json) = drawn.map(|drawn| drawn.apply(stored, &baseline.written, &again)).transpose()?.flatten() {
@@ -88,7 +96,8 @@ impl Baseline {
         Self { written, must_write: false, has_defaults: true, is_deleted: false, unknown: Members::new() }
     }
 
-    /// Notes the members that only a stored state has, and whether it lacks any.
+    /// Records which members only the stored JSON has, and whether it lacks any. `rewrite` decodes JSON as the state's
+    /// type and serialises it again.
     fn compare(&mut self, json: &[u8], rewrite: fn(&[u8]) -> Option<Vec<u8>>) -> Result<(), String> {
         let stored = members(json);
         self.has_defaults = members(&self.written).keys().any(|name| !stored.contains_key(name));
@@ -101,7 +110,8 @@ impl Baseline {
         Ok(Self { is_deleted: true, ..Self::of(encode("state", default)?) })
     }
 
-    /// Notes that the method may have assigned a field. If it has chosen a default, a later default must not replace that.
+    /// Notes that the method may have assigned a field. If it assigned the default value, that must be stored too, so
+    /// that a later change of the default does not replace it.
     pub const fn note_change(&mut self) {
         self.must_write |= self.has_defaults;
     }
@@ -127,9 +137,10 @@ impl Baseline {
     }
 }
 
-/// Returns the top-level members that the type ignores, or an error for a deeper one.
+/// Returns the top-level members that the type ignores, or an error for a nested one.
 ///
-/// A member may also be missing because it is empty or has an alias. The type then notices another value in its place.
+/// A member can also be absent from `written` because it is empty or has an alias. To tell these cases apart, each
+/// absent member is replaced with a nonsense value, which a type that knows the member would notice.
 fn unknown(json: &[u8], written: &[u8], rewrite: fn(&[u8]) -> Option<Vec<u8>>) -> Result<Members, String> {
     let stored = decode::<Value>(json)?;
     let mut missing = BTreeMap::new();

@@ -1,6 +1,7 @@
-//! Keeps the defaults of a state that differ between two builds, such as a new id, for all runs of a message.
+//! Keeps a state's unpredictable defaults, such as a new id, the same in all runs of a message.
 //!
-//! A step may pass such a value on long before the state is stored. So the journal has it from the first step on.
+//! A default is *drawn* if it differs each time that the state is read. A step may pass such a value on long before the
+//! state is stored, so the journal records it before the first step.
 
 use super::members::{Members, encode, members};
 use leasehold_core::mailbox::ActorSnapshot;
@@ -10,6 +11,7 @@ use serde_json::Value;
 pub(super) struct Drawn {
     /// Those that the journal has, and after [`Self::apply`] also the new ones.
     members: Members,
+    /// True if `members` has entries that the journal lacks.
     has_grown: bool,
 }
 
@@ -18,13 +20,15 @@ impl Drawn {
         Self { members: journalled.map(members).unwrap_or_default(), has_grown: false }
     }
 
-    /// Compares two builds of a stored state. Returns the first with the journal's defaults, if it needs any.
+    /// `first` and `second` are two reads of `stored`. Records the members in which they differ as drawn. If the
+    /// journal already has values for some members, returns `first` with those values.
     pub fn apply(&mut self, stored: &ActorSnapshot, first: &[u8], second: &[u8]) -> Result<Option<Vec<u8>>, String> {
         if first == second && self.members.is_empty() {
             return Ok(None);
         }
         let stored = stored.state.as_ref().map(|json| members(json.bytes())).unwrap_or_default();
-        // The members of a hash map differ in their order alone.
+
+        // Compare values instead of text, because two equal hash maps may be written in different orders.
         let value = |json: &str| serde_json::from_str::<Value>(json).ok();
         let second = members(second);
         let mut state = members(first);

@@ -1,4 +1,7 @@
 //! Turns the functions of methods into one type that a worker can call.
+//!
+//! A call has two stages, because their failures differ. [`Open`] reads the state: if that fails, the message waits for
+//! a deploy. The [`Opened`] that it returns runs the method: if that fails, the message fails.
 
 use super::codec::Baseline;
 use super::defaults::Drawn;
@@ -94,7 +97,8 @@ where
 pub(super) type Opened =
     Box<dyn FnOnce(Invocation, Bytes) -> BoxFuture<'static, Result<Changes, HandlerOutcome>> + Send>;
 
-/// Reads a state, or returns the reason why this code must not touch it. A method with steps brings its defaults.
+/// Reads a state, or returns the reason why this code must not touch it. A method with steps passes the [`Drawn`]
+/// defaults of its journal.
 type Open = dyn Fn(&ActorSnapshot, Option<&mut Drawn>) -> Result<Opened, String> + Send + Sync;
 
 /// A method of a worker.
@@ -158,7 +162,7 @@ impl Registered {
     }
 }
 
-/// Reads an argument. The failure is no rejection, because a deployment can heal it.
+/// Decodes an argument. A failure is transient and not a rejection, because a deploy can fix it.
 fn argument<I: DeserializeOwned>(payload: &[u8]) -> Result<I, HandlerOutcome> {
     decode(if payload.is_empty() { b"null" } else { payload }).map_err(|error| {
         let reason = format!("the argument is not a {}: {error}", std::any::type_name::<I>());
@@ -166,7 +170,7 @@ fn argument<I: DeserializeOwned>(payload: &[u8]) -> Result<I, HandlerOutcome> {
     })
 }
 
-/// Checks a definition on a sample message, and returns the lane of that.
+/// Validates a method's definition by building a sample message, and returns that message's lane.
 fn lane<A: DurableActor, I, O>(method: &Method<A, I, O>) -> EngineResult<LaneId> {
     let invalid =
         |cause: &str| EngineError::invalid_input(format!("the method {}.{}: {cause}", A::NAME, method.name()));

@@ -12,7 +12,8 @@ tokio::task_local! {
     pub(super) static METHOD: Arc<Guard>;
 }
 
-/// The first mistake of one run of a method. The method cannot catch it.
+/// Identifies the actor whose method is running, and records the first mistake of that run. The mistake fails the
+/// message even if the method ignores the error.
 pub(super) struct Guard {
     pub namespace: Namespace,
     pub name: String,
@@ -29,7 +30,7 @@ impl Guard {
         }
     }
 
-    /// Checks a change of the actor.
+    /// Fails the message if the caller changes the actor inside the body of a step.
     #[track_caller]
     pub fn check_change(&self) {
         if is_in_body() {
@@ -40,7 +41,8 @@ impl Guard {
     }
 }
 
-/// Refuses a client's send that a method must not make. `asked` is the address whose answer it awaits.
+/// Refuses a client's send if it comes from a method that must not make it. For an ask, `asked` is the namespace, name
+/// and key of the asked actor.
 pub(crate) fn check_send(line: &Location<'_>, asked: Option<(Option<&Namespace>, &str, &str)>) -> EngineResult<()> {
     let Ok(guard) = METHOD.try_with(Arc::clone) else { return Ok(()) };
     let is_own = asked.is_some_and(|(namespace, name, key)| {

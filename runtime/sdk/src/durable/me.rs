@@ -36,7 +36,7 @@ pub(super) struct Invocation {
     pub execution_id: ExecutionId,
     pub now: TimestampMs,
     pub sent_at: TimestampMs,
-    /// The call of the front.
+    /// The call of the first message in the batch, which is the only one with a lease.
     pub call: Arc<Call>,
     pub guard: Arc<Guard>,
 }
@@ -44,6 +44,7 @@ pub(super) struct Invocation {
 /// The changes of a message that has ended.
 pub(super) struct Changes {
     pub message: FinishedMessage,
+    /// The new state, or `None` if it is unchanged.
     pub stored: Option<ActorSnapshot>,
     pub tells_itself: bool,
 }
@@ -205,6 +206,7 @@ impl<A: DurableActor> Me<A> {
         value.map_err(|reason| self.invocation.guard.fail(unstorable(format!("{call}: {reason}")))).ok()
     }
 
+    /// Returns the changes of a method that has succeeded, or the reason why they cannot be stored.
     pub(super) fn finish(mut self, result: &impl Serialize) -> Result<Changes, String> {
         let result = encode("result", result)?;
         let remedy = "store it elsewhere and return a reference";

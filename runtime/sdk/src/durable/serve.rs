@@ -1,7 +1,10 @@
 //! Runs the claimed messages of an actor, and stores their changes in one commit, the *finish*.
 //!
-//! The *front* is the first message in the mailbox, and the only one with a lease. Its *followers* are the next messages,
-//! which the claim brings along. They join the front's batch as long as all the methods are pure.
+//! The *front* is the first message in the mailbox, and the only one with a lease. Its *followers* are the next
+//! messages, which the claim brings along. They join the front's batch as long as all the methods are pure.
+//!
+//! A finish names the version of the state that it started from. If the stored state has changed since, the engine
+//! returns the newer state, and the front runs again.
 
 use super::batch::{Batch, size};
 use super::defaults::Drawn;
@@ -55,12 +58,13 @@ pub(crate) struct Serving<'a> {
 }
 
 impl Serving<'_> {
-    /// Returns only if the message has not finished.
+    /// Runs and finishes the messages. A finish also completes the task, so the run then ends without returning. It
+    /// returns only an outcome that the fleet must still report, such as a failure.
     pub async fn run(&self) -> HandlerOutcome {
         let mut stored = self.actor.stored.clone();
         let mut followers = self.actor.followers.as_slice();
         loop {
-            match self.round(stored, followers).await {
+            match self.run_batch(stored, followers).await {
                 // The state has changed since the claim, so the method runs again on the newer one. A method with
                 // steps needs a new claim for that, because its journal has grown.
                 Ok(Some(newer)) if !self.method.takes_steps && self.context.retake_slot() => stored = newer,
@@ -72,7 +76,7 @@ impl Serving<'_> {
     }
 
     /// Runs messages on a state, and finishes them. If the stored state has changed meanwhile, returns that instead.
-    async fn round(
+    async fn run_batch(
         &self,
         stored: ActorSnapshot,
         followers: &[Follower],
@@ -82,7 +86,8 @@ impl Serving<'_> {
         let old_bytes = size(stored.state.as_ref(), &context.codec);
         let end = clock.monotonic() + BATCH_TIME;
 
-        let front = self.front(&stored).await?;
+        // `alone` has only the front. It is the fallback if the engine refuses the whole batch.
+        let front = self.run_front(&stored).await?;
         let mut alone =
             Batch::new(FinishMessages::new(context.execution_id(), context.fence(), stored.version), stored);
         // A follower has no call of its own, so it would bypass the middleware.
@@ -92,14 +97,17 @@ impl Serving<'_> {
         let mut batch = alone.clone();
         for follower in followers {
             let has_room = alone.finish.pure && !batch.is_closed && clock.monotonic() < end;
-            if !has_room || self.follow(follower, &mut batch).is_none() {
+            if !has_room || self.add_follower(follower, &mut batch).is_none() {
                 break;
             }
         }
 
+        // Use this commit to move the state to the current encryption key.
         if self.is_stale && batch.finish.version == self.actor.stored.version {
             batch.rewrite(&context.codec);
         }
+
+        // Warn only when the state grows past half of the limit, and not on every later message.
         let bytes = size(batch.finish.state.as_ref(), &self.context.codec);
         if (old_bytes..bytes).contains(&(STATE_BYTES_MAX / 2)) {
             let ActorTask { name, key, .. } = self.actor;
@@ -138,7 +146,7 @@ impl Serving<'_> {
     }
 
     /// Runs the method of the first message.
-    async fn front(&self, stored: &ActorSnapshot) -> Ended {
+    async fn run_front(&self, stored: &ActorSnapshot) -> Ended {
         let id = self.context.execution_id();
         let message =
             Message { execution_id: id, payload: self.call.task.payload.clone(), sent_at: self.actor.sent_at };
@@ -158,13 +166,16 @@ impl Serving<'_> {
             return or_rejected(id, self.call_method(opened, message).await);
         }
 
-        self.front_with_steps(stored, message).await
+        self.run_front_with_steps(stored, message).await
     }
 
-    /// Runs a method under the driver of steps. So does any method whose state cannot be read, because that must park.
-    async fn front_with_steps(&self, stored: &ActorSnapshot, message: Message) -> Ended {
+    /// Runs a method under the driver of steps. A method without steps also comes here if its state cannot be read,
+    /// because only the driver can park the message.
+    async fn run_front_with_steps(&self, stored: &ActorSnapshot, message: Message) -> Ended {
         let open = self.method.open.clone();
         let stored = stored.clone();
+
+        // The driver returns only a `HandlerOutcome`, so the method's changes come back through a channel.
         let (reply, mut changes) = tokio::sync::oneshot::channel();
         let actor = self.actor.clone();
         let call = self.call.clone();
@@ -207,8 +218,9 @@ impl Serving<'_> {
         call_method(opened, self.actor, self.call.clone(), message, self.middleware)
     }
 
-    /// Adds a follower to a batch. One that fails is left out, and reports its failure when it is the front.
-    fn follow(&self, follower: &Follower, batch: &mut Batch) -> Option<()> {
+    /// Runs a follower and adds it to the batch. Returns `None` if it is not pure, fails or does not fit. It then runs
+    /// again when it is the front, and reports any failure there.
+    fn add_follower(&self, follower: &Follower, batch: &mut Batch) -> Option<()> {
         let method = self.methods.get(follower.execution_kind.as_str()).filter(|method| method.is_pure)?;
         let id = follower.execution_id;
         let message =
@@ -219,7 +231,7 @@ impl Serving<'_> {
     }
 }
 
-/// Calls a method. A mistake that its guard has noticed overrides its own end.
+/// Calls a method inside the middleware. If its [`Guard`] has noticed a mistake, that replaces the method's result.
 fn call_method(
     opened: Opened,
     actor: &ActorTask,
@@ -227,12 +239,14 @@ fn call_method(
     message: Message,
     middleware: &Middleware,
 ) -> BoxFuture<'static, Ended> {
-    // A suspension outside steps would block the mailbox unnoticed.
+    // Keep the method from extracting `Waits`: a suspension outside steps would block the mailbox unnoticed.
     call.take_waits();
+
     let namespace = call.task.namespace.clone();
     let name = actor.name.clone();
     let key = actor.key.clone();
     let guard = Arc::new(Guard { namespace, name, key, run: call.steps.clone(), failure: OnceLock::new() });
+
     let Message { execution_id, payload, sent_at } = message;
     let now = actor.now;
     let sent_at = sent_at.unwrap_or(now);

@@ -17,6 +17,7 @@ type Function<A> = Box<dyn for<'a> Fn(&'a mut Live<A>, Payload) -> BoxFuture<'a,
 
 struct Registered<A> {
     name: Cow<'static, str>,
+    /// Turns an argument into the method's type, which for one from another node means decoding it.
     convert: fn(&mut Payload) -> EngineResult<()>,
     function: Function<A>,
 }
@@ -40,8 +41,14 @@ impl<A: LiveActor> LiveActorBuilder<A> {
     /// Begins a registration on an engine.
     #[doc(hidden)]
     pub fn new(engine: EngineHandle) -> Self {
-        let (options, data, methods, always_running, mistake) = Default::default();
-        Self { engine, options, data, methods, always_running, mistake }
+        Self {
+            engine,
+            options: ActorOptions::default(),
+            data: DataMap::default(),
+            methods: Vec::new(),
+            always_running: Vec::new(),
+            mistake: None,
+        }
     }
 
     /// Registers the function of a method. That includes the methods that only timers and streams call.
@@ -111,6 +118,7 @@ impl<A> Debug for LiveActorBuilder<A> {
     }
 }
 
+/// The methods and the shared data of one kind of actor, from which the engine starts instances.
 struct Code<A> {
     methods: Arc<[Registered<A>]>,
     data: Arc<DataMap>,
@@ -139,6 +147,7 @@ impl<A: LiveActor> Definition for Code<A> {
     }
 }
 
+/// One running instance.
 struct Running<A> {
     me: Live<A>,
     methods: Arc<[Registered<A>]>,

@@ -9,19 +9,18 @@ use std::fmt;
 pub enum RemoteError {
     /// The address, the token or a certificate cannot be used.
     Address(&'static str),
-    /// Nobody answered, or not in time.
+    /// The server did not respond in time, or could not be reached.
     Unreachable(String),
     /// The server refused.
     Refused {
         /// The HTTP status.
         status: u16,
-        /// The engine's code; the server's own word when the engine was not
-        /// asked.
+        /// The engine's error code, or the HTTP layer's if the request did not reach the engine.
         code: String,
-        /// For people.
+        /// The explanation for people.
         message: String,
     },
-    /// The answer is none of such a server.
+    /// The response does not look like that of a Leasehold server.
     Garbled(String),
 }
 

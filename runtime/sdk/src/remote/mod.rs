@@ -65,6 +65,8 @@ impl RemoteWorker {
     /// name `worker`, the lane `default`, no capabilities, 64 slots, leases
     /// of 30 seconds.
     ///
+    /// The worker does not follow redirects or read `HTTPS_PROXY`.
+    ///
     /// # Errors
     ///
     /// [`RemoteError::Address`].
@@ -240,13 +242,16 @@ impl RemoteWorker {
             panics_window: Duration::ZERO,
             cancel_grace: self.cancel_grace,
         };
+
         let plans = self.handlers.fleets(&options, self.version.as_deref(), self.prefetch)?;
         let declaring = self.schedules.begin(&server, &options, &self.handlers).await?;
-        let (handlers, mut fleets) = (Arc::new(self.handlers), Vec::new());
+
+        let handlers = Arc::new(self.handlers);
+        let mut fleets = Vec::new();
         let handler =
             Arc::new(move |task, context: HandlerContext<Server>| handlers.run(task, Origin::Remote(context.erased())));
         for (options, mut profile) in plans {
-            profile.has_no_handler = declaring.is_only_work;
+            profile.has_no_handler = declaring.has_no_handler;
             fleets.push(FleetHandle::start_as(server.clone(), options, profile, handler.clone()).await?);
         }
         Ok((fleets, declaring))

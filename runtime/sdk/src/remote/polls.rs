@@ -1,4 +1,7 @@
 //! Holds the credits of a remote fleet, and shares them among its polls.
+//!
+//! A *credit* asks for one task. Most credits stand for a free slot. A fleet with short handlers also *earns* prefetch
+//! credits ([`Ahead`]), which a poll uses only during a backlog.
 
 use leasehold_contract::CREDITS_MAX;
 use leasehold_fleet::{Ahead, Intake};
@@ -7,18 +10,19 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// The credits from which a worker splits them between two polls.
+/// A worker with at least this many credits splits them between two polls.
 const SPLIT_FROM: u32 = 64;
 
 /// The work that a poll expects.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Expected {
-    /// It waits for work. An earned prefetch would keep it open with credits that nothing fills.
+    /// No backlog, so the poll waits for work. It carries no prefetch credits, which would only keep it open.
     Nothing,
-    /// A backlog that may get no earned prefetch.
+    /// A backlog, but the poll asks only for tasks that have a free slot.
     ForSlots,
     /// A backlog whose next task has needed a slot. The poll waits for one, and then also asks for a prefetch.
     SlotFirst,
+    /// A backlog, for which the poll may use prefetch credits too.
     Backlog,
 }
 
@@ -26,13 +30,13 @@ pub(super) enum Expected {
 #[derive(Clone, Copy)]
 pub(super) struct Asked {
     pub credits: u32,
-    /// Those without a slot.
+    /// How many of the credits have no free slot.
     pub prefetch: u32,
 }
 
 impl Asked {
     /// Returns what the next poll expects after this one has got so many tasks.
-    pub const fn then(self, count: u32) -> Expected {
+    pub const fn next_expected(self, count: u32) -> Expected {
         if count == self.credits {
             Expected::Backlog
         } else if count >= self.credits - self.prefetch {
@@ -48,7 +52,7 @@ impl Asked {
 struct Credits {
     count: u32,
     ahead: Ahead,
-    /// The most that there have been, without an earned prefetch.
+    /// The highest count so far without prefetch credits, which estimates the worker's size.
     size: u32,
 }
 
@@ -93,7 +97,8 @@ impl Polls {
         self.credits().half().is_some()
     }
 
-    /// Waits for a credit, and for those of all handlers that can end without waiting. Takes them for one poll.
+    /// Takes the credits for one poll. It waits for the first credit, and then yields until the count stops changing,
+    /// so that handlers which end together share a poll.
     pub async fn take(&self, expected: Expected) -> Asked {
         let mut seen = 0;
         loop {

@@ -1,7 +1,10 @@
-//! Hosts a fleet on a server, and turns its credits into polls.
+//! Hosts a fleet on a remote server, and turns its credits into polls.
 //!
-//! A poll that used all its credits indicates a backlog. The next poll then does not wait for work,
-//! so the client can send it in one request with the outcomes that freed its slots.
+//! A *credit* is the fleet's request for one task, and a *poll* is an HTTP request that carries credits. The *intake*
+//! is the background task that sends the polls, and passes their tasks to the fleet.
+//!
+//! A poll that used all its credits indicates a backlog. The next poll then does not wait for work, so the client can
+//! send it in one request with the outcomes that freed its slots.
 //!
 //! With a backlog, a large worker has two polls open, each for half of its credits. It reads one answer while the
 //! server works on the other.
@@ -38,16 +41,25 @@ const POLL_WAIT: Duration = Duration::from_millis(leasehold_fleet::POLL_WAIT_MS)
 const LAST_POLL_WAIT: Duration = Duration::from_secs(3);
 
 /// The pause after a poll that was not answered.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// The longest pause on a server's advice.
-const ADVICE_MAX: Duration = Duration::from_secs(2);
+/// The longest pause between polls, whatever retry delay the server suggests.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(2);
 
 /// The time between two reads of the server's version.
 const VERSION_PAUSE: Duration = Duration::from_mins(1);
 
 /// The least time that one address has for a renewal.
 const RENEWAL_DEADLINE_MIN: Duration = Duration::from_secs(1);
+
+/// One of the two loops that send polls.
+#[derive(PartialEq)]
+enum PollLoop {
+    /// Always runs, and waits on the server if there is no work.
+    Main,
+    /// Runs only while a large worker has a backlog.
+    Backlog,
+}
 
 /// The server of one worker. Clones share their state.
 #[derive(Clone)]
@@ -61,11 +73,11 @@ pub(super) struct Shared {
     background: Background,
     clock: SystemClock,
     entropy: SystemEntropy,
-    /// Set by the first poll that succeeds.
+    /// True once a poll has succeeded, which proves that the address is right.
     proven: AtomicBool,
     /// The server is before 0.4.0, and would look up each poll that has an id.
-    is_older: AtomicBool,
-    /// The server is known to keep an earned prefetch to tasks that may wait.
+    is_before_0_4: AtomicBool,
+    /// True if the server is 0.4.0 or later, and so fills prefetch credits only with tasks that may wait for a slot.
     fills_prefetch: AtomicBool,
     /// The cause of the current poll's failure, in the terms of HTTP.
     poll_failure: Mutex<Option<RemoteError>>,
@@ -77,7 +89,8 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// Notes the cause of a failed poll, and marks a proxy's refusal of a body as one of its content.
+    /// Records the cause of a failed poll. Also turns a proxy's refusal of a request body into `invalid_input`, so that
+    /// the fleet does not retry it as an outage.
     fn explain(&self, operation: &str, cause: Cause<'_>, error: EngineError) -> EngineError {
         if operation == "poll_tasks" {
             let failure = RemoteError::of_poll(cause, self.proven.load(Ordering::Relaxed));
@@ -107,9 +120,9 @@ impl Server {
         loop {
             if self.engine.connect().await.is_ok() {
                 let version = self.engine.capabilities().identity.version;
-                let is_older = (version.major, version.minor) < (0, 4);
-                self.shared.is_older.store(is_older, Ordering::Relaxed);
-                self.shared.fills_prefetch.store(!is_older, Ordering::Relaxed);
+                let is_before_0_4 = (version.major, version.minor) < (0, 4);
+                self.shared.is_before_0_4.store(is_before_0_4, Ordering::Relaxed);
+                self.shared.fills_prefetch.store(!is_before_0_4, Ordering::Relaxed);
             }
             self.clock().sleep(VERSION_PAUSE).await;
         }
@@ -129,7 +142,7 @@ impl Server {
             // It failed inside a batch. The next poll goes alone and shows if that is final.
             (None, error) => RemoteError::Unreachable(error.to_string()),
         });
-        answer.map_err(|failure| (failure, Duration::from_millis(advice).clamp(PAUSE, ADVICE_MAX)))
+        answer.map_err(|failure| (failure, Duration::from_millis(advice).clamp(RETRY_PAUSE, RETRY_AFTER_MAX)))
     }
 
     /// Repeats a poll during an outage, until the intake is closed.
@@ -142,7 +155,7 @@ impl Server {
         let id = PollId(self.entropy().next_u64());
         let mut request_id = id.first();
         loop {
-            poll.request_id = (!self.shared.is_older.load(Ordering::Relaxed)).then_some(request_id);
+            poll.request_id = (!self.shared.is_before_0_4.load(Ordering::Relaxed)).then_some(request_id);
             let due = self.clock().monotonic() + poll.max_wait;
             let pause = match self.poll(poll.clone(), prefetch).await {
                 Err((error, pause)) if error.is_retryable() => {
@@ -159,11 +172,14 @@ impl Server {
                     return Ok(tasks);
                 }
             };
+
             if polls.closed.run_until_cancelled(self.clock().sleep(pause)).await.is_none() {
                 return Ok(Vec::new());
             }
             request_id = id.repeat();
-            // Only a poll that does not wait names its prefetch, and a repeat needs all its credits to recover its tasks.
+
+            // A repeat needs all its credits to recover its tasks, and only a poll that does not wait can carry
+            // prefetch credits.
             poll.max_wait = if prefetch > 0 { Duration::ZERO } else { POLL_WAIT };
         }
     }
@@ -191,7 +207,7 @@ impl Server {
         let now = tokio::select! {
             biased;
             now = self.engine.server_time_ms() => now.ok(),
-            () = self.clock().sleep(PAUSE) => None,
+            () = self.clock().sleep(RETRY_PAUSE) => None,
         };
         for (claimed_at, start_by) in doubtful {
             *start_by = start_by.minus(now.map_or(transit_ms_max, |now| now.since(claimed_at)));
@@ -201,26 +217,38 @@ impl Server {
     /// Polls until the intake is closed or the server refuses for good.
     async fn take_in(self, polls: Arc<Polls>, options: FleetOptions, sink: mpsc::Sender<Vec<Assignment>>) {
         let _ended = polls.ended.drop_guard_ref();
-        tokio::join!(self.poll_on(&polls, &options, &sink, true), self.poll_on(&polls, &options, &sink, false));
+        tokio::join!(
+            self.poll_on(&polls, &options, &sink, PollLoop::Main),
+            self.poll_on(&polls, &options, &sink, PollLoop::Backlog)
+        );
     }
 
-    /// Sends one poll after another. The loop that does not wait for work rests without a backlog.
-    async fn poll_on(&self, polls: &Polls, options: &FleetOptions, sink: &mpsc::Sender<Vec<Assignment>>, waits: bool) {
+    /// Sends one poll after another, until the intake is closed or the server refuses for good.
+    async fn poll_on(
+        &self,
+        polls: &Polls,
+        options: &FleetOptions,
+        sink: &mpsc::Sender<Vec<Assignment>>,
+        role: PollLoop,
+    ) {
         let mut expected = Expected::Nothing;
         loop {
-            if !waits && expected != Expected::Backlog {
+            if role == PollLoop::Backlog && expected != Expected::Backlog {
                 let Some(()) = polls.closed.run_until_cancelled(polls.backlog.notified()).await else { return };
                 expected = Expected::Backlog;
             }
             if expected != Expected::Nothing && !self.shared.fills_prefetch.load(Ordering::Relaxed) {
                 expected = Expected::ForSlots;
             }
+
+            // Take the credits, and send the poll.
             let Some(asked) = polls.closed.run_until_cancelled(polls.take(expected)).await else { return };
             let Asked { credits, prefetch } = asked;
             let poll = options.poll(credits, if expected == Expected::Nothing { POLL_WAIT } else { Duration::ZERO });
             let hang_up = async {
                 polls.closed.cancelled().await;
-                // A proxy or a batch hides a hang-up from the server. So the poll ends, and the fleet gives its tasks back.
+                // A proxy or a batch hides a hang-up from the server. So let the poll finish, and the fleet gives its
+                // tasks back.
                 tokio::select! {
                     biased;
                     () = sink.closed() => {}
@@ -233,20 +261,23 @@ impl Server {
                 answer = self.poll_until_answered(polls, poll, prefetch) => answer,
                 () = hang_up => return,
             };
+
+            // Return the unused credits, and work out what the next poll can expect.
             let tasks = answer.as_deref().unwrap_or_default();
             if tasks.iter().any(leasehold_fleet::is_suspect) {
-                // It cannot start while a poll is open, so no further one may begin before the fleet has seen it.
+                // A task that keeps losing its workers cannot start while a poll is open, so stop polling now.
                 polls.close();
             }
             let count = credits.min(tasks.len() as u32);
             polls.grant(credits - count);
-            expected = asked.then(count);
-            if expected == Expected::Backlog && waits && polls.splits() {
+            expected = asked.next_expected(count);
+            if expected == Expected::Backlog && role == PollLoop::Main && polls.splits() {
                 polls.backlog.notify_one();
             }
             if expected == Expected::Nothing && tasks.iter().any(has_next_message) {
                 expected = Expected::ForSlots;
             }
+
             match answer {
                 Ok(mut tasks) => {
                     self.deduct_transit(&mut tasks, sent).await;
@@ -261,7 +292,8 @@ impl Server {
     }
 }
 
-/// Returns true if the finish of this task frees another message of its actor. The next poll then travels with it.
+/// Returns true if finishing this task frees another message of its actor. The next poll then shares the request that
+/// finishes it.
 fn has_next_message(task: &Assignment) -> bool {
     task.actor.as_ref().is_some_and(|actor| actor.has_next)
 }

@@ -39,7 +39,7 @@ impl WaitCalls {
         self.0.repeat(call).await.map_err(|error| self.halt(&error))
     }
 
-    /// Returns partition time.
+    /// Returns the engine's current time.
     pub async fn now(&self) -> Result<TimestampMs, Halt> {
         self.call(|| self.engine().server_time_ms()).await
     }
@@ -54,7 +54,7 @@ impl WaitCalls {
         if let Some(last) = &mut last
             && let Err(error) = self.0.codec.open_suspension(last).await
         {
-            // Each `Halt` would use a try up.
+            // Returning a `Halt` would use up a retry, so give the task back instead.
             self.0.show(&error.to_string()).await;
             self.0.engine().clock().sleep(UNDECODED_PAUSE).await;
             match self.0.leave().await {}
@@ -82,6 +82,7 @@ impl WaitCalls {
         self.call(|| self.engine().close_waitpoint(close())).await.map(drop)
     }
 
+    /// Suspends the execution. If an older server refuses the `subject`, tries again without it.
     pub async fn suspend(&self, args: SuspendArgs, subject: Option<&str>) -> Result<SuspendOutcome, Halt> {
         let answer = match subject {
             None => self.0.suspend_anew(args).await,

@@ -5,11 +5,9 @@ use leasehold_core::backoff::FailureClass;
 use leasehold_core::error::{ContentionKind, EngineError, Entity, StateKind};
 use std::fmt::{self, Display};
 
-/// Why a wait came to nothing. It is not an error of the handler's own: `?`
-/// turns it into a [`HandlerError`] of the category that fits.
+/// The reason why a wait failed. `?` turns it into a [`HandlerError`] of the matching category.
 ///
-/// That the execution was suspended is never among these: the run has ended
-/// then.
+/// A successful suspension is not among these, because it ends the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "a handler that is told to halt returns"]
 #[doc(hidden)]
@@ -17,7 +15,7 @@ pub enum Halt {
     /// The execution has ended meanwhile, by a cancellation or a deadline, or
     /// is not running for another reason.
     Ended(String),
-    /// The lease is gone; somebody else goes on with the execution.
+    /// The lease is lost, and another worker continues the execution.
     LeaseLost(String),
     /// The engine refuses the wait, or could not be asked.
     Refused {
@@ -26,7 +24,7 @@ pub enum Halt {
         /// True if the same call may succeed later.
         retryable: bool,
     },
-    /// Nobody could be told of the waitpoint; nothing was suspended.
+    /// The function of `Wait::telling` failed, so the execution was not suspended.
     Untold(HandlerError),
     /// The handler waits in a way that cannot work.
     Misused(String),
@@ -56,7 +54,7 @@ impl Display for Halt {
 impl From<Halt> for HandlerError {
     fn from(halt: Halt) -> Self {
         match halt {
-            // Nobody hears it; the lease it would be said under is gone.
+            // The lease is gone, so the engine will not accept this failure anyway.
             Halt::Ended(message) | Halt::LeaseLost(message) => {
                 Self::transient(message).with_category(category::WAIT_LEASE_LOST)
             }

@@ -174,6 +174,7 @@ impl Waits {
         if !self.named.insert(step.to_owned()) {
             return Err(Halt::Misused(format!("step {step:?} is named twice in one run; give each wait its own name")));
         }
+
         if self.cursor.is_none() {
             self.cursor = Some(self.read_cursor().await?);
         }
@@ -181,6 +182,7 @@ impl Waits {
         if let Some(kept) = cursor.kept(step) {
             return kept;
         }
+
         let resumed = match cursor.resumed(step) {
             Some(resumed) => resumed,
             None => self.begin(step, wait).await?,
@@ -207,12 +209,13 @@ impl Waits {
         Ok(StepCursor::after(last))
     }
 
-    /// Suspends the execution at a step. Returns only when the step is passed
-    /// already.
+    /// Suspends the execution at a step, which ends the run. Returns only if signals have already ended the wait.
     async fn begin<T: Tell>(&mut self, step: &str, wait: Wait<T>) -> Result<Resumed, Halt> {
         let cursor = self.cursor.get_or_insert_default();
         let pointer = self.calls.encode(cursor.pointer(step)?)?;
-        // An id selects two calls. Only then does the engine postpone an interrupted wait whose pointer is encrypted.
+
+        // Passing an id makes `suspend` use its two-call form. Only then does the engine postpone an interrupted wait
+        // whose pointer is encrypted.
         let suspension_id =
             cursor.interrupted(step).or_else(|| cursor.has_interrupted().then(|| self.calls.uuid().into()));
         let last = suspend(&self.calls, step, pointer, suspension_id, false, wait).await?;

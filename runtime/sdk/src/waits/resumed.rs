@@ -21,9 +21,9 @@ pub enum How {
     /// Signals have ended it. Votes may have done so by a rejection; see [`Resumed::is_approved`].
     #[serde(alias = "rejected")]
     Satisfied,
-    /// Its time was out.
+    /// The wait timed out.
     TimedOut,
-    /// An operator let the handler go on without it.
+    /// An operator resumed the execution before the condition was satisfied.
     Overridden,
 }
 
@@ -32,8 +32,7 @@ pub enum How {
 pub struct Resumed {
     /// The reason why a wait ended.
     pub how: How,
-    /// The signals that counted, in the order in which they came; also where
-    /// they were not enough.
+    /// The signals that counted, in order of arrival, even if they did not satisfy the wait.
     pub signals: Vec<Answer>,
 }
 
@@ -67,7 +66,7 @@ impl Resumed {
         let has_rejection = view.signals.iter().any(|keyed| keyed.signal.signal_name == REJECTED);
         let how = match (closed.reason, view.satisfied_at) {
             (CloseReason::Resumed, Some(_)) => How::Satisfied,
-            // The worker's own trigger: nobody could be told of the wait.
+            // The worker resumed it because the notification failed, so the wait must start again.
             (CloseReason::Resumed, None) if closed.resume_trigger == Some(ResumeTrigger::AutoResume) => return None,
             (CloseReason::Resumed, None) if closed.resume_trigger.is_none() && has_rejection => How::Satisfied,
             (CloseReason::Resumed, None) => How::Overridden,
@@ -136,7 +135,7 @@ impl From<KeyedSignal> for Answer {
     }
 }
 
-/// Payloads as they are kept: as text where they are text.
+/// Serialises a payload as a string if it is UTF-8, and otherwise as an array of bytes.
 mod kept_bytes {
     use bytes::Bytes;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};

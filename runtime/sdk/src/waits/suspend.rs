@@ -1,4 +1,13 @@
 //! Starts a wait: suspends the execution, and notifies the senders of signals.
+//!
+//! A wait without [`Wait::telling`] is one call to the engine. A wait with it has three stages, so that a crash cannot
+//! lose the notification:
+//!
+//! 1. Open the suspension and keep the lease ([`Notification::Started`]).
+//! 2. Run the user's function with the waitpoints.
+//! 3. Report [`Notification::Sent`] to release the lease, or [`Notification::Failed`] to close the waitpoints.
+//!
+//! Stores before format 7 cannot do the first stage, and use [`NotifyingWait::run_before_format_7`].
 
 use super::calls::ms;
 use super::wait::Timeout;
@@ -27,7 +36,8 @@ type Notifying<'a> = BoxFuture<'a, Result<(), HandlerError>>;
 
 /// Suspends the execution and ends the run. If signals end the wait first, returns its suspension instead.
 ///
-/// `interrupted` is a suspension that an earlier run has opened for this step, and is continued.
+/// `interrupted` is a suspension that an earlier run has opened for this step, and is continued. `is_step` is true for
+/// `Steps::wait`, and false for the older `Waits`.
 pub(crate) async fn suspend<T: Tell>(
     calls: &WaitCalls,
     step: &str,
@@ -117,6 +127,9 @@ impl NotifyingWait<'_> {
         let issued = Issued::all(self.calls.0.execution_id(), details);
         let has_one_waitpoint = issued.len() == 1;
         args.resume_policy.resume_delay_ms = None;
+
+        // If the handler drops this wait during the notification, a single waitpoint is closed. With several, the
+        // execution waits anyway.
         let if_dropped = if has_one_waitpoint { Notification::Failed } else { Notification::Sent };
         let closing = args.clone().with_notification(if_dropped);
         let notifying = if has_one_waitpoint { notify(issued) } else { failing_on_panic(notify, issued) };
@@ -135,6 +148,7 @@ impl NotifyingWait<'_> {
             return Err(Halt::Untold(error));
         }
 
+        // With one waitpoint, the failure goes to the step. With several, the wait starts again after a delay.
         args.resume_policy.resume_delay_ms = (!has_one_waitpoint).then(|| ms(RESTART_DELAY));
         let outcome = self.calls.suspend(args.with_notification(Notification::Failed), None).await?;
         if has_one_waitpoint {
@@ -176,6 +190,7 @@ impl NotifyingWait<'_> {
         self.calls.suspend(args, self.subject).await
     }
 
+    /// Notifies the senders after the execution is suspended. If that fails, resumes it so that the wait starts again.
     async fn notify_afterwards(&self, outcome: SuspendOutcome, notify: Notify<'_>) -> Result<SuspendOutcome, Halt> {
         if let SuspendOutcome::Suspended { details, .. } = &outcome
             && let Err(error) = notify(Issued::all(self.calls.0.execution_id(), details.clone())).await

@@ -46,7 +46,7 @@ pub trait Tell: Send {
     fn tell(self, issued: Vec<Issued>) -> impl Future<Output = Result<(), HandlerError>> + Send;
 }
 
-/// Tells nobody: senders come by their tokens in another way.
+/// The [`Tell`] that notifies nobody. Senders get their tokens in another way.
 #[derive(Clone, Copy, Debug)]
 pub struct Silent;
 
@@ -58,7 +58,7 @@ impl Tell for Silent {
     }
 }
 
-/// Tells by a function; see [`Wait::telling`].
+/// The [`Tell`] that calls the function of [`Wait::telling`].
 #[derive(Clone, Copy, Debug)]
 pub struct Telling<F>(F);
 
@@ -76,7 +76,7 @@ where
     }
 }
 
-/// When a wait is out of time.
+/// The time at which a wait times out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Timeout {
     After(Duration),
@@ -102,9 +102,9 @@ enum Condition {
     Sources(u32),
     /// Signals at so many of these waitpoints.
     Waitpoints(u32, Vec<String>),
-    /// No signal, but the end of time.
+    /// Only the timeout ends the wait.
     Time,
-    /// No signal, but an operator's word.
+    /// Only an operator ends the wait.
     Operator,
 }
 
@@ -266,15 +266,14 @@ impl<T> Wait<T> {
         self
     }
 
-    /// Ends the wait after a time, counted from where it begins. What that
-    /// does to the execution is up to `behavior`; only
-    /// `AutoResumeWithTimeoutSignal` lets the handler go on.
+    /// Sets a timeout, counted from the start of the wait. `behavior` decides what happens to the execution. Only
+    /// `AutoResumeWithTimeoutSignal` lets the handler continue.
     pub fn timeout(mut self, after: Duration, behavior: TimeoutBehavior) -> Self {
         self.timeout = Some((Timeout::After(after), behavior));
         self
     }
 
-    /// Ends the wait then; see [`Self::timeout`].
+    /// Like [`Self::timeout`], with an absolute time.
     pub fn timeout_at(mut self, at: TimestampMs, behavior: TimeoutBehavior) -> Self {
         self.timeout = Some((Timeout::At(at), behavior));
         self

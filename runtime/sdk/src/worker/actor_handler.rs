@@ -1,4 +1,8 @@
-//! An application's own actor as a handler.
+//! Uses an application's own ractor actor as a handler.
+//!
+//! Each task is sent to the actor with a reply port. If the actor ends without replying, [`mailbox`] finds out how it
+//! ended and whether it had received the task. That decides whether the attempt fails, the task is reclaimed as from a
+//! lost worker, or it returns to its queue at no cost.
 
 mod mailbox;
 mod receipt;
@@ -116,7 +120,7 @@ impl<M: Message + From<ActorTask>> KindHandler for ActorHandler<M> {
                 // Another message may have crashed the actor, so the task fails only if it was reclaimed before.
                 Ended::ProbablyFailed if reclaims >= reclaims_max.min(1) => return died(),
                 Ended::Stopped | Ended::ProbablyFailed => count_reclaim(&context).await,
-                // Such a task must never run twice.
+                // A task that allows no reclaim must never run twice, and this one may have started.
                 Ended::ProbablyNotReceived if reclaims_max == 0 => return died(),
                 Ended::NotReceived | Ended::ProbablyNotReceived => return_unstarted(&context).await,
             }
@@ -139,7 +143,8 @@ async fn count_reclaim(context: &HandlerContext) {
     }
 }
 
-/// Keeps the task's reclaim count. Otherwise two tasks that stop the actor could reset each other's count for ever.
+/// Requeues a task that the actor never received. It keeps its reclaim count, because two tasks that stop the actor
+/// could otherwise reset each other's count for ever.
 async fn return_unstarted(context: &HandlerContext) {
     let mut args = GiveBack::new(context.execution_id(), context.fence());
     args.started = false;

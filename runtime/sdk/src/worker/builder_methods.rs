@@ -24,7 +24,8 @@ macro_rules! builder_methods {
         /// By default a worker with handlers of at most 10 ms holds up to 50 ms of a backlog. 0 turns that off.
         ///
         /// A waiting task is renewed, and goes back when the worker stops or pauses. A task with a quota never waits.
-        /// A task with a timeout waits only under the default, and only if the timeout is at least 10 s. At most [`SLOTS_MAX`](crate::SLOTS_MAX).
+        /// A task with a timeout waits only under the default, and only if the timeout is at least 10 s.
+        /// `count` is at most [`SLOTS_MAX`](crate::SLOTS_MAX).
         ///
         /// The default holds at most 512 tasks or 4 MiB, and nothing if the worker has one slot. If a task has waited
         /// 250 ms for a slot, the worker gives all its prefetched tasks back.

@@ -22,7 +22,7 @@ pub const EXTRACTOR_PAYLOAD_DECODE: &str = "extractor_payload_decode";
 /// The worker has no handler for this kind of execution.
 pub const RUNTIME_NO_HANDLER: &str = "runtime_no_handler";
 
-/// The actor that ran the execution has ended, or let go of it.
+/// The ractor actor that ran the task has ended, or has dropped the task without replying.
 pub const ACTOR_DIED: &str = "actor_died";
 
 /// An actor's method does what a method must not. Its message fails for good.
@@ -49,7 +49,7 @@ pub const STEP_REFUSED: &str = "step_refused";
 /// A try of a step has exceeded its timeout.
 pub const STEP_TIMEOUT: &str = "step_timeout";
 
-/// A message is not what its step asks for.
+/// A message cannot be decoded as the type that its step expects.
 pub const MESSAGE_DECODE: &str = "message_decode";
 
 /// A hard limit of a budget was breached.

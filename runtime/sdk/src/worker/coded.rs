@@ -1,4 +1,8 @@
-//! Passes the calls under a lease through the worker's codec. The SDK reaches the fleet only through this context.
+//! Wraps a handler's context, so that every value passes through the worker's codec.
+//!
+//! The SDK reaches the fleet only through [`Coded`]. Values are encoded on their way to the engine, and decoded on
+//! their way back. In this file, *the store* is the codec's object storage for large values, and a *transfer* is an
+//! upload to it or a download from it.
 
 use crate::codec::{Codec, Role, unreadable};
 use leasehold_contract::{
@@ -14,18 +18,19 @@ use std::sync::Once;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// The time between two tries at an absent store.
-const STORE_PAUSE: Duration = Duration::from_secs(2);
+/// The pause before encoding is retried, as when the store is down.
+const ENCODE_RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-/// The time between two looks at the lease of a cancelled task that waits for the store.
+/// How often a cancelled task that waits for the store checks whether it still has its lease.
 const LEASE_CHECK_PAUSE: Duration = Duration::from_millis(250);
 
 tokio::task_local! {
-    /// The task that waits for the current calls of the store.
+    /// The task on whose behalf the current transfer runs. `codec::hedging` reports stalls to it.
     pub(crate) static TRANSFERRING: Coded;
 }
 
-/// A handler's context. Its own methods hide those that carry values.
+/// A handler's context with its codec. Methods that carry values shadow those of [`HandlerContext`], and all others are
+/// reached through `Deref`.
 #[derive(Clone, Debug)]
 pub(crate) struct Coded {
     pub plain: HandlerContext,
@@ -46,14 +51,14 @@ impl Coded {
         self.plain.internal_token()
     }
 
-    /// Shows the cause of a wait in the log, and as the progress from which `explain` and the findings take it.
+    /// Logs why the task is waiting for its codec, and stores the reason as its progress, where `explain` reads it.
     pub async fn show(&self, reason: &str) {
         let execution = self.execution_id();
         tracing::warn!(%execution, reason, "a task is waiting for its codec to encode or decode a value");
         self.note(reason).await;
     }
 
-    /// Stores the report. An empty one ends the wait.
+    /// Stores the reason why the task is waiting for its codec. An empty `report` says that the wait is over.
     pub async fn note(&self, report: &str) {
         let message = fitted(&format!("{WAITS}{report}"), REASON_BYTES_MAX);
         if let Err(error) = self.progress(None, Some(message)).await {
@@ -68,7 +73,8 @@ impl Coded {
         }
     }
 
-    /// Fails a transfer once the lease is lost. Writes of steps do not use it, since their undos outlive a cancel.
+    /// Runs a transfer, and fails it once the lease is lost. Writes of steps do not use this, because a step must be
+    /// stored even after a cancel, so that its undo can run.
     pub async fn while_leased<T, F: Future<Output = EngineResult<T>>>(
         &self,
         transfer: impl FnOnce() -> F,
@@ -83,7 +89,7 @@ impl Coded {
         }
     }
 
-    /// Lets the store's calls count as lost time of this task, and report their stalls.
+    /// Runs a transfer with [`TRANSFERRING`] set, so that its stalls are reported and do not count toward the timeout.
     async fn watched<F: Future>(&self, transfer: impl FnOnce() -> F) -> F::Output {
         if !self.codec.has_store() {
             return transfer().await;
@@ -91,6 +97,7 @@ impl Coded {
         Box::pin(TRANSFERRING.scope(self.clone(), transfer())).await
     }
 
+    /// Returns once the lease is lost.
     async fn lease_lost(&self) {
         // A shutdown cancels the token too, and the lease then still holds.
         self.token().cancelled().await;
@@ -99,8 +106,8 @@ impl Coded {
         }
     }
 
-    /// Waits for an absent store while the lease lasts. Giving the task back would repeat the work behind the value.
-    async fn patiently<T, F: Future<Output = EngineResult<T>>>(&self, encode: impl Fn() -> F) -> EngineResult<T> {
+    /// Retries `encode` while the lease lasts. Giving the task back would repeat the work that produced the value.
+    async fn retry_encoding<T, F: Future<Output = EngineResult<T>>>(&self, encode: impl Fn() -> F) -> EngineResult<T> {
         let mut is_shown = false;
         loop {
             let error = match encode().await {
@@ -112,20 +119,21 @@ impl Coded {
                     return done;
                 }
             };
+
             if !std::mem::replace(&mut is_shown, true) {
                 Box::pin(self.show(&error.to_string())).await;
             }
-            self.losing_time(self.engine().clock().sleep(STORE_PAUSE)).await;
+            self.losing_time(self.engine().clock().sleep(ENCODE_RETRY_PAUSE)).await;
         }
     }
 
-    async fn entries(&self, seen: u64, entries: &[NewEntry]) -> EngineResult<Vec<NewEntry>> {
+    async fn encode_entries(&self, seen: u64, entries: &[NewEntry]) -> EngineResult<Vec<NewEntry>> {
         let encode = || {
             self.codec
                 .encoder(self.engine().engine(), || (self.fence(), seen))
                 .entries(self.execution_id(), entries.to_vec())
         };
-        self.patiently(|| self.watched(encode)).await
+        self.retry_encoding(|| self.watched(encode)).await
     }
 
     pub async fn write_steps(
@@ -134,9 +142,11 @@ impl Coded {
         entries: &[NewEntry],
         park: Option<StepPark>,
     ) -> EngineResult<StepsWritten> {
-        let entries = self.entries(seen, entries).await?;
+        let entries = self.encode_entries(seen, entries).await?;
         let mut written = self.plain.write_steps(seen, entries, park).await?;
-        // It is stored. The run meets the error when it reads the missing entries.
+
+        // The write has succeeded, so a failure to decode its response must not fail it. The run gets that error when
+        // it reads the missing entries.
         if self.watched(|| self.codec.open_entries(&mut written.items)).await.is_err() {
             written.items.clear();
         }
@@ -144,7 +154,7 @@ impl Coded {
     }
 
     pub async fn linger(&self, seen: u64, entries: Vec<NewEntry>) -> EngineResult<()> {
-        let entries = self.entries(seen, &entries).await?;
+        let entries = self.encode_entries(seen, &entries).await?;
         self.plain.linger(seen, entries).await
     }
 
@@ -161,6 +171,7 @@ impl Coded {
                 tracing::warn!("the codec does not encrypt summary frames, because the engine must merge them");
             });
         }
+
         self.codec.encoder(self.engine().engine(), || self.engine().entropy().uuid()).frames(&mut frames)?;
         self.plain.append_frames(frames).await
     }
@@ -169,20 +180,23 @@ impl Coded {
         self.note_return();
         let actor = self.actor().map_or("", |actor| actor.name.as_str());
         let encode = || self.codec.encoder(self.engine().engine(), || self.fence()).finish(actor, args.clone());
-        let args = self.patiently(|| self.while_leased(encode)).await?;
+        let args = self.retry_encoding(|| self.while_leased(encode)).await?;
+
         let mut answer = self.plain.finish_messages(&args).await?;
         if let Some(newer) = answer.stored.take() {
-            // Without a state the task is given back, and its next claim meets the error.
+            // If the newer state cannot be decoded, the task is given back, and its next claim reports the error.
             answer.stored = self.while_leased(|| self.codec.open_state(newer)).await.ok();
         }
         Ok(answer)
     }
 
-    /// Encodes the result or the reason with which a handler has ended. A panic goes on to the fleet.
+    /// Encodes the result or the failure reason of a handler. `Err` is the message of a panic, which is encoded too and
+    /// then resumed, so that the fleet sees a panic.
     pub async fn conclude(&self, ended: Result<HandlerOutcome, String>) -> HandlerOutcome {
         self.note_return();
         let encode = || async {
-            let (mut encoder, mut ended) = (self.codec.encoder(self.engine().engine(), || self.fence()), ended.clone());
+            let mut encoder = self.codec.encoder(self.engine().engine(), || self.fence());
+            let mut ended = ended.clone();
             match &mut ended {
                 Ok(HandlerOutcome::Complete(result)) => {
                     if let Some(new) = encoder.bytes(result.as_ref(), Role::Value).await? {
@@ -194,7 +208,8 @@ impl Coded {
             }
             EngineResult::Ok(ended)
         };
-        match self.patiently(|| self.while_leased(encode)).await {
+
+        match self.retry_encoding(|| self.while_leased(encode)).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(panic)) => std::panic::resume_unwind(Box::new(panic)),
             Err(_) => match self.leave().await {},

@@ -1,6 +1,7 @@
-//! Declares the schedules of a worker at its start and each minute.
+//! Declares the schedules of a worker when it starts, and again each minute.
 //!
-//! The repeats show the engine which set the running workers have. It tells a rollback from an old worker by them.
+//! A *set* is all the schedules of one owner. The repeated declarations show the engine which sets the running workers
+//! have. That is how it tells a rollback from an old worker that has not stopped yet.
 
 use super::handler::Handlers;
 use crate::client::{Schedule, log_warnings};
@@ -11,9 +12,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The time between two declarations.
-const EVERY: Duration = Duration::from_secs(60);
+const INTERVAL: Duration = Duration::from_secs(60);
 
-/// The time that a declaration has for its answer, and the pause after one that failed.
+/// The timeout of a declaration, and also the pause after one that failed.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The schedules of a worker that is not started yet, by owner.
@@ -29,12 +30,13 @@ impl Declarations {
     /// Declares each set once, unless the worker's options are wrong. An outage is no error, since a repeat follows.
     pub async fn begin(self, host: &dyn Host, options: &FleetOptions, handlers: &Handlers) -> EngineResult<Declaring> {
         options.validate()?;
-        let is_only_work = handlers.is_empty() && !self.0.is_empty();
+        let has_no_handler = handlers.is_empty() && !self.0.is_empty();
+
         let sets = self.0.into_iter().map(|(owner, schedules)| Schedule::set(owner, schedules).map(|set| (set, None)));
         let mut declaring = Declaring {
             sets: sets.collect::<EngineResult<_>>()?,
-            pause: EVERY,
-            is_only_work,
+            pause: INTERVAL,
+            has_no_handler,
             codec: handlers.codec.clone(),
         };
         declaring.declare(host).await?;
@@ -49,11 +51,11 @@ pub(crate) struct Declaring {
     pause: Duration,
     codec: Codec,
     /// True if the worker has schedules and no handler. It then claims nothing, because it would fail each task.
-    pub is_only_work: bool,
+    pub has_no_handler: bool,
 }
 
 impl Declaring {
-    /// Repeats the declarations. Returns only the refusal of a set that the engine has never accepted.
+    /// Repeats the declarations for ever, unless the engine refuses a set that it has never accepted.
     pub async fn repeat(&mut self, host: &dyn Host) -> EngineError {
         if self.sets.is_empty() {
             return std::future::pending().await;
@@ -86,11 +88,14 @@ impl Declaring {
         });
     }
 
+    /// Declares every set once, and chooses the pause before the next round. Returns the first refusal of a set that
+    /// was never accepted. Other errors are only logged.
     async fn declare(&mut self, host: &dyn Host) -> EngineResult<()> {
         let mut result = Ok(());
-        self.pause = EVERY;
+        self.pause = INTERVAL;
         for (set, last) in &mut self.sets {
-            let (mut encoded, codec) = (set.clone(), &self.codec);
+            let mut encoded = set.clone();
+            let codec = &self.codec;
             let declaring = async move {
                 codec.encode_schedules(host.engine(), &mut encoded.schedules).await?;
                 host.engine().declare_schedules(encoded).await
@@ -100,17 +105,20 @@ impl Declaring {
                 answer = declaring => answer,
                 () = host.clock().sleep(PATIENCE) => Err(EngineError::OutcomeUnknown { op: "declare_schedules" }),
             };
+
+            // The same response comes every minute, so only changes are logged.
             match answer {
                 Ok(answer) => {
-                    let is_news = last.as_ref().is_none_or(|last| last.outcome != answer.outcome);
-                    if is_news && answer.outcome != ScheduleOutcome::Unchanged {
+                    let has_changed = last.as_ref().is_none_or(|last| last.outcome != answer.outcome);
+                    if has_changed && answer.outcome != ScheduleOutcome::Unchanged {
                         tracing::info!(owner = set.owner, outcome = %answer.outcome, "declared the worker's schedules");
                     }
+
                     let known = last.as_ref().map(|last| warnings(&set.owner, last)).unwrap_or_default();
                     log_warnings(warnings(&set.owner, &answer).iter().filter(|warning| !known.contains(warning)));
                     *last = Some(answer);
                 }
-                Err(error) if last.is_none() && is_refusal(&error, self.is_only_work) => {
+                Err(error) if last.is_none() && is_refusal(&error, self.has_no_handler) => {
                     result = result.and(Err(error));
                 }
                 Err(error) => {
@@ -142,8 +150,9 @@ fn warnings(owner: &str, answer: &SchedulesDeclared) -> Vec<String> {
     warnings
 }
 
-/// Returns true if the set itself is refused. A worker that polls learns of a wrong token from its polls.
-fn is_refusal(error: &EngineError, is_only_work: bool) -> bool {
+/// Returns true if the set itself is refused. A wrong token counts only for a worker without handlers, because any
+/// other worker learns of it from its polls.
+fn is_refusal(error: &EngineError, has_no_handler: bool) -> bool {
     matches!(error.root(), EngineError::Validation { .. } | EngineError::Unavailable { .. })
-        && (is_only_work || error.code() != "unauthorized")
+        && (has_no_handler || error.code() != "unauthorized")
 }

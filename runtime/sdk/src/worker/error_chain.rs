@@ -102,6 +102,8 @@ impl HandlerError {
         })
     }
 
+    /// Joins the messages of an error and its sources. If one source is an [`Original`], the result keeps its class and
+    /// category.
     fn from_sources(error: &dyn Error) -> Self {
         let sources = std::iter::successors(error.source(), |source| (*source).source());
         let mut messages = vec![error.to_string()];

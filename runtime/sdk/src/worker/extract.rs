@@ -46,7 +46,7 @@ pub struct DataType {
     pub(crate) name: &'static str,
 }
 
-/// The origin of a call.
+/// The kind of worker that makes a call, with its context.
 #[derive(Clone)]
 pub(crate) enum Origin {
     /// A fleet of the engine's own process.
@@ -64,6 +64,7 @@ pub struct Call {
     origin: Origin,
     data: Arc<DataMap>,
     pub(crate) codec: Codec,
+    /// True once the handler has extracted `Waits`, or if it may not do so.
     waits_taken: AtomicBool,
     /// The run, if the handler takes steps.
     pub(crate) steps: Option<Arc<Shared>>,
@@ -118,7 +119,7 @@ impl Call {
         }
     }
 
-    /// Returns the context in the form that all hosts share.
+    /// Returns the context with its codec, in a type that is the same for embedded and remote workers.
     pub(crate) fn erased(&self) -> Coded {
         let plain = match &self.origin {
             #[cfg(feature = "engine")]
@@ -225,13 +226,15 @@ pub(super) fn decode_payload<P: DeserializeOwned>(payload: &[u8]) -> Result<P, R
 /// Returns the reason of a failure if the input of a task or a method has an enum variant that this worker lacks.
 pub(super) fn unknown_variant(outcome: &HandlerOutcome) -> Option<&str> {
     let HandlerOutcome::Fail { reason, category, .. } = outcome else { return None };
-    // Serde tells its errors apart only by their text. It quotes any string from the input itself.
+
+    // Serde's errors differ only in their text. The same words could come from a string in the input, but serde puts
+    // such a string in double quotes.
     let (before, _) = reason.split_once(": unknown variant `")?;
     let is_input = ["the payload is not a ", "the argument is not a "].iter().any(|start| before.starts_with(start));
     (category == category::EXTRACTOR_PAYLOAD_DECODE && is_input && !before.contains('"')).then_some(reason)
 }
 
-/// The payload as it is.
+/// The payload as bytes, without JSON decoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PayloadBytes(pub Bytes);
 

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 type Fleet = (FleetOptions, FleetProfile);
 
 impl Handlers {
-    /// Returns one fleet or two. That of the tasks comes first.
+    /// Returns the options of one or two fleets. The fleet for tasks comes first.
     pub fn fleets(
         &self,
         options: &FleetOptions,
@@ -24,15 +24,21 @@ impl Handlers {
 
         let mut fleets = Vec::new();
         if self.methods.is_empty() || !self.by_kind.is_empty() {
-            fleets.push(self.of_tasks(options.clone(), version, prefetch)?);
+            fleets.push(self.task_fleet(options.clone(), version, prefetch)?);
         }
         if !self.methods.is_empty() {
-            fleets.push(self.of_methods(options.clone(), version)?);
+            fleets.push(self.method_fleet(options.clone(), version)?);
         }
         Ok(fleets)
     }
 
-    fn of_tasks(&self, mut options: FleetOptions, version: Option<&str>, prefetch: Option<u32>) -> EngineResult<Fleet> {
+    /// Plans the fleet for tasks. Unless the worker names its lanes, it polls those of its handlers.
+    fn task_fleet(
+        &self,
+        mut options: FleetOptions,
+        version: Option<&str>,
+        prefetch: Option<u32>,
+    ) -> EngineResult<Fleet> {
         if self.by_kind.values().any(|(handler, _)| handler.takes_steps()) {
             options.offer_steps()?;
         }
@@ -54,9 +60,11 @@ impl Handlers {
         Ok((options, profile))
     }
 
-    fn of_methods(&self, mut options: FleetOptions, version: Option<&str>) -> EngineResult<Fleet> {
+    /// Plans the fleet for actor methods. It has its own slots, so tasks that wait for an actor cannot starve it.
+    fn method_fleet(&self, mut options: FleetOptions, version: Option<&str>) -> EngineResult<Fleet> {
         let mut profile = FleetProfile::new(self.methods.keys(), version);
-        let (mut lanes, mut actors) = (BTreeSet::new(), BTreeSet::new());
+        let mut lanes = BTreeSet::new();
+        let mut actors = BTreeSet::new();
         for method in self.methods.values() {
             let lane = method.lane.clone()?;
             // A sender without the definition, such as the command line, uses the default lane.
@@ -65,12 +73,14 @@ impl Handlers {
             profile.actors.insert(method.actor.to_owned(), method.schema);
             profile.tasks.push(declaration(&method.kind, lane, &method.options));
         }
+
         options.lanes = lanes.into_iter().collect();
         options.capabilities =
             CapabilitySet::parse_offered(options.capabilities.iter().chain(actors.iter().map(String::as_str)))?;
         // Any method parks in a journal if it cannot read its state.
         options.offer_steps()?;
         if !self.by_kind.is_empty() {
+            // Two fleets must not share an instance id.
             options.worker_instance_id = WorkerInstanceId::try_new(format!("{}-actors", options.worker_instance_id))?;
         }
         options.validate().map(|()| (options, profile))
@@ -81,7 +91,8 @@ fn own_lane(options: &TaskOptions) -> Option<&'static str> {
     options.definition.as_ref()?.lane
 }
 
-/// Returns the polled lanes in which a task is expected: its own lane or that lane's `fair_lanes`, or else all.
+/// Returns the polled lanes in which a task is expected: its own lane and that lane's `fair_lanes`. If it has no lane,
+/// or the worker does not poll it, returns all polled lanes.
 fn served_lanes(kind: &str, options: &TaskOptions, polled: &[LaneId]) -> Vec<LaneId> {
     let Some(lane) = own_lane(options) else { return polled.to_vec() };
     let is_fair_lane =

@@ -1,4 +1,12 @@
-//! Async functions as handlers.
+//! Registers the handlers of a worker, and dispatches each claimed task to one of them.
+//!
+//! [`Handlers::run`] decodes a task, runs it and encodes its outcome. A message to a durable actor goes to [`Serving`],
+//! a workflow to [`steps::drive`], and any other task straight to its handler.
+//!
+//! A task that this worker cannot run may suit another one, as during a rolling deploy. The worker then *declines* it,
+//! which makes the engine offer it again later without using a retry.
+//!
+//! The end of the file implements [`KindHandler`] for async functions.
 
 use super::extract::{Call, DataMap, DataType, FromCall, Origin, unknown_variant};
 use super::middleware::{Middleware, Next};
@@ -20,7 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The default time for which a task of an unknown kind is left to other workers, as during a rolling deploy.
-const PATIENCE: Duration = Duration::from_mins(10);
+const DEFAULT_PATIENCE: Duration = Duration::from_mins(10);
 
 /// A handler of one kind of execution.
 pub trait KindHandler: Send + Sync + 'static {
@@ -76,8 +84,9 @@ pub(crate) struct Handlers {
     pub on_bug: OnBug,
     pub middleware: Middleware,
     pub codec: Codec,
+    /// The journals that this worker keeps in memory between the runs of a workflow.
     pub journals: Arc<Cache>,
-    /// The time for which a task of an unknown kind is given back, if it is not the default.
+    /// How long a task of an unknown kind is left to other workers. `None` means [`DEFAULT_PATIENCE`].
     pub patience: Option<Duration>,
     /// True if the worker names its lanes. Otherwise it polls the lanes of its tasks.
     pub has_explicit_lanes: bool,
@@ -133,11 +142,15 @@ impl Handlers {
         self.by_kind.is_empty() && self.methods.is_empty()
     }
 
-    /// Calls the handler or the method of a task's kind.
+    /// Decodes a task, calls the handler or the method of its kind, and encodes the outcome.
     pub fn run(self: &Arc<Self>, task: Task, origin: Origin) -> BoxFuture<'static, HandlerOutcome> {
-        let (this, mut call) = (self.clone(), Call::new(task, origin, self.data.clone(), self.codec.clone()));
+        let this = self.clone();
+        let mut call = Call::new(task, origin, self.data.clone(), self.codec.clone());
         async move {
             let context = call.erased();
+
+            // Decoding may download a large payload, so the lease is checked again afterwards. A task without a handler
+            // is not decoded.
             if let Some(takes_steps) = this.takes_steps(&call.task.execution_kind)
                 && let Err(error) = context.while_leased(|| this.codec.open_task(&mut call.task)).await
             {
@@ -146,8 +159,11 @@ impl Handlers {
                 return Box::pin(steps::unreadable(&context, &call.task, &error, handler)).await;
             }
             context.leave_if_lost().await;
+
+            // A panic is caught so that `conclude` can encode its message, and is resumed there.
             let running = AssertUnwindSafe(async { this.dispatch(call).await }).catch_unwind();
             let ended = with_clock(&context, running).await.map_err(|panic| panic_message(&*panic));
+
             if let Some(reason) = ended.as_ref().ok().and_then(unknown_variant)
                 && this.patience != Some(Duration::ZERO)
             {
@@ -158,12 +174,13 @@ impl Handlers {
         .boxed()
     }
 
-    /// Returns `None` for an unknown kind. Any method may have a journal.
+    /// Returns whether this kind may have a journal, as any actor method may. Returns `None` for an unknown kind.
     fn takes_steps(&self, kind: &str) -> Option<bool> {
         let of_task = self.by_kind.get(kind).map(|(handler, _)| handler.takes_steps());
         of_task.or_else(|| self.methods.contains_key(kind).then_some(true))
     }
 
+    /// Chooses how to run a task. A task in a mailbox is either a plain task with `ordered_by`, or an actor's message.
     fn dispatch(self: &Arc<Self>, call: Call) -> BoxFuture<'static, HandlerOutcome> {
         match call.actor().map(|actor| actor.ordered) {
             None => self.run_task(call),
@@ -172,6 +189,8 @@ impl Handlers {
         }
     }
 
+    /// Merges the step options of a task with those of the worker. If a failure would pause the task's mailbox, steps
+    /// fall back to [`StepDefaults::patient`].
     fn step_options(&self, options: &TaskOptions, call: &Call) -> (StepDefaults, OnBug) {
         let mut defaults = options.step_defaults.or(&self.step_defaults);
         if call.actor().is_some_and(|actor| actor.on_failure == OnFailure::Pause) {
@@ -180,11 +199,14 @@ impl Handlers {
         (defaults, options.on_bug.unwrap_or(self.on_bug))
     }
 
+    /// Decodes the state of a durable actor, and runs its message.
     async fn run_method(self: Arc<Self>, call: Call) -> HandlerOutcome {
-        let (context, Self { methods, middleware, journals, .. }) = (&call.erased(), &*self);
+        let context = &call.erased();
+        let Self { methods, middleware, journals, .. } = &*self;
         let Some((actor, method)) = context.actor().zip(methods.get(&call.task.execution_kind)) else {
-            return without_handler(call, self.patience.unwrap_or(PATIENCE)).await;
+            return without_handler(call, self.patience.unwrap_or(DEFAULT_PATIENCE)).await;
         };
+
         let opened = context.while_leased(|| self.codec.open_actor(actor.clone())).await;
         context.leave_if_lost().await;
         let (actor, is_stale) = match opened {
@@ -193,6 +215,7 @@ impl Handlers {
                 return Box::pin(steps::unreadable(context, &call.task, &error, HandlerKind::WithSteps)).await;
             }
         };
+
         let step_options = self.step_options(&method.options, &call);
         let call = Arc::new(call);
         Serving { context, actor: &actor, is_stale, call, method, methods, middleware, journals, step_options }
@@ -200,11 +223,16 @@ impl Handlers {
             .await
     }
 
+    /// Runs a task that is not the message of a durable actor.
     fn run_task(&self, mut call: Call) -> BoxFuture<'static, HandlerOutcome> {
         let middleware = self.middleware.clone();
         let known = self.by_kind.get(&call.task.execution_kind);
+
+        // A workflow runs under the driver of steps.
         if let Some((handler, options)) = known.filter(|(handler, _)| handler.takes_steps()) {
-            let (context, task, handler) = (call.erased(), call.task.clone(), handler.clone());
+            let context = call.erased();
+            let task = call.task.clone();
+            let handler = handler.clone();
             let (defaults, on_bug) = self.step_options(options, &call);
             let start = move |run| {
                 call.steps = Some(run);
@@ -212,16 +240,24 @@ impl Handlers {
             };
             return steps::drive(context, task, self.journals.clone(), defaults, on_bug, Box::new(start)).boxed();
         }
+
         let Some((handler, _)) = known else {
-            let patience = self.patience.unwrap_or(PATIENCE);
+            let patience = self.patience.unwrap_or(DEFAULT_PATIENCE);
             // Plain tasks in the lane of a method may be meant for other workers.
-            let is_guest = self.methods.values().any(|method| method.lane.as_ref() == Ok(&call.task.claimed.lane_id));
-            return without_handler(call, if is_guest { patience.max(PATIENCE) } else { patience }).boxed();
+            let is_in_actor_lane =
+                self.methods.values().any(|method| method.lane.as_ref() == Ok(&call.task.claimed.lane_id));
+            return without_handler(call, if is_in_actor_lane { patience.max(DEFAULT_PATIENCE) } else { patience })
+                .boxed();
         };
+
         if !call.has_entries() {
             return call_handler(&middleware, handler, call);
         }
-        let (handler, journals) = (handler.clone(), self.journals.clone());
+
+        // This handler takes no steps, but the task has a journal. If other code has already run steps, starting from
+        // the beginning would repeat their effects.
+        let handler = handler.clone();
+        let journals = self.journals.clone();
         async move {
             match steps::give_back_if_begun(&call.erased(), &call.task, &journals).await {
                 Some(outcome) => outcome,
@@ -248,13 +284,15 @@ fn call_handler(
 /// Leaves a task of an unknown kind to other workers, or fails it. An undo, an actor's message or a task with a
 /// journal never fails.
 async fn without_handler(call: Call, patience: Duration) -> HandlerOutcome {
-    let (context, task) = (call.erased(), &call.task);
+    let context = call.erased();
+    let task = &call.task;
     let must_wait = call.has_entries()
         || call.actor().is_some_and(|actor| !actor.ordered)
         || task.tags.get(UNDO_TAG.0).is_some_and(|role| role == UNDO_TAG.1);
     if must_wait || !patience.is_zero() {
         steps::decline(&context, (!must_wait).then_some(patience)).await;
     }
+
     let reason = format!("no handler for {:?}", task.execution_kind);
     if must_wait || Duration::from_millis(steps::engine_time(&context, task).since(task.created_at)) < patience {
         return steps::give_back(&context, task, &format!("this worker has {reason}"));

@@ -81,6 +81,7 @@ impl Middleware {
         self.layers.push(Arc::new(move |call, next| layer(call, next).map(IntoOutcome::into_outcome).boxed()));
     }
 
+    /// Returns true if [`Self::around`] would do nothing.
     pub fn is_empty(&self) -> bool {
         self.layers.is_empty() && !self.reruns
     }

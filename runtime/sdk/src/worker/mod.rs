@@ -1,4 +1,9 @@
 //! Workers and their handlers: extractors, middleware, tracing and the control of running fleets.
+//!
+//! Both builders (`runtime` for an embedded node, and `crate::remote` for a server) collect their handlers in
+//! `handler::Handlers`. At the start, `fleets` plans one or two fleets from them. A fleet claims tasks and renews their
+//! leases, and calls `Handlers::run` for each task. That builds the handler's arguments (`extract`), runs it inside the
+//! `middleware`, and converts its return value (`outcome`).
 
 #![cfg_attr(not(any(feature = "engine", feature = "remote")), allow(dead_code, reason = "no worker calls handlers"))]
 

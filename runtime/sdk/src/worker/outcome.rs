@@ -1,4 +1,8 @@
 //! Converts the return values of handlers into outcomes.
+//!
+//! [`HandlerOutcome`] carries only the reason, the category and the class of a failure. The driver of steps also needs
+//! to know where an error came from, so the conversion leaves that in a task-local variable, which [`with_raised`]
+//! reads.
 
 use super::category;
 use bytes::Bytes;
@@ -12,6 +16,7 @@ use std::cell::Cell;
 use std::time::{Duration, SystemTime};
 
 tokio::task_local! {
+    /// The origin of the last error that the handler has turned into an outcome.
     static RAISED: Cell<Raised>;
     /// Set while the handler of a message is polled.
     static IN_MAILBOX: ();
@@ -22,7 +27,7 @@ tokio::task_local! {
 /// The origin of a handler's error. [`HandlerOutcome`] has no room for it.
 #[derive(Clone, Debug, Default, Eq)]
 pub(crate) struct Raised {
-    /// The failed steps that it stands for.
+    /// The names of the failed steps that caused the error.
     pub steps: Vec<String>,
     cause: Cause,
     /// True if the database asks for a repeat of the transaction.
@@ -56,7 +61,7 @@ impl Raised {
     }
 }
 
-/// A converted error equals the transient one with its message.
+/// Ignores the cause, so that an error from `?` equals `HandlerError::transient` with the same message.
 impl PartialEq for Raised {
     fn eq(&self, other: &Self) -> bool {
         self.steps == other.steps
@@ -247,7 +252,7 @@ impl HandlerError {
         self.raises.cause == Cause::Panic
     }
 
-    /// Names the category, which `retryable_categories` go by.
+    /// Sets the category, which a retry policy's `retryable_categories` can list.
     #[must_use]
     pub fn with_category(mut self, category: impl Into<Cow<'static, str>>) -> Self {
         self.category = category.into();
@@ -276,7 +281,8 @@ impl HandlerError {
         self
     }
 
-    /// Names the failed steps that it stands for.
+    /// Records the failed steps that caused this error. With `is_rejection`, the class counts as the handler's own
+    /// choice, so the error can reject a message.
     pub(crate) fn raising(mut self, names: Vec<String>, is_rejection: bool) -> Self {
         self.raises.steps = names;
         self.raises.cause = if is_rejection { Cause::Chosen } else { Cause::FailedStep };
@@ -298,13 +304,15 @@ impl HandlerError {
         self.retry_at.is_none() && !category::UNCHOSEN.contains(&self.category())
     }
 
-    /// Returns the category that is stored.
+    /// Returns the category to store. In a mailbox, a permanent error that the handler has chosen gets the prefix
+    /// [`REJECTED`], which tells the engine to continue with the next message.
     fn marked_category(&self) -> String {
         let rejects = self.class == FailureClass::Permanent
             && self.raises.cause != Cause::FailedStep
             && !category::UNCHOSEN.contains(&&*self.category)
             && IN_MAILBOX.try_with(|()| ()).is_ok();
-        [if rejects && !is_rejection(&self.category) { REJECTED } else { "" }, &self.category].concat()
+        let prefix = if rejects && !is_rejection(&self.category) { REJECTED } else { "" };
+        [prefix, &self.category].concat()
     }
 
     /// Turns it into a delay, which costs no attempt.
@@ -332,7 +340,8 @@ impl IntoOutcome for HandlerError {
             return HandlerOutcome::Delay(until);
         }
         let category = self.marked_category();
-        // A handler without steps has no such variable, and raises none.
+
+        // `RAISED` is unset for a handler without steps, where nothing reads it.
         RAISED.try_with(|raised| raised.set(self.raises)).unwrap_or_default();
         HandlerOutcome::Fail { reason: self.message, category, class: self.class }
     }

@@ -1,4 +1,4 @@
-//! The worker runtime: a fleet whose handlers are chosen by kind.
+//! Builds and controls a worker on an embedded node.
 
 use super::declarations::Declarations;
 use super::extract::{Call, FromCall, Origin, Rejection};
@@ -25,7 +25,8 @@ impl WorkerRuntime {
     pub fn builder(engine: EngineHandle) -> WorkerBuilder {
         let instance = engine.env().entropy.uuid();
         let worker_id = WorkerId::new("worker");
-        // A name and a uuid are always a name.
+
+        // A name followed by a UUID is always valid, so the fallback is never used.
         let instance_id =
             WorkerInstanceId::try_new(format!("worker-{instance}")).unwrap_or_else(|_| WorkerInstanceId::new("worker"));
         let options = FleetOptions::new(worker_id, instance_id, vec![LaneId::new(crate::client::DEFAULT_LANE)]);
@@ -65,11 +66,12 @@ pub struct WorkerBuilder {
     is_single: bool,
     prefetch: Option<u32>,
     schedules: Declarations,
-    /// The first refused argument; told by [`Self::start`].
+    /// The error of the first invalid argument, which [`Self::start`] returns.
     refused: Option<EngineError>,
 }
 
 impl WorkerBuilder {
+    /// Applies a valid value to the options, or remembers its error for [`Self::start`].
     fn set<T, E: Into<EngineError>>(mut self, value: Result<T, E>, apply: impl FnOnce(&mut FleetOptions, T)) -> Self {
         match value {
             Ok(value) => apply(&mut self.options, value),
@@ -78,8 +80,7 @@ impl WorkerBuilder {
         self
     }
 
-    /// Names the logical worker; its instance gets a name that begins with
-    /// it.
+    /// Sets the name that all instances of this worker share. The instance id becomes this name followed by a UUID.
     #[must_use]
     pub fn worker_id(self, worker_id: impl AsRef<str>) -> Self {
         let worker_id = worker_id.as_ref();
@@ -163,18 +164,21 @@ impl WorkerBuilder {
     ///
     /// # Errors
     ///
-    /// `invalid_input` or `invalid_capabilities` for what it was built with;
-    /// `unavailable` on an engine without a running node.
+    /// `invalid_input` or `invalid_capabilities` for an invalid option, and `unavailable` if the node is not running.
     pub async fn start(self) -> EngineResult<Worker> {
         if let Some(error) = self.refused {
             return Err(error);
         }
+
         let plans = self.handlers.fleets(&self.options, self.version.as_deref(), self.prefetch)?;
         let declaring = self.schedules.begin(&self.engine, &self.options, &self.handlers).await?;
-        let (handlers, mut fleets) = (Arc::new(self.handlers), Vec::new());
+
+        let handlers = Arc::new(self.handlers);
+        let mut fleets = Vec::new();
         let handler = Arc::new(move |task, context| handlers.run(task, Origin::Local(context)));
         for (options, mut profile) in plans {
-            (profile.is_single, profile.has_no_handler) = (self.is_single, declaring.is_only_work);
+            profile.is_single = self.is_single;
+            profile.has_no_handler = declaring.has_no_handler;
             fleets.push(FleetHandle::start_as(self.engine.clone(), options, profile, handler.clone()).await?);
         }
         declaring.spawn(self.engine, fleets[0].clone());
@@ -208,6 +212,7 @@ impl std::fmt::Debug for WorkerBuilder {
 /// ```
 #[derive(Clone, Debug)]
 pub struct Worker {
+    /// One or two fleets. If there are two, the second runs the methods of actors.
     fleets: Vec<FleetHandle>,
 }
 

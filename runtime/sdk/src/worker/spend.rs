@@ -89,6 +89,7 @@ pub struct Reserved {
     key: String,
 }
 
+/// Adds up the amounts of each dimension.
 fn sums(amounts: &[(&str, u64)]) -> BTreeMap<String, u64> {
     let mut sums = BTreeMap::<String, u64>::new();
     for &(dimension, amount) in amounts {
@@ -111,7 +112,8 @@ fn warn_once(budget_id: BudgetId, warning: &str) {
     }
 }
 
-fn judged(budget_id: BudgetId, answer: EngineResult<UsageAnswer>) -> Result<UsageOutcome, SpendError> {
+/// Logs the warnings of a response, and turns the breach of a hard limit into an error.
+fn into_result(budget_id: BudgetId, answer: EngineResult<UsageAnswer>) -> Result<UsageOutcome, SpendError> {
     let answer = answer.map_err(SpendError::Engine)?;
     for warning in &answer.warnings {
         warn_once(budget_id, warning);
@@ -127,13 +129,14 @@ impl Spend {
         self.0.engine().engine()
     }
 
-    fn key(&self) -> String {
+    /// Generates the idempotency key of one call, so that its retries are counted once.
+    fn new_key(&self) -> String {
         self.0.engine().entropy().uuid().simple().to_string()
     }
 
     /// Counts amounts, such as `&[("tokens", 350)]`.
     pub async fn report(&self, budget_id: BudgetId, amounts: &[(&str, u64)]) -> Result<UsageOutcome, SpendError> {
-        self.report_once(budget_id, &self.key(), amounts).await
+        self.report_once(budget_id, &self.new_key(), amounts).await
     }
 
     /// Counts amounts, unless the budget has counted this key within a day.
@@ -150,32 +153,35 @@ impl Spend {
     ) -> Result<UsageOutcome, SpendError> {
         let mut args = ReportUsage::new(budget_id, self.0.execution_id(), self.0.fence().lease_epoch, sums(amounts));
         args.dedup_key = Some(key.to_owned());
-        judged(budget_id, self.0.repeat(|| self.engine().report_usage_with_warnings(args.clone().into())).await)
+        into_result(budget_id, self.0.repeat(|| self.engine().report_usage_with_warnings(args.clone().into())).await)
     }
 
     /// Adds amounts to the usage and records which execution spent them (the operation `record_spend`), so that
     /// `release_budget` can refund them before the next reset.
     pub async fn record(&self, budget_id: BudgetId, amounts: &[(&str, u64)]) -> Result<UsageOutcome, SpendError> {
         let mut args = RecordSpend::new(budget_id, self.0.execution_id(), sums(amounts));
-        (args.idempotency_key, args.lease_epoch) = (Some(self.key()), Some(self.0.fence().lease_epoch));
-        judged(budget_id, self.0.repeat(|| self.engine().record_spend_with_warnings(args.clone().into())).await)
+        args.idempotency_key = Some(self.new_key());
+        args.lease_epoch = Some(self.0.fence().lease_epoch);
+        into_result(budget_id, self.0.repeat(|| self.engine().record_spend_with_warnings(args.clone().into())).await)
     }
 
-    /// Sets the most that a step may spend aside, for at most a day.
+    /// Reserves the most that a step may spend. The reservation lasts for `ttl`, and at most a day.
     pub async fn reserve(
         &self,
         budget_id: BudgetId,
         amounts: &[(&str, u64)],
         ttl: Duration,
     ) -> Result<Reserved, SpendError> {
-        let mut args = ReserveBudget::new(budget_id, self.key(), sums(amounts));
-        (args.execution_id, args.lease_epoch) = (Some(self.0.execution_id()), Some(self.0.fence().lease_epoch));
+        let mut args = ReserveBudget::new(budget_id, self.new_key(), sums(amounts));
+        args.execution_id = Some(self.0.execution_id());
+        args.lease_epoch = Some(self.0.fence().lease_epoch);
         args.ttl_ms = Some(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
+
         let answer = self.0.repeat(|| self.engine().reserve_budget_with_warnings(args.clone().into())).await;
         if let Some(at) = answer.as_ref().ok().and_then(|answer| answer.retry_at) {
             return Err(SpendError::Busy { budget_id, retry_at: at.0 });
         }
-        judged(budget_id, answer)?;
+        into_result(budget_id, answer)?;
         Ok(Reserved { budget_id, key: args.key })
     }
 
@@ -184,8 +190,12 @@ impl Spend {
     /// If the reservation has expired, the amounts are still added to the usage.
     pub async fn settle(&self, reserved: Reserved, amounts: &[(&str, u64)]) -> Result<UsageOutcome, SpendError> {
         let mut args = SettleBudget::new(reserved.budget_id, reserved.key, sums(amounts));
-        (args.execution_id, args.lease_epoch) = (Some(self.0.execution_id()), Some(self.0.fence().lease_epoch));
-        judged(args.budget_id, self.0.repeat(|| self.engine().settle_budget_with_warnings(args.clone().into())).await)
+        args.execution_id = Some(self.0.execution_id());
+        args.lease_epoch = Some(self.0.fence().lease_epoch);
+        into_result(
+            args.budget_id,
+            self.0.repeat(|| self.engine().settle_budget_with_warnings(args.clone().into())).await,
+        )
     }
 }
 

@@ -1,4 +1,7 @@
 //! Sends a task to a ractor actor. If the actor ends, finds out how it ended and whether it had received the task.
+//!
+//! A [`Receipt`] says whether the actor took a message. Where receipts are unavailable, the order of the tasks decides:
+//! an actor works on one message at a time, so the oldest unanswered task is the suspect.
 
 use super::lock;
 use super::receipt::Receipt;
@@ -9,7 +12,7 @@ use std::sync::{Arc, LazyLock, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
-/// An actor that still runs this long after it dropped a port has done so on purpose.
+/// If an actor is still running this long after it dropped a reply port, it dropped the port on purpose.
 const DYING_MAX: Duration = Duration::from_secs(1);
 
 /// Several handlers and fleets may share an actor, and must agree on the order of its tasks.
@@ -18,12 +21,14 @@ static MAILBOXES: LazyLock<Mutex<HashMap<ActorId, Weak<Mailbox>>>> = LazyLock::n
 /// Sends the task. Returns the message if the actor rejects it.
 pub(super) type Cast<'a> = Box<dyn FnOnce() -> Option<Box<dyn Send>> + Send + 'a>;
 
+/// The outcome of sending one task to an actor.
 pub(super) enum Ended {
     Replied(HandlerOutcome),
     /// The actor has received the task, and has then panicked, returned an error or dropped the reply port.
     Failed,
     /// The actor has received the task, and was then stopped or killed.
     Stopped,
+    /// The actor ended before it took the task from its mailbox.
     NotReceived,
     /// The task has no receipt, but the actor has not answered the task before it either.
     ProbablyNotReceived,
@@ -129,7 +134,7 @@ pub(super) async fn deliver(actor: ActorCell, cast: Cast<'_>, mut reply: oneshot
         return Ended::Failed;
     }
 
-    // Nobody listens if the next task has ended already.
+    // Tell the next task that this one went unanswered. Nobody listens if that task has already ended.
     unanswered.send(()).ok();
     if let (None, Some(previous)) = (&receipt, previous)
         && previous.await.is_ok()
@@ -142,7 +147,7 @@ pub(super) async fn deliver(actor: ActorCell, cast: Cast<'_>, mut reply: oneshot
     if receipt.is_some() { Ended::Failed } else { Ended::ProbablyFailed }
 }
 
-/// An actor drops its messages a moment before its status changes.
+/// Returns true if the actor is ending. It waits, because an actor drops its messages just before its status changes.
 async fn is_dying(actor: &ActorCell) -> bool {
     actor.wait(Some(DYING_MAX)).await.is_ok() || actor.get_status() >= ActorStatus::Stopping
 }
