@@ -113,6 +113,9 @@ export type AnyAddress = Address<unknown, unknown>;
 /**
  * Declares an actor. `state` is a schema with a default for each field, or the first state itself.
  * With only a name, methods are text and values plain JSON.
+ *
+ * The state must survive a round trip through JSON. Otherwise the method fails with `handler_result`, and the old state
+ * is kept. For example, a `Date` needs `z.coerce.date()` in the state's schema.
  */
 export function actor<State extends object, M extends Methods>(
   name: string,

@@ -45,7 +45,10 @@ export interface SendOptions extends TellOptions {
   within?: Transaction;
 }
 
-/** The options of an ask. Here `timeout` limits the wait, by default to 60 s, and cancels nothing. */
+/**
+ * The options of an ask. Here `timeout` limits the wait, by default to 60 s, and aborting `signal` ends the wait.
+ * Neither cancels the message.
+ */
 export type AskOptions = Omit<SendOptions, "timeout" | "within"> & WaitOptions;
 
 /** An item of `watch`. The `version` is new with each change. Without one, `state` is the default. */

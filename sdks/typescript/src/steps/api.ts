@@ -41,6 +41,16 @@ export class Steps {
   /**
    * Returns the stored value of this name. Without one, calls `body` and returns once its value is durable.
    * A body runs at least once, and is retried three times. Its final error is a `StepFailed`.
+   *
+   * The step starts when you call `run`, even if you do not await it. A timeout aborts `step.signal`, so pass that to
+   * calls such as `fetch`.
+   *
+   * The loser of a `Promise.race` keeps running, and a losing `receive` can still consume a message. A race against
+   * `setTimeout` can have another winner on the next run. Use `first` to store the winner.
+   *
+   * `onError` gets the errors of the body, but not a timeout. Return a `Delay` to run the body later without using a
+   * retry, a `Permanent` to fail the step, a `Transient` to set the category or `retryAfter`, or nothing to retry as
+   * usual. An error that `onError` throws replaces the body's error.
    */
   run<T>(name: StepName, body: NoInfer<(step: Step) => T | PromiseLike<T>>, options: Typed<T>): Promise<T>;
   run<T>(name: JsonStep<T>, body: (step: Step) => T | PromiseLike<T>, options?: Untyped<T>): Promise<T>;

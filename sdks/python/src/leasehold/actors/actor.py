@@ -37,6 +37,12 @@ class Actor(BaseModel):
 
     Declare it as `class Cart(Actor, name="cart")`, with a `schema` and the options of `method` if it needs them.
     A method's changes, tells and reminders are stored together when it returns, and dropped if it raises.
+
+    A method takes at most one argument, followed by an optional `steps` parameter. Clients can call every public
+    method, so start the names of helper methods with `_`.
+
+    Only the model's fields are stored, and each field needs a default. Set dates and times in a method, from
+    `self.now` or `self.sent_at`: a default such as `date.today` can change between runs without the SDK noticing.
     """
 
     __slots__ = ("__activation__",)

@@ -1,4 +1,8 @@
-"""Handles of actors, for clients."""
+"""Handles of actors, for clients.
+
+If a method takes a `TypedDict`, build the argument by calling that class, because `mypy` does not accept a dict
+literal there.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +39,10 @@ class SendOptions(MessageOptions, total=False):
     """The options of a client's message."""
 
     refuse_different: bool
-    """Raises `Refused` if the idempotency key stands for a message with another argument, lane or policy."""
+    """Raises `Refused` if the idempotency key stands for a message with another argument, lane or policy.
+
+    It needs a server of 0.4.0 or later.
+    """
     within: Any
     """A database connection, whose transaction stores the message. It is for `tell` and `submit`."""
     schema: str

@@ -72,6 +72,14 @@ class Steps(ChildSteps, CurrentSteps):
         """Calls `body` at least once, and returns its result when that is durable. Raises `StepFailed`.
 
         Every run gets the stored form: of the type `returns`, or else plain JSON. `StepOptions` has retries and `undo`.
+        Without `returns`, a Pydantic model comes back as a `dict` and a `datetime` as a string, with a warning.
+
+        A timeout cancels a coroutine, but cannot stop a thread. If you cancel a step, it stays pending in later runs
+        too. `asyncio.wait` does not cancel the losers of a race for you. A cancelled step with an undo keeps running
+        for the worker's `grace`, and its undo is stored if it finishes.
+
+        `asyncio.timeout` and `asyncio.wait_for` are not stored, so every later run waits for them again. Around a
+        wait, they fire only if they are shorter than 5 s. Do not call a step from a thread that you started.
         """
         self._check_body(name, body)
         run = self._run
