@@ -14,12 +14,27 @@ both_clients!(
         ///
         /// To change only some limits, call the engine's `update_quota_policy_with_total` with an
         /// `UpdateQuotaPolicyWithTotal`.
+        ///
+        /// If you call this at startup, every restart overwrites the limits that an operator has changed. To keep an
+        /// existing quota's limits, call `create_quota_policy_with_warnings` on `client.engine()`. Updating a quota
+        /// keeps the overrides of its keys, deleting it deletes them, and stopping it stops all keys.
+        ///
+        /// A rate counts each start of a handler. A step's retry counts only if the workflow parks during the backoff,
+        /// and retries inside an HTTP library never count. An execution counts toward the concurrency limit only while
+        /// it runs. After a cancellation or a timeout, it keeps counting until the handler has stopped or its lease has
+        /// expired.
+        ///
+        /// When a quota has capacity again, waiting executions start by priority, and then roughly oldest first.
+        /// Executions of a low priority also get a turn once they have waited a long time. The total rate uses the
+        /// quota's time window by default. When the total is reached, the keys take equal turns to start work of the
+        /// same priority, so one customer's backlog does not block the others.
         pub async fn put_quota(&self, quota: impl Into<CreateQuotaPolicyWithWarnings>) -> EngineResult<QuotaStatus> {
             put(super::Target::engine(&*self.target), quota.into()).await
         }
     }
 );
 
+/// Creates the quota unless it exists, sets its limits, and then removes any total that `quota` leaves out.
 async fn put(engine: &dyn Engine, quota: CreateQuotaPolicyWithWarnings) -> EngineResult<QuotaStatus> {
     let mut limits = UpdateQuotaPolicyWithTotal::new(quota.quota_policy_id);
     limits.window_seconds = Some(quota.window_seconds.unwrap_or(WINDOW_SECONDS));
@@ -29,9 +44,12 @@ async fn put(engine: &dyn Engine, quota: CreateQuotaPolicyWithWarnings) -> Engin
     limits.total_max_concurrent = quota.total_max_concurrent;
     limits.total_max_requests_per_window = quota.total_max_requests_per_window;
     limits.total_window_seconds = quota.total_max_requests_per_window.map(|_| quota.total_window_seconds.unwrap_or(0));
+
     engine.create_quota_policy_with_warnings(quota).await?;
     let mut status = engine.update_quota_policy_with_total(limits.clone()).await?;
-    // An older server refuses the fields of a total, so a limit that was left out is lifted only if it exists.
+
+    // A total is removed by setting it to 0. An older server refuses these fields, so they are sent only if a total
+    // exists.
     let Some(total) = &status.total else { return Ok(status) };
     let lift = |given: Option<u64>, stored: u64| (given.is_none() && stored > 0).then_some(0);
     let mut lifted = UpdateQuotaPolicyWithTotal::new(limits.quota_policy_id);

@@ -34,7 +34,8 @@ both_clients!(
         ///
         /// The markers that workers store before a fallback are left out, so `seq` can have gaps.
         pub async fn steps(&self, id: ExecutionId) -> EngineResult<Vec<StepEntry>> {
-            let (mut args, mut entries) = (ListSteps::new(id), Vec::new());
+            let mut args = ListSteps::new(id);
+            let mut entries = Vec::new();
             loop {
                 let page = self.engine().list_steps(args).await?;
                 let is_marker = |entry: &StepEntry| entry.name.as_deref().is_some_and(is_fallback_marker);
@@ -49,6 +50,10 @@ both_clients!(
         }
 
         /// Replays an execution that has ended, from a step or a scope on. Earlier steps keep their results.
+        ///
+        /// A failed step runs again with the same idempotency key, and a step that had a result gets a new key. A plain
+        /// replay does not repeat a finished sleep, so name the sleep here to sleep again. A plain replay can also
+        /// repeat an undone step while it keeps a later step that used the old result, and warns about that.
         ///
         /// # Errors
         ///
@@ -77,7 +82,8 @@ impl IntoFuture for Message {
 
     fn into_future(self) -> Self::IntoFuture {
         async move {
-            let (target, mut args) = (self.target, self.args?);
+            let target = self.target;
+            let mut args = self.args?;
             let mut encoder = target.codec().encoder(target.engine(), || target.entropy().uuid());
             encoder.json(&mut args.value, Role::Value).await?;
             retrying(&*target, || target.engine().send_message(args.clone())).await

@@ -36,7 +36,7 @@ pub(super) struct Invocation {
     pub execution_id: ExecutionId,
     pub now: TimestampMs,
     pub sent_at: TimestampMs,
-    /// The call of the front.
+    /// The call of the first message in the batch, which is the only one with a lease.
     pub call: Arc<Call>,
     pub guard: Arc<Guard>,
 }
@@ -44,6 +44,7 @@ pub(super) struct Invocation {
 /// The changes of a message that has ended.
 pub(super) struct Changes {
     pub message: FinishedMessage,
+    /// The new state, or `None` if it is unchanged.
     pub stored: Option<ActorSnapshot>,
     pub tells_itself: bool,
 }
@@ -126,6 +127,8 @@ impl<A: DurableActor> Me<A> {
     /// Sends a message when this method succeeds. One to the own address runs before those that wait.
     ///
     /// For options such as [an idempotency key](Child::idempotency_key), [start](Self::start) an [`Address::message`].
+    ///
+    /// If you tell an actor and then ask it in the same method, the ask arrives first.
     #[track_caller]
     pub fn tell<B: DurableActor, I: Serialize, O>(
         &mut self,
@@ -203,11 +206,13 @@ impl<A: DurableActor> Me<A> {
         value.map_err(|reason| self.invocation.guard.fail(unstorable(format!("{call}: {reason}")))).ok()
     }
 
+    /// Returns the changes of a method that has succeeded, or the reason why they cannot be stored.
     pub(super) fn finish(mut self, result: &impl Serialize) -> Result<Changes, String> {
-        let (result, remedy) = (encode("result", result)?, "store it elsewhere and return a reference");
+        let result = encode("result", result)?;
+        let remedy = "store it elsewhere and return a reference";
         if result != b"null" {
             self.changes.message.result =
-                Some(fit("result", result, (MESSAGE_BYTES_MAX, &self.invocation.call.codec), remedy)?);
+                Some(fit("result", result, MESSAGE_BYTES_MAX, &self.invocation.call.codec, remedy)?);
         }
         Ok(Changes { stored: self.baseline.close(&self.state, &self.invocation.call.codec)?, ..self.changes })
     }

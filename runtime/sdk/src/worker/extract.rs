@@ -1,4 +1,7 @@
 //! Extractors: what the arguments of a handler are made of.
+//!
+//! The handler of a `TaskDef` takes its input and up to six extractors. A handler of `on` takes up to four, such as
+//! `Payload<T>` or `PayloadBytes`. Implement [`FromCall`] to add an extractor.
 
 use super::{Coded, category};
 use crate::codec::Codec;
@@ -43,7 +46,7 @@ pub struct DataType {
     pub(crate) name: &'static str,
 }
 
-/// The origin of a call.
+/// The kind of worker that makes a call, with its context.
 #[derive(Clone)]
 pub(crate) enum Origin {
     /// A fleet of the engine's own process.
@@ -61,6 +64,7 @@ pub struct Call {
     origin: Origin,
     data: Arc<DataMap>,
     pub(crate) codec: Codec,
+    /// True once the handler has extracted `Waits`, or if it may not do so.
     waits_taken: AtomicBool,
     /// The run, if the handler takes steps.
     pub(crate) steps: Option<Arc<Shared>>,
@@ -115,7 +119,7 @@ impl Call {
         }
     }
 
-    /// Returns the context in the form that all hosts share.
+    /// Returns the context with its codec, in a type that is the same for embedded and remote workers.
     pub(crate) fn erased(&self) -> Coded {
         let plain = match &self.origin {
             #[cfg(feature = "engine")]
@@ -222,13 +226,15 @@ pub(super) fn decode_payload<P: DeserializeOwned>(payload: &[u8]) -> Result<P, R
 /// Returns the reason of a failure if the input of a task or a method has an enum variant that this worker lacks.
 pub(super) fn unknown_variant(outcome: &HandlerOutcome) -> Option<&str> {
     let HandlerOutcome::Fail { reason, category, .. } = outcome else { return None };
-    // Serde tells its errors apart only by their text. It quotes any string from the input itself.
+
+    // Serde's errors differ only in their text. The same words could come from a string in the input, but serde puts
+    // such a string in double quotes.
     let (before, _) = reason.split_once(": unknown variant `")?;
     let is_input = ["the payload is not a ", "the argument is not a "].iter().any(|start| before.starts_with(start));
     (category == category::EXTRACTOR_PAYLOAD_DECODE && is_input && !before.contains('"')).then_some(reason)
 }
 
-/// The payload as it is.
+/// The payload as bytes, without JSON decoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PayloadBytes(pub Bytes);
 
@@ -318,6 +324,10 @@ impl FromCall for TaskInfo {
 }
 
 /// The token that is cancelled when the lease is lost or the worker drains.
+///
+/// A timeout cancels the token immediately. After a shutdown has cancelled a handler, its result or its step's result
+/// is stored only if the handler uses neither `Cancel` nor `context.token()`, because it might have stopped halfway. An
+/// interrupted `transact` step is rolled back.
 ///
 /// ```
 /// # use leasehold_sdk::Cancel;

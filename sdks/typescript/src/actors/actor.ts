@@ -113,6 +113,9 @@ export type AnyAddress = Address<unknown, unknown>;
 /**
  * Declares an actor. `state` is a schema with a default for each field, or the first state itself.
  * With only a name, methods are text and values plain JSON.
+ *
+ * The state must survive a round trip through JSON. Otherwise the method fails with `handler_result`, and the old state
+ * is kept. For example, a `Date` needs `z.coerce.date()` in the state's schema.
  */
 export function actor<State extends object, M extends Methods>(
   name: string,
@@ -130,6 +133,7 @@ export function actor(name: string, options?: ActorOptions<Methods> & { state?: 
   if (options && !(state && given)) throw new TypeError(`The actor ${name} needs the options state and methods`);
   if (!Number.isInteger(schema) || schema < 1)
     throw new TypeError(`schema must be a positive integer, got ${String(schema)}`);
+
   const methods = {} as Methods;
   const tasks = new Map<string, Task>();
   for (const [member, own] of Object.entries(given)) {
@@ -140,6 +144,7 @@ export function actor(name: string, options?: ActorOptions<Methods> & { state?: 
     const { pure, holdsKey, ...rest } = methods[member];
     tasks.set(member, task(`${name}.${member}`, rest));
   }
+
   const at = (key: string) => (checkMailbox(name, key), { actor: made, key });
   const made: Actor = { name, schema, state: state && schemaOf(state), migrate, methods, tasks, at };
   return made;

@@ -7,7 +7,7 @@
 // Two agents may make equal calls in a different order in the next try. A service would then give each agent the
 // other's response. So if a try may have several agents, the journal records the *owner* of each name.
 import { INNER } from "../steps/journal.js";
-import type { State } from "../steps/state.js";
+import type { RunState } from "../steps/state.js";
 import { digest, labelOf, numbered } from "./names.js";
 import { mark, Starts } from "./starts.js";
 
@@ -33,7 +33,7 @@ export class InnerNames {
   readonly #unrecorded: { name: string; value: string }[] = [];
 
   constructor(
-    private readonly state: State,
+    private readonly state: RunState,
     private readonly outerKey: string,
   ) {}
 
