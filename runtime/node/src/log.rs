@@ -23,20 +23,25 @@ const MOVED: [(&str, &str); 11] = [
     ("trouble", "env::store_health"),
 ];
 
-/// Modules that release 0.4.0 logged under another name: the parent's path, the old name and the new name.
-const RENAMED: [(&str, &str, &str); 13] = [
+/// Modules that an earlier release logged under another name: the parent's path, the old name and the new name.
+const RENAMED: [(&str, &str, &str); 18] = [
+    ("leasehold_", "backend::background", "platform::background"),
+    ("leasehold_actors::apps::", "keyed", "live"),
     ("leasehold_actors::cluster::", "demand", "remote_claims"),
     ("leasehold_actors::cluster::", "news", "peer_status"),
     ("leasehold_actors::cluster::", "steward", "rebalancer"),
     ("leasehold_actors::node::", "life", "incarnation"),
     ("leasehold_actors::write::partition::", "commit::ending", "commit::outcome"),
+    ("leasehold_actors::write::partition::", "lifecycle::head", "lifecycle::initial_load"),
     ("leasehold_actors::write::partition::", "reconcilers::turns", "reconcilers::jobs"),
-    ("leasehold_actors::write::partition::", "scanners::head", "lifecycle::head"),
+    ("leasehold_actors::write::partition::", "scanners::head", "lifecycle::initial_load"),
     ("leasehold_actors::write::partition::", "scanners::recovery", "lifecycle::recovery"),
     ("leasehold_fleet::", "places", "capacity"),
     ("leasehold_fleet::", "presence", "registration"),
     ("leasehold_fleet::", "repeat", "retry"),
-    ("leasehold_redis::wire::", "survey", "discovery"),
+    ("leasehold_postgres::", "wire", "connection"),
+    ("leasehold_redis::", "wire::survey", "connection::discovery"),
+    ("leasehold_redis::", "wire", "connection"),
     ("leasehold_sdk::waits::", "door", "calls"),
 ];
 
@@ -123,6 +128,7 @@ mod tests {
             ("leasehold_actors", "leasehold_actors=trace"),
             ("leasehold_actors::journal=off", "leasehold_actors::env::failure_log=off,leasehold_actors::journal=off"),
             ("leasehold_fleet::places=off", "leasehold_fleet::capacity=off,leasehold_fleet::places=off"),
+            ("leasehold_redis::wire=off", "leasehold_redis::connection=off,leasehold_redis::wire=off"),
             ("", "info"),
         ] {
             assert_eq!(filter(given).unwrap().to_string(), meant);

@@ -18,9 +18,6 @@ mod budgets {}
 #[doc = include_str!("../../../docs/codec.md")]
 mod codec {}
 
-#[doc = include_str!("../../../docs/dashboard.md")]
-mod dashboard {}
-
 #[doc = include_str!("../../../docs/deploying-workflows.md")]
 mod deploying_workflows {}
 

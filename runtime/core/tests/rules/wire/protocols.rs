@@ -1,7 +1,7 @@
 //! The messages of every protocol that this build must read, from `tests/protocols/<number>.txt`.
 //!
 //! A line has `request` or `answer`, the variants that it is the first to show, and the message in base64. Lines are
-//! never changed. `docs/developing.md` says how to add lines or a file.
+//! never changed. `docs/internals/developing.md` says how to add lines or a file.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
