@@ -1,6 +1,22 @@
 //! `cargo xtask dist`: builds one binary and packs it for pip, npm, dpkg and container engines.
 //!
-//! The files appear together in `target/packages`, once all are packed. Nothing is published.
+//! The files appear together in `target/packages`, once all are packed. Nothing is published. Both `dist` and
+//! `pack` (see [`local`]) replace that folder.
+//!
+//! | File | Content |
+//! |---|---|
+//! | `leasehold_sdk-*.whl` | The Python module `leasehold`, for any platform |
+//! | `leasehold-*.whl` | The server binary for Python users. It depends on the SDK |
+//! | `other-platforms/leasehold-*.whl` | The server package without a binary, so that pip never tries to compile one |
+//! | `leasehold-VERSION.tgz` | The TypeScript SDK, and the launcher for `npx leasehold` |
+//! | `leasehold-linux-x64-*.tgz` | The binary for that launcher |
+//! | `leasehold-*.tar.gz` | The binary, the licences, example settings and the systemd unit |
+//! | `leasehold_*.deb` | The binary as a systemd service (only with glibc) |
+//! | `leasehold-*.oci.tar` | A container image (only with glibc) |
+//! | `SHA256SUMS` | The checksums of all these files |
+//!
+//! pnpm cannot install these files before they are published, because the SDK lists every platform's binary as an
+//! optional dependency. Use `pack` instead. npm cannot install the SDK from git, because it is in a subfolder.
 
 mod archive;
 mod binary;

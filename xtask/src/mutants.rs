@@ -9,8 +9,8 @@
 //! # run: nextest run --package leasehold-core -E 'test(takeover)'
 //! # run: run --release --package leasehold-tests --bin sim -- --seeds 50
 //! # limit_s: 300
-//! --- a/backends/sqlite/src/commit.rs
-//! +++ b/backends/sqlite/src/commit.rs
+//! --- a/backends/sqlite/src/write/head.rs
+//! +++ b/backends/sqlite/src/write/head.rs
 //! ```
 //!
 //! A `# run:` line holds arguments of cargo: `nextest run`, `test`, `run`, or `xtask sim` and

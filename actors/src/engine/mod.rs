@@ -51,7 +51,7 @@ pub struct EngineHandle {
     pub(crate) env: Arc<Env>,
     pub(crate) router: Router,
     pub(crate) node: Node,
-    /// What this node remembers between two trims of the event logs. The lock allows one trim at a time.
+    /// The state that this node keeps between two trims of the event logs. The lock allows one trim at a time.
     pub(crate) log_trimmer: Arc<tokio::sync::Mutex<Trimmer>>,
     /// Chooses the partition at which `claim_for_worker` starts to search.
     pub(crate) rotation: Arc<Rotation>,

@@ -49,7 +49,7 @@ pub(crate) struct ReadOrder {
 
     /// The number of claims that have found work.
     claims: AtomicU64,
-    /// How many of those claims had to wait for a read.
+    /// The number of those claims that had to wait for a read.
     waiting_claims: AtomicU64,
 }
 

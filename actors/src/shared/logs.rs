@@ -37,7 +37,7 @@ impl Pushed {
 /// An entry, or `None` if a head or an owner has changed without an entry.
 pub(crate) type Push = Option<Arc<Pushed>>;
 
-/// What this node knows about the end of one log.
+/// The end of one log, as far as this node knows it.
 #[derive(Clone, Copy)]
 pub(crate) struct Tip {
     /// The last durable entry, or number 0 of an epoch that has none.

@@ -98,7 +98,7 @@ fn kind_of(code: &str) -> Kind {
     }
 }
 
-/// What is known about a failed call.
+/// The known facts about a failed call.
 enum Classified {
     /// The server answered.
     Answered { kind: Kind, ended_connection: bool },

@@ -1,8 +1,7 @@
 //! Inspects a server and the store's schema.
 //!
-//! [`look`] gives [`prepare`](crate::prepare) the facts that decide whether a node may start. [`inspect`] gathers the
-//! same facts and more into a [`Report`] for operators, in a read-only transaction. An *obstacle* is a problem together
-//! with its remedy.
+//! `look` gives `prepare` the facts that decide whether a node may start. [`inspect`] gathers the same facts and more
+//! into a [`Report`] for operators, in a read-only transaction. An *obstacle* is a problem together with its remedy.
 
 use crate::address::without_password;
 use crate::binds::Binds;

@@ -1,6 +1,6 @@
 //! Inspects the servers and the store on them.
 //!
-//! [`prepare`](crate::prepare) uses these checks to decide whether a node may start, and [`inspect`] combines them into
+//! `prepare` uses these checks to decide whether a node may start, and [`inspect`] combines them into
 //! a [`Report`] for operators. They only read, and call no Lua function, so they never load the library. An *obstacle*
 //! is a problem together with its remedy.
 

@@ -1,7 +1,7 @@
 //! `leasehold doctor`: finds problems and suggests fixes.
 //!
-//! The binary looks at the configuration and at the store, which need the
-//! engine, and hands its findings over; this asks the server.
+//! The node crate checks the configuration and the store, because those checks need the engine, and passes its findings
+//! to [`run`]. This module adds the checks that query the running server, and prints the results.
 
 mod access;
 mod deep;
@@ -73,11 +73,11 @@ impl fmt::Debug for DoctorArgs {
 /// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Well.
+    /// The check found no problem.
     Ok,
-    /// It works, and yet somebody should know.
+    /// The system works, but needs attention.
     Warning,
-    /// It does not work.
+    /// Something does not work.
     Failure,
 }
 
@@ -94,9 +94,9 @@ impl Verdict {
 /// The result of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// The thing.
+    /// The name of the check, such as `clock`.
     pub check: &'static str,
-    /// The severity of a finding.
+    /// The severity of the result.
     pub verdict: Verdict,
     /// A description of the observed state.
     pub detail: String,
@@ -105,26 +105,26 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// A thing that is well.
+    /// Reports a check that found no problem.
     pub fn ok(check: &'static str, detail: impl Into<String>) -> Self {
         Self { check, verdict: Verdict::Ok, detail: detail.into(), remedy: String::new() }
     }
 
-    /// A thing that works, and yet somebody should know.
+    /// Reports something that works, but needs attention.
     pub fn warning(check: &'static str, detail: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self { check, verdict: Verdict::Warning, detail: detail.into(), remedy: remedy.into() }
     }
 
-    /// A thing that does not work.
+    /// Reports something that does not work.
     pub fn failure(check: &'static str, detail: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self { check, verdict: Verdict::Failure, detail: detail.into(), remedy: remedy.into() }
     }
 }
 
-/// Adds what the server says to what was found already and shows all of it.
-/// Ends with 1 when anything does not work.
+/// Checks the server, and prints those findings after the given ones. The exit code is 1 if any finding is a failure.
 pub async fn run(args: &DoctorArgs, mut findings: Vec<Finding>) -> ExitCode {
     findings.extend(examine(args).await);
+
     if args.json {
         let list: Vec<_> = findings
             .iter()
@@ -146,6 +146,7 @@ pub async fn run(args: &DoctorArgs, mut findings: Vec<Finding>) -> ExitCode {
         }
         output::data(&table.to_string());
     }
+
     let failed = findings.iter().any(|found| found.verdict == Verdict::Failure);
     if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
@@ -190,6 +191,7 @@ async fn examine(args: &DoctorArgs) -> Vec<Finding> {
 /// Adds the findings about one address. Returns true if a server answers there.
 async fn answers(server: &Server, findings: &mut Vec<Finding>) -> bool {
     let url = server.url();
+
     match in_time(server, Box::pin(async { Ok(server.send(Request::get("/healthz")).await?) })).await {
         Ok(_) => {
             findings.push(Finding::ok("http", format!("{url} is responding")));
@@ -242,7 +244,7 @@ async fn engine(server: &Server) -> Finding {
     }
 }
 
-/// Returns nothing for a server of a release without retention, and to a key that may not read it.
+/// Returns nothing if the server is too old to have retention, or if the API key may not read it.
 async fn retention(server: &Server) -> Option<Finding> {
     const CHECK: &str = "retention";
     let rules = match in_time(server, Box::pin(server.ask(server.engine.get_retention(GetRetention::default())))).await
@@ -299,7 +301,8 @@ async fn clock(server: &Server) -> Finding {
         Err(error) => return Finding::failure("clock", error.to_string(), remedy_of(&error)),
     };
     let after = wall_ms();
-    // Between the question and the answer any time is right.
+
+    // The server read its clock at some point during the request, so any time from `before` to `after` is correct.
     let off = if there < before { there - before } else { (there - after).max(0) };
     if off.abs() <= CLOCK_OFF_MS {
         return Finding::ok("clock", format!("the server's clock is within {CLOCK_OFF_MS} ms of this machine's"));

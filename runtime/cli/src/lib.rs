@@ -324,10 +324,10 @@ pub enum ClientCommand {
     /// `replay --keep-steps`.
     #[command(skip)]
     ReplayKeepingSteps(ReplayArgs),
-    /// Another of these with `--watch`, `--output` or `--stdin`.
+    /// Wraps another command that was given `--watch`, `--output` or `--stdin`.
     #[command(skip)]
     Modal(Box<ModalCommand>),
-    /// A command that derives from the table of operations.
+    /// A command that is generated from the table of operations.
     #[command(flatten)]
     Derived(DerivedCommand),
 }
@@ -380,12 +380,13 @@ impl ClientCommand {
     }
 }
 
-/// Carries out what a running server is asked.
+/// Runs a command that calls a running server.
 pub async fn run(command: ClientCommand) -> ExitCode {
     run_configured(command, |_| Ok((DEFAULT_URL.to_owned(), None))).await
 }
 
-/// As [`run`]. Calls `configured` with the value of `--config` if the command names no server.
+/// Runs a command like [`run`]. If the command names no server, `configured` gets the value of `--config` and returns
+/// the server's address and token.
 pub async fn run_configured(
     mut command: ClientCommand,
     configured: impl FnOnce(Option<&Path>) -> Configured,

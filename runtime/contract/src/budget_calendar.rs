@@ -21,10 +21,11 @@ macro_rules! with_calendar {
         #[non_exhaustive]
         pub struct $name {
             $($(#[$doc])* pub $field: $($type)*,)*
-            /// A cron expression for the resets, such as `@monthly`. Setting it removes the reset interval.
+            /// A cron expression for the resets, such as `@monthly`. Setting it removes the reset interval. Use it for
+            /// a billing period, because a manual or late reset shifts all later resets of an interval.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub reset_cron: Option<String>,
-            /// The zone of that text, such as `Europe/Berlin`. It is UTC until one is named.
+            /// The time zone of the cron expression, such as `Europe/Berlin`. The default is UTC.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub reset_time_zone: Option<String>,
             /// True lets executions that have already started continue while the budget is used up, for example after a

@@ -63,6 +63,8 @@ pub fn duration(text: &str) -> Result<Duration, InputError> {
 }
 
 /// An instant in a request: a number as in [`instant_ms`], or a text as in [`instant`].
+///
+/// A number that looks like seconds, microseconds or nanoseconds is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Instant(pub TimestampMs);
 

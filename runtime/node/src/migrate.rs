@@ -31,7 +31,8 @@
 //!
 //! The log shows the progress, except while an index is being built. That can take up to six hours on PostgreSQL, and
 //! SQLite sorts the index in memory. After a restart the conversion resumes, but builds an unfinished index from
-//! scratch. So make sure that a health check does not restart the node.
+//! scratch. So make sure that a health check does not restart the node. The `startupProbe` in
+//! `deploy/kubernetes.yaml` allows one day.
 //!
 //! | Event | Result |
 //! |---|---|

@@ -1,4 +1,7 @@
 //! Packs the Debian package. Its control files are in `deploy/packages/debian`.
+//!
+//! Upgrading the package restarts the service if it is running. The store and the system user `leasehold` are kept even
+//! after a purge. Only root can read `/etc/leasehold/environment`.
 
 use std::process::Command;
 

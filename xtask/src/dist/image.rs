@@ -1,4 +1,8 @@
 //! Packs the container image as an OCI archive of one layer. It needs no container engine.
+//!
+//! The image has no entry point and no shell. It contains glibc and `libgcc_s` from the build machine, with their
+//! versions and that machine's OS release files for vulnerability scanners. Rebuild it when these libraries get
+//! security updates. Mozilla's root certificates are in `/etc/ssl/certs/ca-certificates.crt`.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,7 @@
 //! `cargo xtask pack`: packs a ready server for pip and npm, with this machine's Python and Node.
+//!
+//! It packs the first server that it finds: `--binary PATH`, the release build, or the demo's unoptimised build. That
+//! binary needs this machine's glibc or later. The packages of a language whose runtime is missing are skipped.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -104,7 +104,7 @@ pub(super) struct Kind {
     actors: Arc<Semaphore>,
 }
 
-/// What the supervisor of a new mailbox needs to start.
+/// The resources that the supervisor of a new mailbox needs to start.
 pub(super) struct Opened {
     pub registration: Registration,
     pub actor_permit: OwnedSemaphorePermit,

@@ -39,7 +39,7 @@ const AT_ONCE: usize = 8;
 #[derive(Default)]
 pub(super) struct Batch {
     pub targets: Vec<Target>,
-    /// Where the search continues after these targets, or `None` at its end.
+    /// The position at which the search continues after these targets, or `None` at its end.
     pub next: Option<SearchCursor>,
     /// The flows that will still be incomplete, because the replay leaves out an unsuccessful member that they need.
     pub incomplete: Vec<FlowId>,

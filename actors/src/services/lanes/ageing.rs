@@ -28,7 +28,7 @@ const READS_MAX: usize = 64;
 /// The executions of one read.
 const PAGE: usize = 32;
 
-/// Where a walk continues: a queue, and the priority below which that queue has not been visited yet.
+/// The position at which a walk continues: a queue, and the priority below which that queue has not been visited yet.
 type Cursor = ((Arc<ReadyGroup>, Partition), i32);
 
 /// Takes a turn whenever a lane has earned one.

@@ -18,7 +18,7 @@ use leasehold_core::ids::LaneId;
 use leasehold_core::state::LaneState;
 use std::time::Duration;
 
-/// How long the duty leaves a new order to its caller, and the pause between the duty's tries.
+/// The time for which the duty leaves a new order to its caller, and the pause between the duty's tries.
 const PAUSE: Duration = Duration::from_secs(2);
 
 pub(crate) async fn set_lane_state(engine: &EngineHandle, args: SetLaneState) -> EngineResult<LaneChange> {

@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// The matches of one bounded scan.
 pub(crate) struct Found<T> {
     pub items: Vec<T>,
-    /// Where the scan continues, or `None` at its end.
+    /// The position at which the scan continues, or `None` at its end.
     pub next: Option<SearchCursor>,
     pub examined: usize,
 }

@@ -87,7 +87,7 @@ impl Kind {
     }
 }
 
-/// Where a key was requested, and so where its result belongs.
+/// The position of a key in the request, which is also the position of its result.
 struct Place {
     partition: Partition,
     /// The index of its [`Wanted`] in the call.

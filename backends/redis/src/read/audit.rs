@@ -52,7 +52,7 @@ struct Suspects {
     after: Option<Vec<u8>>,
 }
 
-/// Whether `lua/audit.lua` applies the repairs, or only reports which are needed.
+/// Selects whether `lua/audit.lua` applies the repairs, or only reports which are needed.
 enum Mode {
     Check,
     Repair,

@@ -28,7 +28,7 @@ macro_rules! advance {
     };
 }
 
-/// Starts the query for the refused parts. Their rows follow, and then [`elsewhere`].
+/// Starts the query for the refused parts. Their rows follow, and then `elsewhere!`.
 macro_rules! refused {
     () => {
         "SELECT v.column1 FROM (VALUES "

@@ -1,4 +1,4 @@
-//! Lists the [`Name`]s of the *derived* operations, whose trait methods are generated from the table of operations.
+//! Lists the `Name`s of the *derived* operations, whose trait methods are generated from the table of operations.
 //!
 //! Each of them takes one struct of arguments. The `names!` block implements [`Names`] for those structs, and the macro
 //! at the end implements the traits for `Guarded`.

@@ -1,4 +1,4 @@
-//! Lists the [`Name`]s of the operations whose trait methods are written by hand. `derived.rs` has the others.
+//! Lists the `Name`s of the operations whose trait methods are written by hand. `derived.rs` has the others.
 //!
 //! An empty list does not mean that the operation is unchecked. Either its row rejects confined callers, or its method
 //! on `Checked` confines the call, or the operation concerns nobody's data.

@@ -35,10 +35,10 @@ use leasehold_contract::{
     Streams, Upkeep,
 };
 
-/// The most flaws of one check that are shown singly.
+/// The maximum number of problems that one check lists individually.
 const SHOWN_MAX: usize = 20;
 
-/// A log gets a line after so many entries.
+/// The number of checked entries between two progress messages, if no live progress line is shown.
 const NOTE_EVERY: u64 = 200_000;
 
 #[derive(Clone, Copy)]
@@ -72,7 +72,7 @@ pub(super) async fn findings(server: &Server, mend: bool) -> Vec<Finding> {
         let mut walk = Walk { check, mend, ..Walk::default() };
         findings.push(match walk.run(server, subject).await {
             Ok(()) => walk.verdict(),
-            // An older server and a store of an older format lack the others.
+            // An older server or store format supports only these four checks, so skip any other that it lacks.
             Err(error)
                 if !matches!(subject, Subject::Indexes | Subject::Flows | Subject::Budgets | Subject::Quotas)
                     && super::schedules::are_unknown(&error) =>
@@ -119,7 +119,7 @@ impl Walk {
         }
     }
 
-    /// Adds one page, and returns the cursor of the next.
+    /// Checks one page and adds its results to the totals. Returns the cursor of the next page.
     async fn page(&mut self, server: &Server, of: Subject, cursor: Option<String>) -> Result<Option<String>, CliError> {
         let (engine, limit, dry_run) = (&server.engine, None, !self.mend);
         let call = match of {
@@ -137,7 +137,9 @@ impl Walk {
                 args.cursor = cursor;
                 return Ok(self.add_flaws(server.ask(engine.check_mailboxes(args)).await?));
             }
-            // These two have no derived data. A list decodes each record, and fails at a damaged one.
+
+            // API keys and audit entries have no derived data. Listing them decodes each record, and fails at a damaged
+            // one.
             Subject::Keys => {
                 let mut args = ListApiKeys::default();
                 (args.cursor, args.limit) = (cursor, Some(PAGE_MAX as u32));
@@ -152,6 +154,7 @@ impl Walk {
                 self.checked += page.items.len() as u64;
                 return Ok(page.next);
             }
+
             Subject::Flows => engine.reconcile_flow_counters(ReconcileFlowCounters { cursor, limit, dry_run }),
             Subject::Budgets => engine.reconcile_budget_counters(ReconcileBudgetCounters { cursor, limit, dry_run }),
             Subject::Quotas => engine.reconcile_quota_counters(ReconcileQuotaCounters { cursor, limit, dry_run }),

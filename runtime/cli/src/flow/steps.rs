@@ -12,7 +12,7 @@ use leasehold_client::{Routes, wire};
 use leasehold_contract::EngineResult;
 use serde_json::{Value, json};
 
-/// A step on a flow.
+/// The arguments of an operation on a flow.
 #[derive(Args, Debug)]
 pub struct OfFlow {
     /// The flow id.
@@ -22,7 +22,7 @@ pub struct OfFlow {
     pub connection: Connection,
 }
 
-/// A step on a member of a flow.
+/// The arguments of an operation on a member of a flow.
 #[derive(Args, Debug)]
 pub struct OfMember {
     /// The flow id.
@@ -34,7 +34,7 @@ pub struct OfMember {
     pub connection: Connection,
 }
 
-/// A step on an execution.
+/// The arguments of an operation on an execution.
 #[derive(Args, Debug)]
 pub struct OfExecution {
     /// The execution id.
@@ -44,7 +44,7 @@ pub struct OfExecution {
     pub connection: Connection,
 }
 
-/// A new flow without members.
+/// The arguments that create a flow without members.
 #[derive(Args, Debug)]
 pub struct Create {
     /// The kind of flow, a label chosen by its creator.
@@ -60,7 +60,7 @@ pub struct Create {
     pub connection: Connection,
 }
 
-/// The ends of a dependency.
+/// The arguments that name the two members of a dependency.
 #[derive(Args, Debug)]
 pub struct Ends {
     /// The flow id.
@@ -101,7 +101,7 @@ pub struct Resolve {
     pub connection: Connection,
 }
 
-/// A join.
+/// The arguments that set how many of a member's upstreams must succeed.
 #[derive(Args, Debug)]
 pub struct Policy {
     /// The flow id.
@@ -121,7 +121,7 @@ pub struct Policy {
     pub connection: Connection,
 }
 
-/// A dependency.
+/// The arguments that name one dependency.
 #[derive(Args, Debug)]
 pub struct OfEdge {
     /// The flow id.
@@ -133,7 +133,7 @@ pub struct OfEdge {
     pub connection: Connection,
 }
 
-/// The dependencies of a member.
+/// The arguments that list the dependencies of a member.
 #[derive(Args, Debug)]
 pub struct Edges {
     /// The flow id.
@@ -148,7 +148,7 @@ pub struct Edges {
     pub connection: Connection,
 }
 
-/// The header of a cancellation.
+/// The arguments that start the cancellation of a flow.
 #[derive(Args, Debug)]
 pub struct CancelHeader {
     /// The flow id.
@@ -167,7 +167,7 @@ pub struct CancelHeader {
     pub connection: Connection,
 }
 
-/// A label of a flow.
+/// The arguments that read or set a tag of a flow.
 #[derive(Args, Debug)]
 pub struct Tag {
     /// The flow id.
@@ -220,7 +220,7 @@ pub enum Step {
     Tag(Tag),
 }
 
-/// Checks an execution's id before it stands in a body.
+/// Validates an execution id before it is put into a request body.
 fn execution(text: &str) -> Result<String, CliError> {
     execution_id(text).map(|id| id.to_string())
 }

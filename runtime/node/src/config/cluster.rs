@@ -89,6 +89,7 @@ impl Cluster {
         }
     }
 
+    /// Validates the section, and returns the first problem as a message for the user.
     pub(super) fn check(&self, config: &Config) -> Result<(), String> {
         let files = [("tls_cert", &self.tls_cert), ("tls_key", &self.tls_key), ("tls_ca", &self.tls_ca)];
         if let Some((key, _)) = files.iter().find(|(_, file)| file.is_empty())
@@ -105,6 +106,8 @@ impl Cluster {
         if !(0.0..=1000.0).contains(&self.weight) {
             return Err(format!("cluster.weight: must be from 0 to 1000, but is {}", self.weight));
         }
+
+        // The remaining checks apply only to a node in a cluster.
         let Some(listen) = self.listen else { return Ok(()) };
         if matches!(config.store.kind, StoreKind::Sqlite | StoreKind::Memory) {
             let store = if config.store.kind == StoreKind::Sqlite { "a SQLite file" } else { "an in-memory store" };
@@ -113,6 +116,7 @@ impl Cluster {
                  to \"postgres\" or \"redis\", or leave cluster.listen empty"
             ));
         }
+
         let http = config.http.listen;
         let overlaps = listen.ip() == http.ip() || listen.ip().is_unspecified() || http.ip().is_unspecified();
         if overlaps && listen.port() == http.port() && listen.port() != 0 {
@@ -121,6 +125,7 @@ impl Cluster {
                 http.port()
             ));
         }
+
         self.advertised(listen.port()).map(drop)
     }
 }

@@ -15,10 +15,10 @@ use toml::{Table, Value};
 
 const PREFIX: &str = "LEASEHOLD_";
 
-/// Stands between section and key.
+/// Separates the section from the key in a variable's name.
 const SEPARATOR: &str = "__";
 
-/// A name within so many typing errors of a setting stops the start.
+/// The server refuses to start if an unknown name is within this many typing errors of a setting's name.
 const TYPOS_MAX: usize = 2;
 
 /// Names that other programs use for a setting.
@@ -40,7 +40,10 @@ const WORDS: [&str; 4] = ["store.kind", "store.synchronous", "store.redis.durabi
 /// Every setting under its dotted key, with its default.
 type Settings = BTreeMap<String, Value>;
 
-/// Applies the variables to a file, given both as a configuration and as a table.
+/// Overrides the settings of the configuration file with the environment variables.
+///
+/// `config` and `table` are the same file, as typed settings and as raw TOML. Each variable is written into the table,
+/// which is then parsed again, so that an error names the variable that caused it.
 pub fn apply(
     mut config: Config,
     table: &mut Table,
@@ -48,23 +51,27 @@ pub fn apply(
 ) -> Result<Config, ConfigError> {
     let settings = settings()?;
     let mut seen = BTreeMap::new();
-    // A TOML table cannot hold every path.
+    // The store's path bypasses the table, because TOML cannot hold a path that is not UTF-8.
     let mut path = config.store.path.clone();
-    // In one order, whatever order the environment has.
+
+    // Sort the variables, so that the result does not depend on their order in the environment.
     for (name, given) in variables.into_iter().collect::<BTreeMap<_, _>>() {
         let name = name.to_string_lossy();
         let refused = |reason: String| ConfigError::Variable { variable: name.escape_debug().to_string(), reason };
         let Some(key) = key_of(&name, &settings).map_err(refused)? else { continue };
+
         let value = cleaned(&given);
         if let Some((other, earlier)) = seen.insert(key, (name.to_string(), value.to_owned()))
             && earlier != value
         {
             return Err(refused(format!("{other} sets {key} to another value; remove one of them")));
         }
+
         if key == "store.path" {
             path = store_path(&given).map_err(refused)?;
             continue;
         }
+
         let text = value.to_str().ok_or_else(|| refused("the value is not UTF-8; save it as UTF-8".to_owned()))?;
         if key == "http.token" && text.is_empty() && !(given.is_empty() && config.http.token.0.is_empty()) {
             return Err(refused(
@@ -72,17 +79,19 @@ pub fn apply(
                     .into(),
             ));
         }
-        // Either spelling may be the prefix of an existing store.
+        // Do not correct a prefix silently: an existing store may use it with or without the quotes or whitespace.
         if key == "store.redis.prefix" && value != given {
             let raw = given.to_string_lossy();
             return Err(refused(format!(
                 "{raw:?} has whitespace or quotes around it; remove them, or set this prefix in the configuration file"
             )));
         }
+
         let value = read_as(key, &settings[key], text).map_err(refused)?;
         set(table, key, value).map_err(refused)?;
         config = table.clone().try_into().map_err(|error: toml::de::Error| refused(error.message().to_owned()))?;
     }
+
     config.store.path = path;
     Ok(config)
 }
@@ -104,7 +113,7 @@ fn spelled(key: &str, separator: &str) -> String {
     key.to_ascii_uppercase().replace('.', separator)
 }
 
-/// Returns the setting that a variable names; none for a variable with another purpose.
+/// Returns the setting that a variable names, or `None` if the variable has another purpose.
 fn key_of<'a>(name: &str, settings: &'a Settings) -> Result<Option<&'a str>, String> {
     let keys = || settings.keys().map(String::as_str);
     let rest = name.strip_prefix(PREFIX).unwrap_or_default().to_ascii_uppercase();
@@ -113,7 +122,7 @@ fn key_of<'a>(name: &str, settings: &'a Settings) -> Result<Option<&'a str>, Str
         return Ok(Some(key));
     }
     let has_section = rest.contains(SEPARATOR);
-    // Kubernetes adds the latter two for a Service whose name begins with ours.
+    // Kubernetes sets `_SERVICE_` and `_PORT` variables for a Service whose name begins with `leasehold`.
     if rest.starts_with("TEST_") || !has_section && (name.contains("_SERVICE_") || name.contains("_PORT")) {
         return Ok(None);
     }
@@ -168,7 +177,7 @@ fn cleaned(given: &OsStr) -> &OsStr {
     })
 }
 
-/// Reads the store's path. A slip here would start an empty store.
+/// Reads the store's path. A mistake in it would start the server on a new, empty store.
 fn store_path(given: &OsStr) -> Result<PathBuf, String> {
     let path = Path::new(cleaned(given));
     let (raw, text) = (given.to_string_lossy(), path.to_string_lossy());

@@ -1,5 +1,4 @@
-//! The part of `leasehold doctor` that looks at the configuration and at the
-//! store, whether a file or a server. Nothing is altered.
+//! The part of `leasehold doctor` that checks the configuration and the store. These checks change nothing.
 
 mod cluster;
 mod ownership;
@@ -24,14 +23,15 @@ use tokio::time::timeout;
 /// The largest offset of the store's clock that causes no warning, in ms.
 const STORE_CLOCK_OFF_MS: u64 = 2_000;
 
-/// A silent store gets a line after the first time, and a failure after the second.
+/// The time after which the command says that it is still waiting for the store.
 const NOTE_AFTER: Duration = Duration::from_secs(3);
+/// The time after which a local store that does not respond is reported as a failure.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(8);
 
-/// Counting keys walks the whole store.
+/// The time limit with `--keys`, which scans the whole store.
 const GIVE_UP_COUNTING_AFTER: Duration = Duration::from_secs(3600);
 
-/// Looks at the configuration and at the store, then lets the server be asked.
+/// Checks the configuration and the store, and passes the findings to [`doctor::run`], which checks the server.
 pub async fn run(mut args: DoctorArgs) -> ExitCode {
     let mut findings = Vec::new();
     match Config::load(args.config.as_deref(), std::env::vars_os()) {
@@ -43,6 +43,7 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
                 Err(error) => Finding::failure("config", error, "fix this setting, or the server will not start"),
             });
             findings.extend(unused_store_urls(&config).map(|url| Finding::warning("config", url.what, url.mend)));
+
             let limit = match config.store.kind {
                 _ if args.keys => GIVE_UP_COUNTING_AFTER,
                 StoreKind::Postgres | StoreKind::Redis => FAR_STORE_MAX,
@@ -58,6 +59,8 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
             let store_answers = of_store.iter().all(|found| found.check != "store" || found.verdict == Verdict::Ok);
             findings.extend(of_store);
             findings.extend(listener(&config));
+
+            // The cluster's checks also call the server, so fill in its address first.
             let (url, token) = config.http.address();
             args.url = args.url.or(Some(url));
             args.token = args.token.or(token);
@@ -75,6 +78,7 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
             findings.push(Finding::failure("config", error.to_string(), remedy));
         }
     }
+
     doctor::run(&args, findings).await
 }
 
@@ -83,7 +87,7 @@ fn is_missing_default_store(config: &Config) -> bool {
     store.kind == StoreKind::Sqlite && store.path == Config::default().store.path && !store.path.exists()
 }
 
-/// Bounds the look at the store.
+/// Waits up to `limit` for the checks of the store, and reports a failure if they take longer.
 async fn within(limit: Duration, mut look: impl Future<Output = Vec<Finding>> + Unpin) -> Vec<Finding> {
     if let Ok(findings) = timeout(NOTE_AFTER, &mut look).await {
         return findings;
@@ -174,7 +178,7 @@ fn clock(reading: ClockReading) -> Finding {
     Finding::warning("store clock", format!("{} ms {how} this machine's", ahead.unsigned_abs()), remedy)
 }
 
-/// Partition counts as the configuration orders them.
+/// Formats the partition counts, in the order in which the configuration lists them.
 fn counts(of: PartitionConfig) -> String {
     format!(
         "{} flow, {} budget and {} quota partitions",

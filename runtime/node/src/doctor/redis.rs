@@ -61,6 +61,7 @@ fn memory(server: &Server) -> Finding {
     Finding::ok(CHECK, detail)
 }
 
+/// Reports which writes a crash can lose, given the server's append-only file and the configured durability.
 pub fn persistence(server: &Server, durability: Durability) -> Finding {
     const CHECK: &str = "persistence";
     let class = match durability {
@@ -69,6 +70,7 @@ pub fn persistence(server: &Server, durability: Durability) -> Finding {
         Durability::Replicated(replicas) => format!("replicated({replicas})"),
     };
     let address = &server.address;
+
     if !server.aof {
         let detail = format!(
             "{address} has no append-only file, class {class}: a crash loses all writes since the last snapshot"
@@ -76,12 +78,14 @@ pub fn persistence(server: &Server, durability: Durability) -> Finding {
         let remedy = "set `appendonly yes`, in the server's configuration file too";
         return Finding::warning(CHECK, detail, remedy);
     }
+
     let Some(appendfsync) = &server.appendfsync else {
         return Finding::ok(
             CHECK,
             format!("{address} has an append-only file, but does not report its appendfsync setting"),
         );
     };
+
     let detail = format!("{address} has appendfsync {appendfsync}, class {class}");
     match (appendfsync.as_str(), durability) {
         ("no", _) => Finding::warning(
@@ -138,7 +142,7 @@ fn schema(report: &Report, config: &PartitionConfig) -> Finding {
             Contents::Store { version, partitions, store_id } => {
                 format!("`{prefix}:` has version {version}, {}, identity {store_id}", counts(*partitions))
             }
-            // Both have been obstacles.
+            // Not reached: both were reported as obstacles above.
             Contents::Foreign(_) | Contents::Newer(_) => format!("`{prefix}:` cannot be used"),
         },
     )

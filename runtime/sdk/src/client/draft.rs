@@ -189,7 +189,7 @@ pub(super) struct NodeDraft {
     pub submission: Draft,
     /// The name of each upstream, with true if the member takes its result.
     pub upstreams: Vec<(String, bool)>,
-    /// How many upstreams must succeed. `None` means all.
+    /// The number of upstreams that must succeed. `None` means all.
     pub policy: Option<EdgeGroupPolicy>,
     /// True if the member gets the results of all its upstreams, by name.
     pub takes_results: bool,

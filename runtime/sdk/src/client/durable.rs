@@ -84,9 +84,11 @@ impl<A: DurableActor> ActorHandle<A> {
 
     /// Sends a message and waits for its result. By default a failure is not retried, and the next message runs.
     ///
-    /// The client waits 60 s by default, counted from when the message is stored. A timeout does not cancel the
-    /// message. If the method returns `HandlerError::permanent`, the caller gets `AskError::Rejected`, or in a workflow
-    /// a `StepFailed` whose `is_rejection` is true. Messages accept the same options as tasks, except for a delay.
+    /// The client waits 60 s by default, counted from when you await the call. The time to send the message counts, but
+    /// the timeout never interrupts the sending, and does not cancel the message.
+    ///
+    /// If the method returns `HandlerError::permanent`, the caller gets `AskError::Rejected`, or in a workflow a
+    /// `StepFailed` whose `is_rejection` is true. Messages accept the same options as tasks, except for a delay.
     #[track_caller]
     pub fn ask<I: Serialize, O: DeserializeOwned + Send + 'static>(
         &self,
@@ -106,7 +108,8 @@ impl<A: DurableActor> ActorHandle<A> {
         Sending::new(self.unsent(Verb::Submit, method, argument), |unsent| unsent.submit().boxed())
     }
 
-    /// Stores a message whose result nobody awaits. By default a failure is retried for a day, and then pauses the actor.
+    /// Stores a message whose result nobody awaits. By default a failure is retried for a day, and then pauses the
+    /// actor.
     #[track_caller]
     pub fn tell<I: Serialize, O>(&self, method: Method<A, I, O>, argument: I) -> Sending<EngineResult<ExecutionId>> {
         let unsent = self.unsent(Verb::Tell, method, argument);

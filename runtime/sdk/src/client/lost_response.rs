@@ -14,8 +14,8 @@ use std::time::Duration;
 /// Long enough for another node to take over from a crashed one.
 const RESEND_MAX: Duration = Duration::from_secs(30);
 
-/// How long retention must keep the first copy. It is twice [`RESEND_MAX`], because the last resend may itself take
-/// that long.
+/// The time for which retention must keep the first copy. It is twice [`RESEND_MAX`], because the last resend may
+/// itself take that long.
 const KEEP_MIN_MS: u64 = 2 * RESEND_MAX.as_secs() * 1000;
 
 /// Returns false if a late second copy could overtake or replace a later submission of its key.

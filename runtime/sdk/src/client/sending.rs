@@ -20,10 +20,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-/// How long the request of an ask waits for its result. A longer wait would delay later sends to the same actor.
+/// The time that the request of an ask waits for its result. A longer wait would delay later sends to the same actor.
 const RESULT_WAIT_MAX: Duration = Duration::from_millis(100);
 
-/// How long the engine remembers an idempotency key that the client has generated: one hour.
+/// The time for which the engine remembers an idempotency key that the client has generated: one hour.
 const GENERATED_KEY_TTL_MS: u64 = 3_600_000;
 
 /// The time for which a request is repeated during an outage.

@@ -22,7 +22,7 @@ const WAIT_MAX: Duration = Duration::from_secs(u32::MAX as u64);
 /// A message to a durable actor, as it waits in the outbox.
 pub(super) struct Letter {
     pub message: ActorMessage,
-    /// How long the sender waits for the result. Only an ask waits.
+    /// The time that the sender waits for the result. Only an ask waits.
     pub result_timeout: Option<Duration>,
 }
 

@@ -19,7 +19,7 @@ pub(super) struct Notes<'a> {
     pub store_id: &'a str,
 }
 
-/// What a listing of the store shows about one object and its notes.
+/// The facts that a listing of the store shows about one object and its notes.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Listed {
     /// The time of the object itself, or `None` if only notes exist.

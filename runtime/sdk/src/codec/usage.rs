@@ -16,7 +16,8 @@ const UNKNOWN: &str = "?";
 
 const PLACES_MAX: usize = 10;
 
-/// How deep the engine nests values in a payload. The deepest are the results of upstreams, at `results.NAME`.
+/// The depth to which the engine nests values in a payload. The deepest are the results of upstreams, at
+/// `results.NAME`.
 const LEVELS: u8 = 2;
 
 /// The keys and the objects that an engine's values need.

@@ -30,7 +30,7 @@ pub(super) enum Expected {
 #[derive(Clone, Copy)]
 pub(super) struct Asked {
     pub credits: u32,
-    /// How many of the credits have no free slot.
+    /// The number of credits that have no free slot.
     pub prefetch: u32,
 }
 

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 /// The pause before encoding is retried, as when the store is down.
 const ENCODE_RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-/// How often a cancelled task that waits for the store checks whether it still has its lease.
+/// The interval at which a cancelled task that waits for the store checks whether it still has its lease.
 const LEASE_CHECK_PAUSE: Duration = Duration::from_millis(250);
 
 tokio::task_local! {

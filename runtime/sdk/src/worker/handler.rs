@@ -86,7 +86,7 @@ pub(crate) struct Handlers {
     pub codec: Codec,
     /// The journals that this worker keeps in memory between the runs of a workflow.
     pub journals: Arc<Cache>,
-    /// How long a task of an unknown kind is left to other workers. `None` means [`DEFAULT_PATIENCE`].
+    /// The time for which a task of an unknown kind is left to other workers. `None` means [`DEFAULT_PATIENCE`].
     pub patience: Option<Duration>,
     /// True if the worker names its lanes. Otherwise it polls the lanes of its tasks.
     pub has_explicit_lanes: bool,

@@ -101,7 +101,7 @@ struct Forecast {
     full_in_ms: f64,
     /// The retention period that would fit.
     fitting_ms: f64,
-    /// What that period applies to, in words.
+    /// A description of the data that this period applies to.
     subject: &'static str,
     /// The option of `retention set` that selects the fastest-growing rule, unless that is the default rule.
     rule: Option<String>,

@@ -26,7 +26,7 @@ pub struct ApplyDueTimers {
     pub holder_gone: Option<LeaseEpoch>,
 }
 
-/// What [`ApplyDueTimers`] did, in order.
+/// The changes that [`ApplyDueTimers`] made, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct SettleOutcome {
     /// A delayed execution became eligible.

@@ -2,6 +2,14 @@
 //!
 //! The capacity follows from the store's costs, so a node that gets less done is not offered less. The control is half
 //! of it.
+//!
+//! A load of 1 means just enough submits to keep one connection busy, and just enough reads for three more. The node
+//! also commits and reads through those three, so completions keep rising above a load of 1, and a few client reads are
+//! rejected below it. To run only this case:
+//!
+//! ```sh
+//! cargo xtask faults --overload --only curve --debug --program target/dist/leasehold
+//! ```
 
 use super::callers::{self, Call, Callers};
 use super::stand::Stand;

@@ -1,5 +1,7 @@
 //! Measures apalis on Valkey or SQLite: a drain, a bulk submission, and single submissions.
 //!
+//! On Valkey it drains only 5,000 jobs, because the fetch script of apalis fails when about 8,000 new jobs are waiting.
+//!
 //! The address is the URL of a Valkey server, or the folder for a SQLite file.
 
 use apalis::prelude::{TaskSink, WorkerBuilder, WorkerError};
