@@ -1,7 +1,7 @@
 //! Defines the engine's commands. Each is a pure function from stored records to changes and an outcome.
 //!
 //! Every command runs through [`decide`] or one of its variants. A command reads records and stages changes through a
-//! [`View`], and may fail with a [`Rejection`]. It never awaits, reads a clock or generates a random number. If it
+//! `View`, and may fail with a `Rejection`. It never awaits, reads a clock or generates a random number. If it
 //! needs a record that is not in memory, the caller loads that record and runs the command again.
 //!
 //! # Rules
