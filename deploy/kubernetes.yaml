@@ -71,7 +71,7 @@ spec:
             - {name: LEASEHOLD_CLUSTER__LISTEN, value: "0.0.0.0:7421"}
             - {name: LEASEHOLD_LOG__FORMAT, value: "json"}
           # The port is closed while the node waits for its store, and while it upgrades an old one, which may take hours.
-          # A restart would begin that anew. A node that cannot reach its store ends by itself after store.wait_ms.
+          # A restart would discard an unfinished index. A node that cannot reach its store exits after store.wait_ms.
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1

@@ -2,7 +2,8 @@
 //!
 //! A slow store and a dead connection look the same to the node. So the first request keeps running while up to two
 //! more start on new connections, and the first response wins. A late response is safe, because the node counts its
-//! lease from before the first request.
+//! lease from before the first request. The second request starts after a third of the lease, or up to half of it on a
+//! slow store.
 
 use crate::{Clock, StoreResult, SystemClock};
 use std::sync::Arc;

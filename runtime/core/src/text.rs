@@ -1,7 +1,8 @@
 //! Bounds and quotes texts that come from outside.
 //!
 //! A text that passes these checks fits every store: it has a known size and carries no NUL,
-//! which some stores cannot keep in text.
+//! which some stores cannot keep in text. The store itself would reject it too late, because a failed commit also
+//! fails the commands that were staged after it.
 
 use crate::error::EngineError;
 use std::ops::RangeInclusive;

@@ -18,7 +18,8 @@ use utoipa::openapi::{RefOr, Schema};
 pub const EVENT_STREAM: &str = "text/event-stream";
 
 const STREAMED: &str = "Server-sent events. The schema describes the data of each unnamed event. The last event is \
-                        `end` or `refusal`. If the stream closes without either, send the GET again with \
+                        `end`, or `refusal` if the feed has failed, whose data is an error response with its \
+                        `status`. If the stream closes without either, send the GET again with \
                         `Last-Event-ID`. Resuming from the id `end` returns 204.";
 
 const SCHEMAS: &str = "#/components/schemas/";

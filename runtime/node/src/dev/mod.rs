@@ -2,6 +2,13 @@
 //!
 //! With `--watch`, the command is restarted whenever a source file changes. Before each start, all leases are revoked,
 //! so that interrupted tasks run again immediately.
+//!
+//! `leasehold dev` runs your command in its own process group, led by a shell that kills the group when its input
+//! closes. That leaves no orphans even after `SIGKILL`. The kernel's parent-death signal needs unsafe code, exists only
+//! on Linux, and reaches only one child.
+//!
+//! `--watch` polls directory listings, because file events do not cross many shared mounts. A restart revokes all
+//! leases, including those of workers that you started separately, because a lease does not name its process.
 
 mod group;
 mod ignore;

@@ -11,7 +11,7 @@ from uuid import UUID
 from ._options import Backoff as Backoff
 from ._options import check_options, lane_of, own_policy, refuse_start_by
 from ._values import Duration, Encoded, Json, Misfit, When, decode, encode, instant, is_negative, ms, present
-from .errors import Delay, Permanent
+from .errors import Delay, Permanent, Transient
 
 In = TypeVar("In")
 if TYPE_CHECKING:
@@ -169,7 +169,7 @@ class StepDefaults(TypedDict, total=False):
     """The categories that are retried, or classes with their subclasses. The default is all."""
     timeout: Duration
     """The limit of one try, which then fails as `step_timeout`. 0 means none."""
-    on_error: Callable[[Exception], Delay | Permanent | None]
+    on_error: Callable[[Exception], Delay | Permanent | Transient | None]
     """Receives each error of a step's body, except a timeout, `Delay` and `Permanent`.
 
     Return `Delay` to run the body later without using a retry, `Permanent` to fail the step, `Transient` to set the

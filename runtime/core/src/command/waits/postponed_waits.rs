@@ -7,8 +7,9 @@
 //! Postponed waits are stored in the execution, so other executions need no extra read. Their waitpoints are not in
 //! `Waits::open_waitpoints`, because clients look up an approver's key in that list and expect the current wait.
 //!
-//! `explain`, `approvals`, the dashboard and votes by key see only the current wait. When the handler reaches a
-//! postponed wait, it notifies again with the same waitpoints, and an open wait's timeout starts again.
+//! `explain`, `approvals`, the dashboard and votes by key see only the current wait, because a late vote for another
+//! wait can have the same key. When the handler reaches a postponed wait, it notifies again with the same waitpoints,
+//! and an open wait's timeout starts again.
 //!
 //! An execution can have eight postponed waits with 256 KiB in total. Beyond that, the oldest is closed, and later
 //! starts with new links. A restart, or a retry that repeats an earlier step, also closes them.
