@@ -1,7 +1,10 @@
 //! Adaptive prefetch: sizes the prefetch from recently finished tasks, if the user has not configured one.
 //!
-//! Without a prefetch, the slots of short handlers would be idle during each claim. The engine prefetches only tasks
-//! that are allowed to wait, and the fleet requeues them as soon as its handlers turn out to be slow.
+//! A *slot* is the capacity for one handler, and the *prefetch* is a queue of claimed tasks that wait for a slot.
+//! Without a prefetch, the slots of short handlers would be idle during each claim. The engine prefetches only
+//! tasks that are allowed to wait, and the fleet requeues them as soon as its handlers turn out to be slow.
+//!
+//! The *intake* is the fleet's source of claimed tasks, and a *credit* asks it for one task.
 
 use std::time::Duration;
 
@@ -14,6 +17,7 @@ const AHEAD: Duration = Duration::from_millis(50);
 /// There is no prefetch above this mean handler time, because the latency of a claim then matters little.
 const MEAN_MAX: Duration = Duration::from_millis(10);
 
+/// The maximum number of tasks in an adaptive prefetch.
 const TASKS_MAX: u32 = 512;
 
 /// The maximum total payload size of an adaptive prefetch.
@@ -60,6 +64,8 @@ impl AdaptivePrefetch {
         let by_time = (AHEAD * slots).as_nanos() / self.mean_time.as_nanos().max(1);
         let by_size = PREFETCH_BYTES_MAX / self.mean_bytes.max(1);
         let fitting = u32::try_from(by_time.min(by_size as u128)).unwrap_or(u32::MAX);
+        // Capping at the number of finished tasks makes the prefetch grow gradually, as the averages become
+        // reliable.
         fitting.min(self.finished).min(TASKS_MAX)
     }
 }

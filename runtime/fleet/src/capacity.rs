@@ -1,4 +1,8 @@
-//! Tracks a fleet's capacity, and grants the intake a credit for each free *place*: a slot or room in the prefetch.
+//! Tracks a fleet's capacity, so that it claims only as many tasks as it can run or queue.
+//!
+//! A *slot* is the capacity for one handler, and the *prefetch* is a queue of claimed tasks that wait for a slot.
+//! The *intake* is the source of claimed tasks, and delivers one for each *credit*. The fleet grants a credit for
+//! each free *place*: a slot or room in the prefetch.
 //!
 //! The basic rule is `new credits = slots + prefetch - occupied places - credits already offered`. With 4 slots, a
 //! prefetch of 2, 3 running handlers and 1 unused credit, the fleet grants 2 more. Three things change that number:
@@ -59,8 +63,11 @@ pub struct FleetStatus {
 /// The reasons for which a healthy fleet claims nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Halts {
+    /// The application has called `pause`.
     pub is_paused: bool,
+    /// The fleet claims on only one node at a time, and this node is not that one.
     pub is_on_standby: bool,
+    /// The fleet has no handlers, like a worker that only declares schedules.
     pub has_no_handler: bool,
 }
 
@@ -102,12 +109,15 @@ pub(crate) struct State {
     pub next_check: Option<TimestampMs>,
     /// Credits at the intake and tasks on their way.
     pub offered: u32,
+    /// The open intake, if there is one.
     pub intake: Option<Arc<dyn Intake>>,
     /// True from the opening of an intake until it is closed and its last tasks have arrived.
     pub taking: bool,
+    /// Every lease that the fleet holds, from the task's arrival until its outcome has been reported.
     pub leases: BTreeMap<LeaseId, Arc<Lease>>,
     /// Number of leases whose handler has ended and whose outcome is still in flight.
     pub settling: u32,
+    /// The recent panics of handlers. Too many make the fleet unhealthy.
     pub panics: FailureWindow,
     /// Counts the requests to reopen the intake.
     pub openings: u64,
@@ -224,6 +234,7 @@ impl State {
         self.slots + self.prefetch
     }
 
+    /// Counts the places that the fleet's leases occupy.
     fn taken(&self) -> u32 {
         taken(count(self.leases.len()), self.settling, self.places())
     }
@@ -271,7 +282,11 @@ impl State {
     }
 }
 
-/// Counts occupied places. Up to `places` finished handlers may await the engine's answer without occupying one.
+/// Counts occupied places. `unsettled` is the number of all leases, and `settling` the number of those whose
+/// handler has ended and whose outcome is still being reported.
+///
+/// Up to `places` of the latter occupy no place, so that claiming continues during their commits. Each further one
+/// does, which stops the fleet from piling up outcomes while the engine is slow.
 fn taken(unsettled: u32, settling: u32, places: u32) -> u32 {
     unsettled.saturating_sub(settling).max(unsettled.saturating_sub(places))
 }

@@ -1,5 +1,8 @@
 //! Publishes a fleet's task declarations to the engine's catalogue, at startup and then every hour. Also declines
 //! claimed tasks for which the fleet has no handler.
+//!
+//! The *catalogue* is the engine's list of the task kinds that workers have declared. A "task" in a declaration is
+//! thus a kind of job, not one claimed execution.
 
 use crate::context::HandlerContext;
 use crate::pool::Pool;
@@ -14,6 +17,7 @@ use std::time::Duration;
 
 const EVERY: Duration = Duration::from_hours(1);
 
+/// The delay before the next try, if the engine could not be reached.
 const OUTAGE_PAUSE: Duration = Duration::from_secs(10);
 
 /// Runs until the fleet stops. Failures are only logged, because claims do not depend on the catalogue.
@@ -21,6 +25,7 @@ pub(crate) async fn run(pool: Arc<Pool>) {
     let worker = &pool.options.worker_instance_id;
     let mut logged = HashSet::new();
 
+    // The list never changes, so this loops for ever unless there is nothing to declare.
     while !pool.profile.tasks.is_empty() {
         let mut pause = EVERY;
         for tasks in pool.profile.tasks.chunks(DECLARE_TASKS_MAX) {
@@ -76,6 +81,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         };
         let declined = self.repeat(decline).await??;
 
+        // The engine has released the lease. End the run without a report, and stop renewing.
         self.lease.pausing.parked();
         self.lease.lose();
         Ok(declined)

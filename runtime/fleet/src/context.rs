@@ -1,4 +1,7 @@
 //! Defines handlers, and the context that one receives with its task.
+//!
+//! The SDK builds its own context on this one. Most of its calls to the engine are retried during an outage. A
+//! *host* is the fleet's access to an engine, which runs in this process or on a server.
 
 use crate::lease::Lease;
 use crate::outcome::HandlerOutcome;
@@ -54,6 +57,8 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         self.repeat_until(Until::Expired, call).await
     }
 
+    /// Retries a call during an outage until `until` is reached. If the outage outlasts the retries, the lease is
+    /// marked as cut off, so that a failure of the handler is not blamed on the handler.
     pub(crate) async fn repeat_until<T, F: Future<Output = EngineResult<T>>>(
         &self,
         until: Until,
@@ -75,6 +80,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     {
         let _calling = Calling::begin(&self.pool, &self.lease);
         let response = self.pool.background.run(Box::pin(call(self.erased()))).await;
+        // There is no response if the background runtime stopped during the call, which may have taken effect.
         response.unwrap_or(Err(EngineError::OutcomeUnknown { op: "fleet" }))
     }
 
@@ -276,7 +282,8 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     }
 }
 
-/// Counts a call as in flight until it is dropped.
+/// Counts a call to the engine as in flight until this guard is dropped. The time in such calls is left out when
+/// the fleet judges whether a handler has overrun its timeout.
 struct Calling<'a> {
     pool: &'a Pool,
     lease: &'a Lease,

@@ -1,10 +1,14 @@
 //! Handles a wait that a handler drops during its notification, for example in a timeout.
 //!
+//! The *notification* is the application's code that tells others about a new wait, such as an email that asks for
+//! an approval. The SDK calls `suspend` once before it (`Notification::Started`) and once after it. If the handler
+//! drops the wait in between, the fleet makes a second, *closing* call instead.
+//!
 //! A wait with one waitpoint is closed, and the handler continues. A wait with several has already freed the quota
 //! slot, so the run ends and the execution is suspended. Released programs behave in the same two ways.
 //!
-//! A destructor cannot await a call, so it leaves the call to [`crate::run`]. That makes none when it drops the whole
-//! handler, because the next worker continues the wait.
+//! A destructor cannot await the closing call, so it stores the call for [`crate::run`] to send. Nothing is sent
+//! when the fleet drops the whole handler, because the next worker continues the wait.
 
 use crate::HandlerContext;
 use crate::lease::{Lease, means_lost};
@@ -21,6 +25,7 @@ impl HandlerContext {
     pub async fn closing_on_drop<T>(&self, closing: SuspendArgs, notification: impl Future<Output = T>) -> T {
         let mut guard = Guard { wait: &self.lease.pausing.dropped_wait, closing: Some(Box::new(closing)) };
         let output = notification.await;
+        // The notification has finished, so no closing call is needed.
         guard.closing.take();
         output
     }
@@ -38,6 +43,7 @@ impl HandlerContext {
     }
 }
 
+/// Hands `closing` to the fleet if it is dropped while it still has that call.
 struct Guard<'a> {
     wait: &'a DroppedWait,
     closing: Option<Box<SuspendArgs>>,
@@ -53,15 +59,19 @@ impl Drop for Guard<'_> {
     }
 }
 
-/// Returns true for the first call of a wait with several waitpoints.
+/// Returns true for the `suspend` call that precedes the notification of a wait with several waitpoints. That call
+/// frees the execution's share of its quota.
 pub(crate) fn frees_quota_slot(call: &SuspendArgs) -> bool {
     stage(call) == Some(Notification::Started) && call.waitpoints.len() > 1
 }
 
+/// Reads how far the notification has come, from the note that the SDK attaches to a `suspend` call.
 fn stage(call: &SuspendArgs) -> Option<Notification> {
     Note::read(call.continuation_metadata_pointer.as_deref()).notification
 }
 
+/// Returns true if a closing call reports the notification as sent. The execution then really waits, so the run
+/// ends.
 fn ends_run(call: &SuspendArgs) -> bool {
     stage(call) == Some(Notification::Sent)
 }
@@ -111,5 +121,6 @@ pub(crate) async fn close(pool: &Pool, lease: &Lease) {
             "could not close a wait that the handler has cancelled; it still accepts signals, but nothing reads them"
         );
     }
+    // Clear the stored call, unless the handler has dropped another wait meanwhile.
     lease.pausing.dropped_wait.call().take_if(|call| call.suspension_id == closing.suspension_id);
 }

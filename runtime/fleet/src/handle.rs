@@ -1,4 +1,7 @@
 //! Starts, resizes and drains a fleet, and restarts its loops.
+//!
+//! A *drain* is a graceful shutdown. The *loops* are the fleet's background tasks, which receive claimed tasks (the
+//! intake), renew leases and watch time limits. The `Pool` is the state that they share.
 
 use crate::capacity::FleetStatus;
 use crate::context::{HandlerContext, RunsHandlers};
@@ -48,6 +51,7 @@ impl Drop for Running {
 async fn supervise(running: Running) {
     let pool = &running.0;
     let mut loops = JoinSet::new();
+    // After a panic, close the intake that the loop left open, so that a drain does not wait for its tasks.
     loops.spawn(restarting(pool.clone(), "intake", intake::run, |pool| {
         pool.close();
         pool.closed();
@@ -92,6 +96,7 @@ async fn restarting<F: Future<Output = ()>>(
 async fn end_handlers(pool: &Arc<Pool>, grace: Duration) {
     if grace.is_zero() || !wait_for_idle(pool, grace).await {
         pool.cancel_all();
+        // The tokens are cancelled now, so this also withdraws every task that has a slot but has not started.
         run::give_back(pool, starts::withdraw_late(pool));
         if !wait_for_idle(pool, pool.options.cancel_grace).await {
             // A task may be requeued only once its handler's future is dropped, or it could run twice at once.
@@ -217,6 +222,7 @@ impl FleetHandle {
             let pool = &running.0;
             end_handlers(pool, grace).await;
             if !wait_for_idle(pool, ANSWER_GRACE).await
+                // The pattern `1..` matches if at least one handler is still running.
                 && let stuck @ 1.. = pool.status().running
             {
                 tracing::error!(

@@ -1,8 +1,9 @@
 //! The loop that receives claimed tasks and passes them to the pool.
 //!
-//! An *intake* is the host's stream of claimed tasks. It delivers one task for each credit that the fleet grants. The
-//! loop reopens it when the host replaces it or the pool needs to revoke credits. Tasks that the fleet no longer
-//! accepts are requeued.
+//! The *pool* is the fleet's shared state, and the *host* is its access to the engine. An *intake* is the host's
+//! stream of claimed tasks. It delivers one task for each *credit*, which the fleet grants when it has room for
+//! one. The loop reopens the intake when the host replaces it or the pool needs to revoke credits. Tasks that the
+//! fleet no longer accepts are requeued.
 
 use crate::options::SLOTS_MAX;
 use crate::pool::{Pool, Wanted};
@@ -38,6 +39,7 @@ pub(crate) async fn run(pool: Arc<Pool>) {
                 biased;
                 _ = wanted.changed() => break,
                 () = &mut replaced => break,
+                // Every task from an open intake was requested with a credit, so all are accepted.
                 Some(batch) = tasks.recv() => start(&pool, batch, usize::MAX),
             }
         }

@@ -1,6 +1,9 @@
 //! Pauses and resumes a fleet's claims around a [suspect](crate::suspects): a task that may be crashing its workers.
 //!
-//! A crash counts against every task that the process holds, so the fleet claims no more while a suspect starts.
+//! When a process crashes, every task that it holds uses up one of its limited reclaims. So the fleet claims no
+//! more tasks while a suspect starts. `State::isolates` is true during that pause.
+//!
+//! A *poll* is a request to the engine for tasks, and a *credit* asks for one task.
 
 use crate::pool::Pool;
 use crate::suspects::Pause;
@@ -13,6 +16,7 @@ impl Pool {
             state.isolates && state.is_polling()
         };
         loop {
+            // Subscribe before checking, so that a notification in between is not missed.
             let closed = self.idle.notified();
             if !must_wait() || self.over.run_until_cancelled(closed).await.is_none() {
                 return;
@@ -28,6 +32,7 @@ impl Pool {
         }
 
         match self.suspects.pause(self.host.steady_now()) {
+            // The suspect's start calls this function again, so no timer is needed.
             Some(Pause::UntilStart) => {}
             Some(Pause::Until(end)) => self.check_limits_at(&mut state, Some(end)),
             None => {

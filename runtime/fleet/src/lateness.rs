@@ -3,6 +3,10 @@
 //! A task's time limits count from the claim, so a late task is requeued instead (see [`crate::starts`]). A task is
 //! `Waiting` until it gets a slot, and then `Scheduled` until the runtime polls it.
 //!
+//! A *slot* is the capacity for one handler, and "the runtime" is the application's Tokio runtime, which other code
+//! may be blocking. A *time limit* is an attempt timeout, a deadline or a start deadline. The *steady clock* is a
+//! clock that never jumps.
+//!
 //! The allowed wait counts from the task's arrival, and depends on its shortest time limit:
 //!
 //! | Task | Allowed wait | Limit of 4 s | Limit of 60 s |
@@ -48,6 +52,7 @@ pub(crate) fn late_at(lease: &Lease) -> Option<TimestampMs> {
     // therefore skips a task that was given back before.
     let may_return = matches!(stage, Stage::Scheduled { was_returned: false, .. });
     let last_full_start = lease.limits.last_full_start().filter(|_| may_return);
+    // The task may still start at the limit itself, so it is late from the next millisecond on.
     Some(last_full_start.map_or(wait_ends, |at| at.min(wait_ends)).plus(1))
 }
 

@@ -1,4 +1,17 @@
-//! Tracks the state of one lease, shared by its handler, the renewal loop and the settlement.
+//! Tracks the state of one lease, which its handler, the renewal loop and the code that reports the outcome share.
+//!
+//! The fleet uses this state to decide when to renew, when to cancel the handler, and whether the handler's outcome
+//! can be trusted. Apart from being held, a lease can be:
+//!
+//! *Presumed lost*: it has expired on this worker's clock, but the engine has not confirmed the loss.
+//!
+//! *Lost*: the engine has rejected or released it. The flag `lost` is also set for a presumed loss.
+//!
+//! *Lingering*: the engine has cancelled or timed out the attempt, but holds back undos, the retry or the mailbox's
+//! next message until the handler has stopped. The fleet *prolongs* such a lease instead of renewing it.
+//!
+//! *Steady time* is the host's clock that never jumps. A *slot* is the capacity for one handler, the *prefetch* is
+//! the queue of tasks that wait for one, and the *token* is the handler's cancellation token.
 
 use crate::Host;
 use crate::pausing::Pausing;
@@ -53,7 +66,7 @@ pub(crate) struct Lease {
     pub(crate) has_slot: AtomicBool,
     /// Its handler has ended, and the outcome is being reported.
     pub(crate) settling: AtomicBool,
-    /// The sequence number of the last append. Its lock keeps appends in order.
+    /// The sequence number of the last append to the attempt's output stream. Its lock keeps appends in order.
     pub(crate) appends: tokio::sync::Mutex<u64>,
     /// The trace of the submit.
     pub(crate) trace: Option<Box<leasehold_core::trace::TraceContext>>,
@@ -90,14 +103,21 @@ pub(crate) struct Lease {
     expires_at_ms: AtomicI64,
     /// The expiry in steady time.
     lapses_at_ms: AtomicI64,
+    /// The steady time at which the next renewal is due.
     renew_at_ms: AtomicI64,
+    /// True while a renewal is in flight, so that only one is sent at a time.
     renewing: AtomicBool,
+    /// The number of renewals that have failed in a row.
     failures: AtomicU32,
+    /// True once the lease is lost or presumed lost.
     lost: AtomicBool,
     /// It has expired only by the worker's clock. The engine may still accept its finished work.
     presumed_lost: AtomicBool,
+    /// The task's timeout and deadlines, in steady time.
     pub(crate) limits: Limits,
+    /// The task's stage on the way to its handler, and the time that the handler has used.
     timing: Mutex<Timing>,
+    /// Set when the handler returns from its current run.
     returned: Mutex<Option<Returned>>,
 }
 
@@ -107,6 +127,7 @@ impl Lease {
         let claimed = assignment.claimed.clone();
         let expires_at = claimed.lease_expires_at;
         let ttl_ms = claimed.lease_ttl_ms;
+        // The steady time of the claim. If the engine's clock cannot be converted, the arrival stands in for it.
         let begun = host.steady(expires_at.minus(ttl_ms)).unwrap_or_else(|| host.steady_now());
 
         Self {
@@ -184,6 +205,7 @@ impl Lease {
     pub(crate) fn begin_renewal(&self, by: TimestampMs) -> bool {
         let is_time = by.0 >= self.renew_at_ms.load(Ordering::Acquire);
         let is_due = if self.is_lost() {
+            // A lost lease is prolonged only while other work waits for its handler, and that handler still runs.
             is_time && self.is_lingering() && self.is_exclusive() && !self.settling.load(Ordering::Relaxed)
         } else {
             is_time && self.may_renew(by)
@@ -191,7 +213,8 @@ impl Lease {
         is_due && !self.renewing.swap(true, Ordering::AcqRel)
     }
 
-    /// Returns false if a renewal could arrive after the limit, and time out a task that has never run.
+    /// Returns false if a renewal could time out a task that has never run. The engine times an attempt out at the
+    /// first renewal after its limit.
     fn may_renew(&self, by: TimestampMs) -> bool {
         let stage = self.timing().stage;
         match stage {
@@ -208,7 +231,9 @@ impl Lease {
         is_due && !self.has_returned() && !self.renewing.swap(true, Ordering::AcqRel)
     }
 
-    /// Ends a started renewal and returns true, if sending it could time out a healthy handler.
+    /// Ends a started renewal and returns true, if sending it could time out a healthy handler. The engine would
+    /// time the attempt out on receiving it, although the handler has returned in time or is making up for lost
+    /// time.
     pub(crate) fn skip_harmful_renewal(&self, now: TimestampMs) -> bool {
         let has_returned = self.returned().is_some_and(|returned| !matches!(returned, Returned::Overdue(_)));
         let is_harmful = self.timing().must_skip_renewal(&self.limits, has_returned, now);
@@ -338,6 +363,7 @@ impl Lease {
             let can_time_out = self.terms.as_ref().is_some_and(|terms| terms.attempt_timeout_at.is_some());
             match state.terminal_outcome {
                 TerminalOutcome::Cancelled | TerminalOutcome::Expired => self.ended.store(true, Ordering::Release),
+                // The execution is unfinished but no longer runs under this lease, as after a timeout with a retry.
                 TerminalOutcome::None if can_time_out && self.is_exclusive() => {
                     self.timed_out.store(true, Ordering::Release);
                 }

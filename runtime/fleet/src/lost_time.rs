@@ -1,6 +1,11 @@
-//! Lets the SDK wait for a codec's store without using up the task's timeout.
+//! Lets the SDK wait for an external blob store without using up the task's attempt timeout.
 //!
-//! That store holds the large values that a codec has offloaded. [`crate::timing`] explains how lost time is made up.
+//! A *codec* can offload large payloads and results to such a store, which is not the engine's store. If it is
+//! slow, the handler is not to blame, so the wait counts as *lost time*.
+//!
+//! The engine times an attempt out at the first lease renewal after its limit. The fleet therefore gives lost time
+//! back by sending no renewal around the limit, until the lost time has passed too. The lease may expire during
+//! that pause, so only a limited time can be given back. [`crate::timing`] has the details.
 
 use crate::HandlerContext;
 use std::time::Duration;
@@ -9,15 +14,21 @@ impl HandlerContext {
     /// Counts a wait as time that the handler has lost, like the retries of a call to the engine.
     #[doc(hidden)]
     pub async fn losing_time<T>(&self, wait: impl Future<Output = T>) -> T {
+        // A task without a timeout has nothing to make up for.
         let _loss = self.lease.limits.timeout.map(|_| Loss::begin(self));
         wait.await
     }
 
-    /// Returns how long a task with a timeout can afford to wait for a response. Its lease is not renewed while it
-    /// makes up for lost time, so a retry must come before the lease expires.
+    /// Returns how long the SDK should wait for one response of the blob store before it sends the request again,
+    /// or `None` if the task has no timeout.
+    ///
+    /// The lease is not renewed while the task makes up for lost time, so a hung request must be retried before the
+    /// lease expires.
     #[doc(hidden)]
     pub fn patience(&self) -> Option<Duration> {
         let halfway = self.lease.limits.halfway()?;
+        // Wait until half of the attempt timeout has passed. Later requests still get a sixth of a lease each,
+        // which leaves room for several tries before the lease expires.
         Some(Duration::from_millis(halfway.since(self.host.steady_now())).max(self.pool.options.lease_ttl / 6))
     }
 }
@@ -29,6 +40,8 @@ impl<'a> Loss<'a> {
     fn begin(context: &'a HandlerContext) -> Self {
         let now = context.host.steady_now();
         let mut timing = context.lease.timing();
+        // These are two separate counts. `begin_call` keeps the fleet from treating the handler's result as
+        // overdue, and `retries` postpones the renewal at which the engine would time the attempt out.
         timing.begin_call(now);
         timing.retries.begin(now);
         Self(context)

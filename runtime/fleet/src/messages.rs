@@ -1,4 +1,8 @@
 //! The handler context for durable actors: reads the actor's state, and completes messages with their state changes.
+//!
+//! A message's *followers* are the next messages of its mailbox, which the engine sends along so that one run can
+//! handle several. A completion is *stale* if the engine did not accept it because the state or a follower has
+//! changed. A *slot* is the fleet's capacity for one handler.
 
 use crate::context::HandlerContext;
 use crate::lease::Returned;
@@ -21,12 +25,15 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     ///
     /// The refusals of [`FinishMessages`].
     pub async fn finish_messages(&self, args: &FinishMessages) -> EngineResult<MessagesFinished> {
+        // The method may have stopped halfway because of an outage or a shutdown. Discard its changes, and end the
+        // run so that the message is given back.
         if matches!(self.lease.note_return(&*self.pool.host), Returned::Expired | Returned::Interrupted) {
             match self.leave().await {}
         }
 
         let args = args.clone();
         let finish = |this: HandlerContext| async move {
+            // Free the slot, and start a waiting task in it.
             this.pool.ended(&this.lease);
             run::advance(&this.pool);
             settle::check_in_time(&this.pool, &this.lease).await?;
@@ -35,6 +42,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         let answer = self.in_background(finish).await?;
 
         if answer.outcome == FinishOutcome::Finished {
+            // The engine has released the lease. End the run without a report, and stop renewing.
             self.lease.pausing.parked();
             self.lease.lose();
         }

@@ -1,4 +1,7 @@
 //! Defines the options of a fleet.
+//!
+//! A *slot* is the capacity for one handler. A *capability* is a label that a worker offers and an execution can
+//! require. A *poll* is a request for tasks, and its *credits* are the number of tasks that it asks for.
 
 use leasehold_contract::{
     CREDITS_MAX, EngineResult, PollTasks, STEPS_CAPABILITY, TIMEOUTS_CAPABILITY, TaskDeclaration,
@@ -63,6 +66,7 @@ impl FleetOptions {
     /// `invalid_input` naming the option.
     pub fn validate(&self) -> EngineResult<()> {
         check_slots(self.slots)?;
+        // The engine's rules for a poll cover the lanes and the lease, so validate a sample poll.
         self.poll(self.slots, Duration::ZERO).validate()
     }
 

@@ -1,4 +1,7 @@
 //! Defines the ways in which a handler ends.
+//!
+//! A handler returns a `HandlerOutcome`, which the fleet reports to the engine. A failure's *category* is a label
+//! that the retry policy can match.
 
 use bytes::Bytes;
 use leasehold_contract::SuspendArgs;
@@ -42,6 +45,7 @@ pub enum HandlerOutcome {
 }
 
 impl HandlerOutcome {
+    /// Builds a failure of the class `Permanent`, for an error that a retry would only repeat.
     pub(crate) fn permanent(reason: String, category: &str) -> Self {
         Self::Fail { reason, category: category.to_owned(), class: FailureClass::Permanent }
     }

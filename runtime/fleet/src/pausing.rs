@@ -54,10 +54,12 @@ pub enum Pause {
     Done,
 }
 
-/// The call that closes a dropped wait, until the engine has responded to it.
+/// The `suspend` call that closes a wait which the handler has dropped, until the engine has responded to it. See
+/// `dropped_wait.rs`.
 #[derive(Debug, Default)]
 pub(crate) struct DroppedWait {
     call: Mutex<Option<Box<SuspendArgs>>>,
+    /// Notified when a call is stored, so that the code that runs the handler sends it.
     pub dropped: Notify,
 }
 
@@ -73,6 +75,7 @@ pub struct Pausing {
     pause: Mutex<Pause>,
     /// Notified when the handler's future must be dropped.
     left: Notify,
+    /// The Tokio task that runs the handler. Only that task may suspend, because the fleet cannot stop others.
     task: OnceLock<Id>,
     pub(crate) dropped_wait: DroppedWait,
 }

@@ -1,4 +1,12 @@
 //! Holds the state that a fleet's loops and handlers share: slots, leases and health.
+//!
+//! A *slot* is the capacity for one handler, and the *prefetch* is the queue of claimed tasks that wait for one.
+//! Together they are the fleet's *places*. The *intake* is the source of claimed tasks, and delivers one for each
+//! *credit* that the pool grants. A *halt* is a reason not to claim, such as a pause. A *suspect* is a task that
+//! may be crashing its workers. The *registry* is the engine's list of workers.
+//!
+//! A task passes through `admit` when it arrives, `turns` when it gets a slot, `ended` when its handler returns,
+//! and `release` when its outcome has been reported.
 
 use crate::adaptive_prefetch::{AdaptivePrefetch, Ahead, WAIT_MAX_MS};
 use crate::blocking::Blocking;
@@ -41,12 +49,16 @@ type Start = Box<dyn Fn(Task, Arc<Pool>, Arc<Lease>) -> BoxFuture<'static, Handl
 
 /// The shared state of a fleet.
 pub(crate) struct Pool {
+    /// The fleet's access to the engine and to its clock.
     pub(crate) host: Arc<dyn Host>,
     pub(crate) handler: Start,
     pub(crate) options: FleetOptions,
     pub(crate) profile: FleetProfile,
+    /// Keeps the starts of suspects apart.
     pub(crate) suspects: Suspects,
+    /// Holds back handlers that have blocked their thread.
     pub(crate) blocking: Blocking,
+    /// Collects the reports of finished handlers, to move them to the background runtime together.
     pub(crate) reports: OpenBatch,
     /// The runtime of the handlers.
     pub(crate) application: tokio::runtime::Handle,
@@ -70,9 +82,12 @@ pub(crate) struct Pool {
     pub(crate) queued: Notify,
     /// The last handler has ended, or an intake has been closed.
     pub(crate) idle: Notify,
+    /// Tells the intake loop to claim, pause or stop.
     wanted: watch::Sender<Wanted>,
     state: Mutex<State>,
+    /// The number of handler panics since the start.
     panics: AtomicU64,
+    /// The number of leases that were given back since the start.
     given_back: AtomicU64,
     /// Cancelled when the fleet has stopped.
     pub(crate) over: CancellationToken,
@@ -88,7 +103,8 @@ impl Pool {
                 ..Halts::default()
             },
             slots: options.slots,
-            // Only the first task shows whether its lane is fair.
+            // On a fair lane the prefetch is capped at the slots. Only the first task shows whether its lane is
+            // fair, so start with that cap.
             prefetch: profile.prefetch.min(options.slots),
             adaptive_prefetch: profile.earns_prefetch.then(AdaptivePrefetch::default),
             ahead: Ahead::default(),
@@ -188,7 +204,8 @@ impl Pool {
         state.ahead = Ahead::default();
         state.offered = state.claimable();
 
-        // A test kit skips from one timer of the engine to the next, so the timeout must stay such a timer.
+        // The test kit's clock skips from one timer of the engine to the next. With it, the timeout must stay such
+        // a timer, so the fleet does not offer to enforce timeouts itself.
         let enforcing = self.options.enforcing_timeouts().filter(|_| !self.host.clock().skips());
         let intake = self.host.open(enforcing.as_ref().unwrap_or(&self.options), state.offered, sink);
         state.intake = Some(intake.clone());
@@ -218,6 +235,7 @@ impl Pool {
 
         let mut state = self.lock();
         if state.leases.is_empty() {
+            // Wake the renewal loop, which sleeps while there are no leases.
             self.busy.notify_one();
         }
         state.offered = state.offered.saturating_sub(count(tasks.len()));
@@ -227,6 +245,7 @@ impl Pool {
             state.limit_prefetch(&tasks, self.profile.prefetch, self.host.steady_now());
             self.fit_credits(&mut state);
         }
+        // A task that must not wait may have arrived on an adaptive prefetch's credit. `turns` then gives it back.
         state.has_limited |= state.ahead.count > 0 && tasks.iter().any(|held| !held.lease.may_be_prefetched);
 
         // Suspects that go back must not take the room of the tasks behind them.
@@ -239,6 +258,7 @@ impl Pool {
 
         for held in tasks {
             if held.lease.suspect.is_some() {
+                // Stop claiming until the suspect has started. Reopening the intake voids its remaining credits.
                 state.isolates = true;
                 self.reopen_intake(&mut state);
             }
@@ -258,6 +278,7 @@ impl Pool {
         let mut state = self.lock();
         let mut started = Vec::new();
         let mut unwanted = Vec::new();
+        // A fleet that has stopped claiming empties the whole queue, and gives every task back.
         while (state.handlers < state.slots || !state.claims())
             && let Some(held) = state.waiting.pop()
         {
@@ -277,6 +298,7 @@ impl Pool {
 
         unwanted.extend(state.take_unfit());
         if state.waiting.len() > 0 {
+            // Wake the loop that limits how long prefetched tasks wait.
             self.queued.notify_one();
         }
         (started, unwanted)
@@ -341,6 +363,7 @@ impl Pool {
         }
     }
 
+    /// Asks the intake loop to close its intake and open a new one. Does nothing unless the fleet claims.
     fn reopen_intake(&self, state: &mut State) {
         if state.claims() {
             state.openings += 1;

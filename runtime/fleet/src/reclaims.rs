@@ -1,13 +1,16 @@
 //! Identifies *suspects*: tasks whose lease has expired so often that they may be crashing their workers.
 //!
-//! Each expiry uses one of a task's `max_reclaim_count` reclaims. See `docs/design/workers.md#poison-tasks`.
+//! A *reclaim* runs a task again after its lease has expired, and uses one of the task's `max_reclaim_count`
+//! reclaims. A crash costs every task in the process a reclaim, so fleets start suspects apart in time to find the
+//! guilty one. See `docs/design/workers.md#poison-tasks`.
 
 use leasehold_contract::Assignment;
 
 /// The reclaim limit to assume if the server does not send one.
 const RECLAIMS_DEFAULT: u32 = 10;
 
-/// The reclaims in a row that make a task a suspect. One is enough if the task allows no more than these.
+/// The number of reclaims in a row that makes a task a suspect. If the task's limit is this low or lower, one
+/// reclaim is enough.
 const SUSPECT_FROM: u32 = 2;
 
 /// The minimum `apart_ms` of a suspect that has at most one reclaim left.
@@ -36,6 +39,7 @@ impl Suspect {
 
         let is_near_limit = limit.saturating_sub(assignment.lease_reclaim_count) <= 1;
         let least_ms = if is_near_limit { LAST_APART_MIN_MS } else { 0 };
+        // Capping the exponent at 5 limits the time to about nine hours.
         Some(Self { apart_ms: least_ms.max(1000 * 8_u64.pow(crashes_as_suspect.min(5))), is_near_limit })
     }
 }

@@ -9,6 +9,7 @@ use leasehold_core::command::WORKER_TTL_MS;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The interval between heartbeats. It is a third of a registration's lifetime, so one lost heartbeat does no harm.
 const EVERY_MS: u64 = WORKER_TTL_MS / 3;
 
 /// The time that a shutdown waits for the fleet to be deregistered.

@@ -1,4 +1,7 @@
 //! Sends one lease renewal, or extends a [lingering](crate::linger) lease, and records the result in the lease.
+//!
+//! A lease *lingers* after its attempt was cancelled or timed out: the engine holds back the work that follows
+//! until the handler has stopped.
 
 use crate::lease::Lease;
 use crate::pool::Pool;
@@ -10,6 +13,7 @@ use std::time::Duration;
 /// The minimum timeout of a renewal.
 const TIMEOUT_MS_MIN: u64 = 2000;
 
+/// Builds the command that renews a lease for `ttl_ms`.
 pub(crate) fn renewal(lease: &Lease, ttl_ms: u64) -> RenewLease {
     RenewLease {
         execution_id: lease.claimed.execution_id,
@@ -19,9 +23,12 @@ pub(crate) fn renewal(lease: &Lease, ttl_ms: u64) -> RenewLease {
     }
 }
 
+/// Renews or extends a lease once. It does not retry: the renewal loop does that in its next round.
 pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
     let sent = pool.host.steady_now();
     let is_lingering = lease.is_lingering();
+    // The engine times an attempt out at the first renewal after its limit. Send none if the handler has returned
+    // in time, or is making up for time that it lost.
     if !is_lingering && lease.skip_harmful_renewal(sent) {
         return;
     }
@@ -48,6 +55,8 @@ pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
 
     if is_lingering {
         tracing::debug!(execution = %lease.claimed.execution_id, %error, "could not extend an ended lease");
+        // During an outage, retry in the next round until the lease has expired. After any other error, stop
+        // extending.
         let should_retry = pool.host.fault(&error) == Fault::Outage && sent < lease.lapses_at();
         return lease.prolong_at(should_retry.then_some(sent));
     }

@@ -2,6 +2,9 @@
 //!
 //! An execution that finishes within a third of its lease needs no renewal. Renewals run concurrently, so a slow one
 //! does not delay the others. Each round also requeues late tasks and warns about blocked handlers.
+//!
+//! The loop works in *rounds*, several for each lease duration. A task is *late* if it has waited too long to
+//! start.
 
 use crate::pool::Pool;
 use crate::renew::renew;
@@ -23,6 +26,7 @@ pub(crate) async fn run(pool: Arc<Pool>) {
         }
 
         let mut round = pool.host.clock().sleep(Duration::from_millis(round_ms));
+        // Drive the renewals that are in flight until the next round is due.
         loop {
             tokio::select! {
                 biased;

@@ -2,11 +2,15 @@
 //!
 //! One at a time, each report of a short handler would cost two thread switches, and its free slot a separate claim.
 //! A batch leaves when no other handler is about to start, so a lone report never waits.
+//!
+//! Handlers run on the application's Tokio runtime. The *background runtime* is a separate one, which a handler
+//! cannot block.
 
 use futures::future::BoxFuture;
 use std::sync::{Mutex, PoisonError};
 use tokio::sync::{mpsc, oneshot};
 
+/// A future that sends one handler's outcome to the engine.
 type Report = BoxFuture<'static, ()>;
 
 /// The batch that is being filled on the application's runtime, if any.
@@ -26,7 +30,8 @@ pub(crate) struct Batch {
 }
 
 impl OpenBatch {
-    /// Adds a report. If that begins a new batch, the caller must collect it.
+    /// Adds a report. If that begins a new batch, the batch is returned and the caller must collect it. `is_last`
+    /// completes the batch, because no other handler is about to start.
     pub fn add(&self, mut report: Report, is_last: bool) -> Option<Batch> {
         let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut begun = None;

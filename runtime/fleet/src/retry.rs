@@ -33,6 +33,10 @@ pub(crate) enum Until {
 }
 
 impl Until {
+    /// Returns true if retrying should stop.
+    ///
+    /// A *lingering* lease has ended, but the engine still waits for its handler and accepts its writes. A lease is
+    /// *presumed lost* if it has expired only on this worker's clock.
     fn is_reached(self, pool: &Pool, lease: &Lease) -> bool {
         let is_gone = lease.is_lost() && !lease.is_lingering();
         if self == Self::Refused && !pool.abandon.is_cancelled() {
@@ -42,7 +46,8 @@ impl Until {
     }
 }
 
-/// A guard that records in the lease how long its calls spend on retries.
+/// A guard that records in the lease how long its calls spend on retries. The fleet postpones the attempt's timeout
+/// by that time.
 struct Retrying<'a> {
     pool: &'a Pool,
     lease: &'a Lease,
@@ -68,9 +73,11 @@ pub(crate) async fn retry<T, F: Future<Output = EngineResult<T>>>(
     until: Until,
     mut call: impl FnMut() -> F,
 ) -> EngineResult<T> {
+    // Time spent on retries is measured only for a task with a timeout.
     let sent = lease.limits.timeout.map(|_| pool.host.steady_now());
     let mut retrying = None;
     let mut pause = PAUSE_MIN;
+    // If the lease is already gone, make a single try.
     let mut is_last = lease.is_lost() && !lease.is_lingering() && until.is_reached(pool, lease);
 
     loop {
@@ -89,6 +96,7 @@ pub(crate) async fn retry<T, F: Future<Output = EngineResult<T>>>(
         tracing::debug!(execution = %lease.claimed.execution_id, %error, "retrying a call for a running task");
         let retry_after = error.retry_after_ms().map_or(Duration::ZERO, Duration::from_millis);
         let jittered = pause.mul_f64(0.5 + pool.host.entropy().unit() / 2.0);
+        // Also cap the engine's advice at a sixth of a lease, so that several tries fit before the lease expires.
         let retry_after_max = RETRY_AFTER_MAX.min(pool.options.lease_ttl / 6);
         pool.sleep(jittered.max(retry_after.min(retry_after_max))).await;
         pause = (pause * 2).min(PAUSE_MAX);

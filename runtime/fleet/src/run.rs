@@ -1,4 +1,8 @@
-//! Runs the handler of one execution and settles its outcome.
+//! Runs the handler of one execution and *settles* its outcome, which here means reporting it to the engine.
+//!
+//! A *slot* is the capacity for one handler, and the *pool* is the fleet's shared state. Handlers run on the
+//! application's Tokio runtime, and reports on the *background* runtime, which a handler cannot block. A lease
+//! *lingers* if the engine has ended its attempt but waits for the handler to stop.
 //!
 //! If the handler returns a suspension that is already satisfied, it runs again under the same lease.
 
@@ -60,6 +64,7 @@ enum Ended {
     Panicked(String),
     /// The handler left its run early, on purpose.
     Left,
+    /// The fleet has dropped the handler or discarded its outcome, after a shutdown, an outage or a lost lease.
     Abandoned,
 }
 
@@ -117,6 +122,8 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, mut task: Task) {
         }
 
         let ended = if is_outcome_valid(&pool, &lease, &ended) { ended } else { Ended::Abandoned };
+        // A suspension or a park takes precedence over the way in which the handler ended. Without an outcome, the
+        // task is given back.
         let outcome = match (lease.pausing.take(), ended) {
             (Pause::Done, ended) => {
                 if matches!(ended, Ended::Outcome(_)) {
@@ -144,6 +151,7 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, mut task: Task) {
         if !matches!(outcome, Some(HandlerOutcome::Suspend(_))) && pool.background.elsewhere().is_some() {
             return report_in_batch(&pool, slot, outcome);
         }
+        // The slot comes back only if the suspension was already satisfied, and the handler then runs again.
         let Some(kept) = pool.background.run(Box::pin(report(slot, outcome))).await.flatten() else { return };
         slot = kept;
         task.claimed.kind = HandleKind::Resumed;
@@ -171,7 +179,8 @@ fn log_failure(span: &Span, task: &Task, lease: &Lease, outcome: &HandlerOutcome
     }
 }
 
-/// Returns false if an outage or a stop may have caused this end, so that the task must run again.
+/// Returns false if an outage or a stop may have caused this end, so that the task must run again. `Returned`
+/// explains the cases.
 fn is_outcome_valid(pool: &Pool, lease: &Lease, ended: &Ended) -> bool {
     let has_failed = matches!(ended, Ended::Outcome(HandlerOutcome::Fail { .. }) | Ended::Panicked(_));
     match lease.note_return(&*pool.host) {
@@ -205,6 +214,7 @@ fn report_in_batch(pool: &Arc<Pool>, slot: Slot, outcome: Option<HandlerOutcome>
 /// Reports an outcome, or gives the task back if there is none. Returns the slot if the handler must run again.
 async fn report(slot: Slot, outcome: Option<HandlerOutcome>) -> Option<Slot> {
     let Slot { pool, lease } = &slot;
+    // A suspension keeps its slot for now, because it may turn out to be satisfied already.
     if !matches!(outcome, Some(HandlerOutcome::Suspend(_))) {
         pool.ended(lease);
         advance(pool);
@@ -214,6 +224,8 @@ async fn report(slot: Slot, outcome: Option<HandlerOutcome>) -> Option<Slot> {
         // If the handler dropped its wait during this call, it needs a new claim to get its quota slot back.
         let has_freed_slot = matches!(&outcome, HandlerOutcome::Suspend(args) if dropped_wait::frees_quota_slot(args));
         match settle::settle(pool, lease, outcome).await {
+            // A lingering lease is given back even after a report, which tells the engine that the handler has
+            // stopped.
             Settled::Ended if !lease.is_lingering() => return None,
             Settled::Satisfied if !has_freed_slot && !pool.abandon.is_cancelled() && lease.run_again() => {
                 return Some(slot);

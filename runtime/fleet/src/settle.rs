@@ -1,5 +1,9 @@
 //! Reports a handler's outcome to the engine.
 //!
+//! "Settle" here means this report, and not that an execution has finished its undos. A lease *lingers* if the
+//! engine has ended its attempt but waits for the handler to stop. A *place* is the fleet's room for one running or
+//! prefetched task.
+//!
 //! An invalid result or a refused suspension fails the attempt permanently.
 //!
 //! A handler that returns after its timeout or deadline has its steps stored, but no completion is sent: the worker
@@ -45,6 +49,7 @@ pub(crate) async fn check_in_time(pool: &Pool, lease: &Lease) -> EngineResult<()
     let ttl_ms = lease.claimed.lease_ttl_ms;
     loop {
         let renewal = || pool.host.engine().renew_lease(renewal(lease, ttl_ms));
+        // The new expiry minus the lease's duration is the engine's current time.
         let now = retry(pool, lease, Until::Refused, renewal).await?.expires_at.minus(ttl_ms);
         if now < limit {
             return Ok(());
@@ -175,6 +180,7 @@ pub(crate) async fn give_back(pool: &Pool, lease: &Lease, started: bool) {
 fn is_transient(error: &EngineError) -> bool {
     match error.root() {
         EngineError::Timeout { .. } => true,
+        // A proxy in front of an older server may answer an unknown operation with such an error.
         EngineError::Transport { backend: "http", .. } => false,
         _ => error.is_retryable(),
     }

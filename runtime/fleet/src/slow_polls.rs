@@ -1,4 +1,7 @@
 //! Detects handlers that block their thread by timing each `Future::poll`, and then starts a [pause](crate::blocking).
+//!
+//! During a pause, handlers of the kinds that have blocked are not polled, so that the other work on the
+//! application's Tokio runtime can catch up.
 
 use crate::blocking::Paused;
 use crate::lease::Lease;
@@ -25,6 +28,7 @@ pub(crate) async fn watch<F: Future>(pool: &Arc<Pool>, lease: &Lease, mut handle
 
     let mut has_started = false;
     poll_fn(|context| {
+        // The first poll is exempt, because `starts::begin` has already waited for the pause.
         if std::mem::replace(&mut has_started, true) {
             ready!(pool.blocking.poll_turn(&lease.kind, Paused::All, context));
         }

@@ -4,7 +4,9 @@
 //! it is given back unstarted and gets its full time with the next claim. The fleet then claims one task at a time,
 //! and one more with each start.
 //!
-//! [`crate::lateness`] defines how long a task may wait.
+//! [`crate::lateness`] defines how long a task may wait. A task is *scheduled* from getting a slot (the capacity
+//! for one handler) until the application's Tokio runtime polls it. A *suspect* is a task that may be crashing its
+//! workers.
 
 use crate::capacity::State;
 use crate::lateness::is_late;
@@ -24,6 +26,7 @@ const RETURNED_MAX: usize = 4096;
 pub(crate) enum StartDecision {
     /// Call its handler at once.
     Start,
+    /// The caller must return it to its queue.
     GiveBack,
     /// It has been given back already.
     Withdrawn,
@@ -51,6 +54,7 @@ pub(crate) async fn begin(pool: &Arc<Pool>, lease: &Arc<Lease>) -> StartDecision
     try_start(pool, lease)
 }
 
+/// Makes the final decision under the pool's lock, so that it cannot race with `withdraw_late`.
 fn try_start(pool: &Pool, lease: &Lease) -> StartDecision {
     let now = pool.host.steady_now();
     let mut state = pool.lock();
@@ -89,6 +93,8 @@ fn try_start(pool: &Pool, lease: &Lease) -> StartDecision {
     StartDecision::Start
 }
 
+/// Remembers that a task was given back. If it arrives here again, it may wait longer, so that it starts
+/// eventually.
 fn remember_return(state: &mut State, lease: &Lease) {
     // Clearing the set loses little, because other workers have already run most of these tasks.
     if state.returned.len() >= RETURNED_MAX {

@@ -1,4 +1,7 @@
 //! Lets a handler read and write the journal of its execution.
+//!
+//! The SDK's workflows are built on these calls. Each write has a sequence number, by which the engine recognises a
+//! retry. A `seq` is a position in the journal.
 
 use crate::context::{HandlerContext, unless_full};
 use crate::retry::Until;
@@ -39,6 +42,8 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         entries: Vec<NewEntry>,
         park: Option<StepPark>,
     ) -> EngineResult<StepsWritten> {
+        // The handler may have dropped a wait while it was notifying others of it. Some such waits end the run, and
+        // the others must be closed before a park releases the lease.
         dropped_wait::leave_if_needed(&self.lease).await;
         if park.is_some() {
             dropped_wait::close(&self.pool, &self.lease).await;

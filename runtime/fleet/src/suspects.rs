@@ -15,11 +15,13 @@ use tokio::sync::watch;
 /// The longest pause of claims after starting a suspect that has at most one reclaim left.
 const LAST_PAUSE_MAX_MS: u64 = 15_000;
 
-/// Returns a pause with jitter, so that the next claim does not coincide with the crash every time.
+/// Returns a pause of 500 to 999 ms, so that the next claim does not coincide with the crash every time. The
+/// lease's id supplies the randomness.
 fn random_pause_ms(lease: &Lease) -> u64 {
     500 + lease.claimed.lease_id.as_uuid().as_u64_pair().1 % 500
 }
 
+/// The suspects of one fleet. The state is in a `watch` channel, so that `alone` can wait for a change.
 #[derive(Default)]
 pub(crate) struct Suspects(watch::Sender<Held>);
 
@@ -37,6 +39,7 @@ struct Current {
     lease_id: LeaseId,
     suspect: Suspect,
     started_at: Option<TimestampMs>,
+    /// The fleet claims nothing before this time.
     paused_until: TimestampMs,
 }
 
@@ -93,6 +96,7 @@ impl Suspects {
         });
     }
 
+    /// Returns true while the fleet holds the lease of an admitted suspect.
     pub fn has_one(&self) -> bool {
         self.0.borrow().current.is_some()
     }
@@ -112,6 +116,7 @@ impl Suspects {
         self.0.subscribe().wait_for(|held| held.aside.is_empty()).await.map(drop).unwrap_or_default();
     }
 
+    /// Forgets a suspect that has finished or has been requeued.
     pub fn release(&self, lease: &Lease) {
         self.0.send_modify(|held| {
             held.aside.remove(&lease.claimed.lease_id);

@@ -2,6 +2,9 @@
 //!
 //! The engine times an attempt out only when its worker renews after the limit. It can then tell a hung handler from a
 //! crashed worker, whose tasks run again. So this loop renews a running task at its limit, until the engine refuses.
+//!
+//! It also gives back the tasks that have waited too long to start, and ends the pause of claims around a task that
+//! is suspected of crashing workers. *Steady time* is the host's clock that never jumps.
 
 use crate::capacity::State;
 use crate::lateness::late_at;
@@ -58,6 +61,7 @@ fn take_overdue(pool: &Pool) -> Vec<Arc<Lease>> {
     let limited = || state.leases.values().filter(|lease| lease.limits.shortest_ms().is_some() && !lease.is_lost());
 
     let overdue = limited().filter(|lease| lease.begin_enforcement(now)).cloned().collect();
+    // An unstarted task is next checked when it becomes late, and a running one at its limit.
     let next = limited().filter_map(|lease| late_at(lease).or_else(|| lease.timing().enforce_at)).min();
     state.next_check = next.map(|at| at.max(now.plus(CHECK_PAUSE_MS)));
     overdue

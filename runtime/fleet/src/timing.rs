@@ -3,6 +3,9 @@
 //! The engine times an attempt out at the first renewal after its limit. So the fleet can *make up* for time that a
 //! handler has lost, in the prefetch or during an outage, by sending no renewal from just before the limit until that
 //! much later. A handler with a timeout of 600 s that started 0.2 s after its claim is not timed out before 600.2 s.
+//!
+//! Steady time is a clock that never jumps. The *prefetch* is the queue of claimed tasks that wait for a free
+//! handler. A *poll* is a worker's request for tasks, except in `polled_since`, which refers to `Future::poll`.
 
 use leasehold_contract::Assignment;
 use leasehold_core::time::TimestampMs;
@@ -23,14 +26,16 @@ pub const POLL_WAIT_MS: u64 = 2000;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     pub claimed_at: TimestampMs,
+    /// The end of the attempt timeout.
     pub timeout: Option<TimestampMs>,
     /// The longest delay before the start that a pause in the renewals can make up for without losing the lease.
     /// `None` unless the timeout allows prefetching.
     pub slack_ms: Option<u64>,
     /// The time that the poll took beyond its wait for work.
     pub response_ms: u64,
+    /// The time at which the whole execution expires.
     pub deadline: Option<TimestampMs>,
-    /// Set only for the first start of an execution.
+    /// The latest time at which the execution may start. It is set only for the first start of an execution.
     pub start_by: Option<TimestampMs>,
 }
 
@@ -43,6 +48,8 @@ impl Limits {
         Self {
             claimed_at,
             timeout: terms.and_then(|terms| terms.attempt_timeout_at).map(steady),
+            // A lease is renewed after a third of its duration, so a pause of half its duration ends before it
+            // expires.
             slack_ms: makes_up_wait.then_some((assignment.claimed.lease_ttl_ms / 2).saturating_sub(TRANSIT_MS)),
             response_ms: assignment.transit.as_millis() as u64,
             deadline: terms.and_then(|terms| terms.deadline_at).map(steady),
@@ -111,11 +118,13 @@ pub(crate) struct Timing {
     pub enforce_at: Option<TimestampMs>,
     /// The number of the handler's calls that are in flight.
     calls: u32,
+    /// The time since which at least one call has been in flight.
     calling_since: Option<TimestampMs>,
     /// The time before the start and in finished calls.
     waited_ms: u64,
     /// The time by which the pause in the renewals begins earlier, because the claim may be older than it seems.
     early_ms: u64,
+    /// The time that the handler has lost, by which its timeout is postponed.
     pub retries: Retries,
 }
 
@@ -125,6 +134,8 @@ impl Timing {
         self.stage = Stage::Started;
         self.waited_ms = now.since(limits.claimed_at);
         if let Some(slack_ms) = limits.slack_ms {
+            // The wait before the start counts as lost time. Whatever slack remains covers the uncertain age of the
+            // claim, which may have been made at any time during the poll.
             self.retries.counted_ms = self.waited_ms.min(slack_ms);
             self.early_ms = (limits.response_ms + POLL_WAIT_MS).min(slack_ms - self.retries.counted_ms);
         }
@@ -142,6 +153,7 @@ impl Timing {
         is_due
     }
 
+    /// Records that the handler starts to wait for a call. Overlapping calls count as one wait.
     pub fn begin_call(&mut self, now: TimestampMs) {
         self.calls += 1;
         self.calling_since.get_or_insert(now);
@@ -160,10 +172,13 @@ impl Timing {
 
     /// Returns true if a renewal could now time out a handler that is within its limit.
     pub fn must_skip_renewal(&self, limits: &Limits, has_returned: bool, now: TimestampMs) -> bool {
+        // A renewal that reaches the engine before the limit is always safe.
         let Some(timeout) = limits.timeout.filter(|at| now.plus(TRANSIT_MS + self.early_ms) >= *at) else {
             return false;
         };
         let lost_ms = self.retries.lost_ms(now);
+        // A handler that has returned in time must not be timed out while it reports. One that still runs is
+        // protected until it has had its lost time back.
         has_returned || (lost_ms + self.early_ms > 0 && now < timeout.plus(lost_ms))
     }
 
@@ -195,12 +210,14 @@ impl Retries {
         self.open += 1;
     }
 
+    /// Notes that a retried call has ended.
     pub fn end(&mut self, now: TimestampMs) {
         self.counted_ms = self.lost_ms(now);
         self.counted_until = Some(now);
         self.open -= 1;
     }
 
+    /// Returns the lost time so far, including a wait that is still in progress.
     fn lost_ms(&self, now: TimestampMs) -> u64 {
         self.counted_ms + self.counted_until.filter(|_| self.open > 0).map_or(0, |since| now.since(since))
     }

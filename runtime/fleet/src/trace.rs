@@ -40,6 +40,8 @@ pub fn current_trace() -> Option<TraceContext> {
     BRIDGE.get()?.context_of(&Span::current())
 }
 
+/// Opens the span of one run. It is linked to the submit's span, and is also its child if the task continues the
+/// trace.
 pub(crate) fn run_span(task: &Task, lease: &Lease) -> Span {
     let submit = lease.trace.as_deref();
     let bridge = BRIDGE.get();
@@ -76,7 +78,8 @@ pub fn mark_failed(span: &Span) {
     span.record("otel.status_code", "ERROR");
 }
 
-/// Without a bridge, the name would only repeat another field in each log line.
+/// Returns the span's name for OpenTelemetry. Without a bridge it returns `None`, because the name would only
+/// repeat another field in each log line.
 fn exported_name(prefix: &str, name: &str) -> Option<String> {
     BRIDGE.get().map(|_| format!("{prefix} {name}"))
 }

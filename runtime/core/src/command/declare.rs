@@ -2,6 +2,9 @@
 //!
 //! Each row gives the argument type, the outcome type, the operation's name and the oldest store format that supports
 //! it. Rows under `executions` implement `ExecutionRule`, and rows under `partitions` implement `PartitionRule`.
+//!
+//! Each command then needs only its rule and one row, and the dispatch cannot get out of step with the list. A
+//! command's *subject* is the execution, flow or partition that determines where it is routed.
 
 macro_rules! commands {
     (
@@ -91,6 +94,7 @@ macro_rules! commands {
                 }
             }
 
+            /// Runs the command's rule. `member_rule` wraps a rule on an execution, to keep its flow consistent.
             fn rule(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Reply, Halt> {
                 match self {
                     $(Self::$name(args) => member_rule::decide(&**args, view, on).map(Reply::$name),)+

@@ -3,6 +3,9 @@
 //! Until the store is upgraded to the newest format, older nodes may share it. They cannot read newer kinds of
 //! records, effects or commands, and would silently ignore newer extensions. Each of these therefore has a minimum
 //! format, which the `of_*` functions below compute.
+//!
+//! An *effect* is the content of an intent. An *extension* is an optional field of a record, identified by a
+//! numeric tag.
 
 use super::flow::FlowCommand;
 use super::{Command, CreateExecution};
@@ -66,11 +69,13 @@ pub(super) fn check_changes(command: &Command, view: &View<'_>) -> Result<(), En
     format.require(newest(stored.chain(sent)), command.name())
 }
 
+/// Returns the newest of these formats. Format 3 is the oldest that a running store can have, so it means "any".
 fn newest(formats: impl IntoIterator<Item = Format>) -> Format {
     formats.into_iter().fold(Format::THREE, Format::max)
 }
 
-/// Also inspects the arguments, because an older node would create an execution but ignore its newer options.
+/// Returns the oldest format that supports a command. It also inspects the arguments, because an older node would
+/// create an execution but ignore its newer options.
 fn of_command(command: &Command) -> Format {
     command.variant_format().max(match command {
         Command::CreateExecution(create) => create.first_format(),
@@ -121,7 +126,10 @@ fn of_effect(effect: &Effect) -> Format {
     }
 }
 
-/// Reads only the name of the variant, because the core does not compile the decoder of all commands.
+/// Returns the oldest format that can store an encoded command, as in a timer or an intent. An unknown command
+/// needs the newest format.
+///
+/// It reads only the name of the variant, because the core does not compile the decoder of all commands.
 #[expect(clippy::zero_sized_map_values, reason = "a variant is stored as a map")]
 fn of_stored(command: &StoredCommand) -> Format {
     fn variant<'a, T: serde::Deserialize<'a>>(bytes: &'a [u8]) -> Option<(&'a str, T)> {

@@ -1,4 +1,7 @@
 //! Carries commands to the node that owns their partition, and their outcomes back.
+//!
+//! Any node accepts a command, but only the owner of its partition may decide it. These are the messages between
+//! the two nodes.
 
 use super::{Command, Reply};
 use crate::error::EngineError;
@@ -10,11 +13,12 @@ use serde::{Deserialize, Serialize};
 
 /// A request to decide commands.
 ///
-/// Its methods and those of [`Outcome`] are `#[inline]`, so that this crate does not compile the codec for all
-/// commands. Every crate that calls them does, so the actors use the single copy in `leasehold-protocol`.
+/// Its methods and those of [`Outcome`] are `#[inline]`, so that this crate does not compile the large
+/// serialisation code for all commands. That code is compiled in each crate that calls the methods instead. To
+/// compile it only once, the actors call them through `leasehold-protocol`.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Commands {
-    /// The partition time after which the owner must not begin them.
+    /// The time after which the owner must not begin the commands, on the clock by which partitions decide.
     pub deadline: TimestampMs,
     /// The commands, in the order of their outcomes.
     pub commands: Vec<Command>,

@@ -366,7 +366,7 @@ impl Command {
         }
     }
 
-    /// Returns true if the command mints tokens, for which its partition needs a key.
+    /// Returns true if the command signs waitpoint tokens, for which its partition needs a key.
     pub const fn mints(&self) -> bool {
         self.carried().row().mints
     }
@@ -426,6 +426,7 @@ fn run(command: &Command, mut view: FlowView<'_>, on: &On<'_>) -> Verdict {
     }
 
     let (changes, touched) = match view.view.finish() {
+        // If any record was not in memory, the result is void, and the caller must load it and decide again.
         Ok(staged) => staged,
         Err(needs) => return Verdict::Needs(needs),
     };
@@ -434,6 +435,7 @@ fn run(command: &Command, mut view: FlowView<'_>, on: &On<'_>) -> Verdict {
     let (outcome, keeps_changes) = match followed.and(result) {
         Ok(reply) => (Ok(reply), true),
         Err(Halt::Refused(rejection)) => (Err(rejection.error), rejection.keeps_changes),
+        // A rule that halts for a load has asked for a record, so `finish` would have returned above.
         Err(Halt::Missing) => (Err(EngineError::corruption("view", "missing", command.name())), false),
     };
     Verdict::Decided(Decision { changes: if keeps_changes { changes } else { ChangeSet::default() }, outcome, touched })

@@ -5,7 +5,8 @@ use super::execution_rule::HasOutcome;
 use super::flow::{FlowView, Halt, On};
 use crate::record::RecordKey;
 
-/// A rule on any records of one partition, of any family. `HasOutcome` only supplies its `Outcome` type.
+/// A rule on any records of one partition, whether that holds executions, limits or global records. `HasOutcome`
+/// only supplies its `Outcome` type.
 ///
 /// To change an execution's state, call its rule through `member_rule::decide`, so that its flow is updated too.
 pub(crate) trait PartitionRule: HasOutcome {

@@ -1,4 +1,6 @@
 //! Defines the result of deciding a command.
+//!
+//! A rule does no I/O, so it either returns a decision or names the records that it still needs.
 
 use super::Reply;
 use crate::decision::ChangeSet;

@@ -1,4 +1,7 @@
 //! Creates, changes and revokes API keys, and stores logouts and the secret that signs tokens.
+//!
+//! All of these are global records in the system partition. A key has two records: the key under its id, and its
+//! name, which keeps names unique. Only a digest of a key's secret is stored.
 
 use crate::access::{
     ApiKey, ApiKeyId, ApiKeyName, EndedLogins, FormerSecret, SecretDigest, SigningSecret, UpdateApiKey,
@@ -145,6 +148,7 @@ impl PartitionRule for EndLogin {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
+        // A login is identified by its API key and the expiry of its cookie.
         let empty = EndedLogins::new(self.issuer);
         let mut logins = view.view.named::<EndedLogins>(&empty.key()).map_or(empty, Arc::unwrap_or_clone);
         logins.insert(self.expires_at, on.context.now);

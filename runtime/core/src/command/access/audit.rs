@@ -1,4 +1,7 @@
 //! Maintains the audit log: appends an entry before a call, adds the outcome afterwards, and removes old entries.
+//!
+//! Entries are numbered consecutively in the system partition. One record, `AuditRange`, holds the numbers of the
+//! last entry and of the last removed one. A *trim* removes expired entries, and runs from a timer.
 
 use crate::access::{AUDIT_ENTRIES_MAX, AUDIT_KEEP_MS, AuditCall, AuditDetail, AuditEntry, AuditId, AuditRange};
 use crate::command::flow::{FlowView, Halt, On};
@@ -51,6 +54,7 @@ impl PartitionRule for BeginAudit {
             entry.extensions.set(&AuditDetail { text: AuditDetail::clean(text) })?;
         }
 
+        // A full log drops its oldest entry. Deleting needs only the key, so a placeholder saves loading the entry.
         if range.last - range.removed > AUDIT_ENTRIES_MAX {
             range.removed += 1;
             view.delete_unread(AuditEntry::hollow(AuditId(range.removed)));
@@ -102,6 +106,8 @@ impl PartitionRule for TrimAudit {
         let view = &mut view.view;
         let now = on.context.now;
         let mut range = range(view);
+        // If the loop ends without finding an unexpired entry, more may have expired, so the next trim is due at
+        // once.
         let mut next_trim = now;
 
         for number in range.removed + 1..=range.last.min(range.removed + TRIM_MAX) {
@@ -129,6 +135,7 @@ fn range(view: &mut View<'_>) -> AuditRange {
     view.named::<AuditRange>(&AuditRange::only_key()).map(|range| *range).unwrap_or_default()
 }
 
+/// Sets the timer that runs the next trim.
 fn trim_at(view: &mut View<'_>, at: TimestampMs) -> Result<(), EngineError> {
     view.set_timer(Timer::new(at, &[RecordKind::AuditRange as u8], StoredCommand::of(&TrimAudit {})?));
     Ok(())

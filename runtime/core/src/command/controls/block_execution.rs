@@ -3,6 +3,10 @@
 //!
 //! `block_route` is the same operation with the reason
 //! [`AdmissionBlock::WaitingForCapableWorker`].
+//!
+//! *Admission* is the check that an execution may start, for example that its budget is not used up. An execution
+//! is *eligible* if it can be claimed now. Its `vector()` is its state, and `parked` there only sets the reason why
+//! it waits. A *grant* reserves it for one worker.
 
 use crate::command::leases::fencing;
 use crate::command::{ExecutionRule, text};

@@ -2,6 +2,9 @@
 //!
 //! A job works in batches, called turns. `keep_bulk` stores the targets of the next batch in the system partition,
 //! and `act_in_bulk` then changes each target in its own partition.
+//!
+//! The jobs are listed in one record, the `BulkRoll`. A job's `order` is its request: the filter and the action. A
+//! *target* is an execution that the search has found.
 
 use super::replay_execution::ReplayAmongMany;
 use crate::bulk::{self, EXAMPLES_MAX, KEPT_MAX, RUNNING_MAX};
@@ -73,6 +76,8 @@ impl PartitionRule for ActInBulk {
             BulkAction::Replay => {
                 let replay = ReplayExecution { execution_id, requested_by: Some(by), reason: order.reason.clone() };
                 member_rule::decide(&ReplayAmongMany(replay), view, on)?;
+                // Preserve order among the replayed executions. A message goes ahead of the failed message that has
+                // paused its mailbox, and a flow member waits for the upstreams that this job has replayed too.
                 mailbox::keep_ahead_of_poison(&mut view.view, on.context, &self.job, &execution)?;
                 member_rule::follow_upstreams(view, on, execution_id, &|upstream| self.job.has_changed(upstream))?;
             }
@@ -146,6 +151,7 @@ impl PartitionRule for KeepBulk {
             Some(turn) => advance(&mut job, turn)?,
             None => job.state = BulkState::Stopping,
         }
+        // A job ends only when its stored targets have been handled.
         job.state = match job.state {
             BulkState::Stopping if job.targets.is_empty() => BulkState::Cancelled,
             BulkState::Running if job.targets.is_empty() && job.next.is_none() => BulkState::Completed,
@@ -208,6 +214,7 @@ fn advance(job: &mut BulkJob, turn: &BulkTurn) -> Result<(), EngineError> {
         Ok((targets, next)) => {
             job.targets.clone_from(targets);
             job.matched += targets.len() as u64;
+            // Dropping the cursor ends the search once the job has reached its maximum number of executions.
             job.next = next.filter(|_| job.room() > 0);
             if let Some(last) = turn.last_message {
                 job.extensions.set(&ReplayProgress(last))?;

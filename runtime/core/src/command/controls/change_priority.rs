@@ -1,4 +1,6 @@
 //! `change_priority`: set the priority of an execution that neither runs nor has ended.
+//!
+//! A suspended execution is accepted too, and keeps the new priority when it resumes.
 
 use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
@@ -46,6 +48,7 @@ impl ExecutionRule for ChangePriority {
         if old != new {
             let mut next = (*execution).clone();
             next.priority = new;
+            // Also drop any boost that has moved the execution ahead of all priorities after a long wait.
             next.extras.change(|extras| extras.aged_in = None);
             next.last_mutation_at = context.now;
             view.emit(next.id, context.now, Fact::PriorityChanged { old, new });

@@ -1,5 +1,8 @@
 //! Keeps the tag index in step with the executions, builds it after an upgrade, and repairs single entries.
 //!
+//! The *tag index* has one record, an *entry*, for each indexed tag of an execution, so that a search by tag needs
+//! no scan. An *extension* is an optional field of a record, which a later format has added.
+//!
 //! The extension `TagsIndexed` marks an execution whose entries are stored. The *build* only sets that mark on older
 //! executions, and `follow` then writes their entries.
 
@@ -41,10 +44,12 @@ pub(crate) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
     Ok(())
 }
 
+/// Returns the execution before and after a change. Both are `None` for another kind of record.
 fn versions(change: &Change) -> [Option<&Execution>; 2] {
     [&change.old, &change.new].map(|version| version.as_ref()?.as_execution().map(Arc::as_ref))
 }
 
+/// Rules out most changes cheaply, so that their entries need not be computed.
 fn may_change_entries(change: &Change) -> bool {
     let is_marked = Execution::has_extension::<TagsIndexed>;
     match versions(change) {
@@ -58,6 +63,7 @@ fn may_change_entries(change: &Change) -> bool {
     }
 }
 
+/// Marks an execution as indexed, unless it already is.
 fn mark(view: &mut View<'_>, execution: &Execution) -> Result<(), EngineError> {
     if !execution.has_extension::<TagsIndexed>() {
         let mut marked = execution.clone();

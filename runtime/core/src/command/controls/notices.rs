@@ -1,4 +1,7 @@
 //! Adds notices to the event log for tag changes and operator actions, such as holds and cancellations.
+//!
+//! A *notice* is a log entry for something other than a state change. Most are derived here, from the command and
+//! its staged changes, so that the rules need not write them.
 
 use crate::command::{Command, HoldOutcome, ReleaseOutcome, Reply};
 use crate::log::Notice;
@@ -9,8 +12,11 @@ use crate::view::View;
 use std::sync::Arc;
 
 /// Adds the notices of a decided command, then copies each execution's labels onto its staged log entries.
+///
+/// The labels are the fields by which readers filter the log. `reply` is `None` if the command was refused.
 pub(crate) fn follow(view: &mut View<'_>, command: &Command, reply: Option<&Reply>, now: TimestampMs) {
     if let (Command::RunDeferred(run), Some(Reply::RunDeferred(Some(ran)))) = (command, reply) {
+        // A timer has run a stored command, so report on that inner command.
         return follow(view, &run.command, (**ran).as_ref().ok(), now);
     }
 
@@ -68,6 +74,7 @@ fn intervention(command: &Command, changed: &Execution, now: TimestampMs) -> Opt
     }
 }
 
+/// Returns the notices for new and changed tags. A changed value clears the old tag and attaches the new one.
 fn tag_notices(old: Option<&Arc<Execution>>, new: &Execution) -> Vec<Notice> {
     let mut notices = Vec::new();
     if old.is_some_and(|old| Arc::ptr_eq(&old.tags, &new.tags)) {

@@ -1,4 +1,7 @@
 //! `release_hold`: removes an operator's hold, so that the execution can start.
+//!
+//! While an execution is finished, or waits for its dependencies or its mailbox, its state cannot show a hold. The
+//! hold is then saved in a `Beneath` value, together with any start date, which outlasts the release.
 
 use super::saved_hold;
 use crate::command::execution_rule::InFlow;
@@ -31,6 +34,7 @@ pub enum ReleaseOutcome {
 }
 
 impl ExecutionRule for ReleaseHold {
+    // For a flow member that waits for its dependencies, this function runs on the saved hold.
     const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Beneath(|_, beneath| {
         let Some(hold) = beneath.take_if(|beneath| beneath.is_hold()) else { return ReleaseOutcome::NotHeld };
         *beneath = hold.wake_at().map(Beneath::Delay);

@@ -15,6 +15,9 @@
 //! A replay also resets the reclaim count, and is rejected until the execution's undos have finished. The execution
 //! holds its singleton, replace or debounce key again, unless its `dedup_window_ms` is above 1. The replay is rejected
 //! while another execution with that key is open or is running its undos.
+//!
+//! A *singleton* is an execution whose idempotency key is taken only until it finishes, and a key's *holder* is the
+//! execution that owns it.
 
 use super::replay_choice::{Selection, StepChoice};
 use super::saved_hold;
@@ -147,6 +150,7 @@ impl ReplayExecution {
 
         mailbox::check_replay(view, &execution, selection)?;
         steps::before_replay(view, context, &execution, selection)?;
+        // The limit does not apply to a *poison* message, whose failure has paused its mailbox.
         if execution.counted_replays() >= execution.replay_cap() && !mailbox::is_poison(view, &execution)? {
             return Err(StateKind::MaxReplaysExhausted.into());
         }
@@ -158,12 +162,14 @@ impl ReplayExecution {
 
         duplicates::take_key_back(view, &execution, selection)?;
         let mut prepared = (*view.execution(self.execution_id)?).clone();
+        // The old start deadline does not apply to the replay, and neither does an earlier cancel of its group.
         prepared.remove_extension::<StartDeadline>();
         groups::exempt(view, &mut prepared)?;
 
         let public_state = self.reopen(view, context, &prepared, selection)?;
         match choice {
             StepChoice::From(from) => steps::forget_from(view, self.execution_id, from, context.now)?,
+            // `is_lost` means that it did not succeed. After a success, all steps from entry 1 on run again.
             StepChoice::Unchosen if !execution.is_lost() => {
                 steps::forget_from(view, self.execution_id, 1, context.now)?;
             }
@@ -227,6 +233,7 @@ impl ReplayExecution {
         view.emit(next.id, now, Fact::Replayed { replay_count: next.replay_count, replay_type });
         // Only an adopted child still has a start deadline here.
         next.count_start_from(next.delay_until, now)?;
+        // `join` stores the execution, and also queues it in its mailbox if it is a message.
         Ok(mailbox::join(view, next, now)?)
     }
 }

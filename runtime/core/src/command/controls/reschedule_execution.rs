@@ -1,4 +1,7 @@
 //! `reschedule_execution`: give a waiting, delayed or rate-limited execution another time.
+//!
+//! A *grant* reserves an execution for one worker, so its time cannot change until the grant expires. `vector()` is
+//! the execution's state, and `parked` there only sets the reason why it waits.
 
 use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
@@ -40,6 +43,7 @@ impl ExecutionRule for RescheduleExecution {
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Rescheduled, Rejection> {
         let now = context.now;
         let mut next = (*view.execution(self.execution_id)?).clone();
+        // An execution has a waiter while it is queued for a budget or a quota.
         let is_limited = next.vector().is_runnable() && next.waiter().is_some();
         if !is_limited && next.vector().public_state() != PublicState::Delayed && !next.vector().is_eligible() {
             return Err(ContentionKind::ExecutionNotEligible.into());

@@ -1,8 +1,9 @@
 //! Saves an execution's hold and start date (its *standing*) while its state cannot express them: after it has
 //! finished, or while it waits in a mailbox. They apply again after a replay, or when the wait ends.
 //!
-//! The saved value is a [`Beneath`]. A flow member stores it in its member record. Any other execution stores it in
-//! an extension.
+//! A *hold* is an operator's block on starting an execution. The saved value is a [`Beneath`], so named because it
+//! lies beneath the state that the execution shows. A flow member stores it in its member record. Any other
+//! execution stores it in an *extension*, an optional field of its record.
 
 use crate::error::EngineError;
 use crate::record::flow::{Beneath, FlowKey, FlowRecord, Member};
@@ -71,6 +72,7 @@ pub(crate) fn write(view: &mut View<'_>, next: &mut Execution, beneath: Option<B
     Ok(())
 }
 
+/// Returns the execution's member record, if it belongs to a flow.
 fn member(view: &mut View<'_>, execution: &Execution) -> Option<Arc<Member>> {
     match view.get(&FlowKey::Member(execution.flow_id?, execution.id.uuid()).into())? {
         Record::Flow(FlowRecord::Member(member)) => Some(member),

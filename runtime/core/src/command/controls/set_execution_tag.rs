@@ -1,4 +1,6 @@
 //! `set_execution_tag`: set one label of an execution, ended or not.
+//!
+//! Tags are key-value pairs by which users find executions. The tag that shows an execution's group is read-only.
 
 use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
@@ -47,6 +49,7 @@ impl ExecutionRule for SetExecutionTag {
 
             let mut tags = (*execution.tags).clone();
             tags.insert(self.key.clone(), self.value.clone());
+            // Validate again, because only the whole set shows whether there are too many tags.
             validate_tags(&tags)?;
             let mut next = (*execution).clone();
             next.tags = Arc::new(tags);

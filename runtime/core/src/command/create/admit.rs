@@ -6,6 +6,8 @@
 //! Every refusal also produces an event and a finding.
 //!
 //! A draining or disabled lane still accepts the entry, because the application's transaction has committed.
+//!
+//! A *finding* is a stored report of lost work, which operators can list.
 
 use super::create_execution::Writer;
 use crate::command::lost_work::losses;
@@ -26,8 +28,10 @@ const CREATE_REFUSED: &str = "create_refused";
 /// Arguments of `admit`.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Admit {
+    /// The entry's number in the inbox table.
     number: i64,
     execution_id: ExecutionId,
+    /// The decoded create, or the error from decoding it.
     create: Result<CreateExecution, EngineError>,
 }
 
@@ -87,6 +91,7 @@ impl ExecutionRule for Admit {
                 // Discard whatever the refused create has staged.
                 view.take_back();
                 let create = self.create.as_ref().ok();
+                // If even the failed execution cannot be stored, only the event and the finding remain.
                 if create.is_some_and(|create| store_failed(view, context, create, &error).is_err()) {
                     view.take_back();
                 }

@@ -2,6 +2,10 @@
 //!
 //! The execution that currently owns an idempotency key is its *holder*. By default the holder is returned unchanged.
 //! `duplicates.rs` implements the other two modes, `replace` and `debounce`.
+//!
+//! A *message* is an execution in a mailbox. A *group* is a name under which executions can be cancelled together.
+//! A *submit token* identifies one call, so that its retry can be told from a new request with the same key. An
+//! *extension* is an optional field of a record.
 
 use super::duplicates::{holder_of, store_submit_token};
 use super::earlier_holders::note_earlier_holders;
@@ -115,6 +119,7 @@ impl CreateExecution {
         Members::of(self.policy_json.as_deref().unwrap_or_default())
     }
 
+    /// Returns the idempotency key as it is stored, or `None` if the create has none.
     fn key(&self, mailbox: Option<&MailboxPolicy>) -> Option<IdempotencyKey> {
         let key = self.idempotency_key.as_ref().filter(|key| !key.is_empty())?;
         let key = match mailbox {
@@ -143,6 +148,7 @@ impl CreateExecution {
 
         let extras = policy.extras()?;
         if policy.mailbox.is_some() || policy.group.is_some() {
+            // Mailboxes and groups have further checks, which need an execution. Build one with arbitrary times.
             let mut execution = self.execution(policy.base, extras, NEVER, TimestampMs(0))?;
             self.apply_mailbox(&mut execution, policy.mailbox, policy.duplicates, None)?;
         }
@@ -194,6 +200,7 @@ impl CreateExecution {
     }
 }
 
+/// Returns how long the idempotency key stays taken after the create. With 0, the key is not stored.
 fn dedup_window_ms(policy: &Policy) -> u64 {
     policy.base.as_ref().and_then(|base| base.dedup_window_ms).unwrap_or(DEDUP_WINDOW_MS)
 }
@@ -271,7 +278,7 @@ impl CreateExecution {
         self.preview_in(Format::NEWEST, now)
     }
 
-    /// [`Self::preview`] for a rule that stores a part of the result.
+    /// Like [`Self::preview`], but in the store's current format, for a rule that stores a part of the result.
     pub(crate) fn preview_in(&self, format: Format, now: TimestampMs) -> Result<Execution, EngineError> {
         let policy = self.policy(&self.members())?;
         let extras = policy.extras()?;
@@ -283,6 +290,8 @@ impl CreateExecution {
 
     /// Turns the execution into a message if the policy names a mailbox, and refuses options that messages cannot
     /// have.
+    ///
+    /// `key_until` is the time until which the message's idempotency key stays taken, if it has one.
     fn apply_mailbox(
         &self,
         next: &mut Execution,
@@ -366,9 +375,11 @@ impl CreateExecution {
             extras.extensions.set(&KeepsKey)?;
         }
         let mut execution = self.execution(policy.base, extras, duplicates.latest(now), now)?;
+        // Compute the time by which the execution must start, if its policy limits that.
         execution.date_start_deadline(view.format())?;
         let key_until = if duplicates.keeps_key() { NEVER } else { now.plus(dedup_window_ms) };
         self.apply_mailbox(&mut execution, policy.mailbox, duplicates, key.as_ref().map(|_| key_until))?;
+        // New work must survive an earlier cancellation of its group.
         groups::exempt_root(view, &mut execution)?;
         mailbox::check_room(view, &execution, writer == Writer::Waits)?;
 
@@ -387,6 +398,7 @@ impl CreateExecution {
         }
 
         if lane.is_none() {
+            // The first submit to a lane creates that lane.
             view.put(Record::Lane(Arc::new(Lane {
                 lane_id: self.lane_id.clone(),
                 state: LaneState::Active,
@@ -414,7 +426,7 @@ impl CreateExecution {
         let earlier =
             previous_key.and_then(|record| holder_of(view, &record)).filter(|found| found.id != self.execution_id);
         note_earlier_holders(view, earlier.as_deref(), self.execution_id)?;
-        // Even a finished holder may still be unwinding, and the new execution must not overlap with that.
+        // Even a finished holder may still be running its undos, and the new execution must not overlap with those.
         if let Some(holder) = earlier.filter(|holder| holder.vector().is_terminal() || duplicates.waits()) {
             steps::succession::start_after(view, holder.id, self.execution_id)?;
             steps::settle_all(view, context)?;
@@ -437,6 +449,7 @@ impl CreateExecution {
             .or_else(|| policy.as_ref().and_then(|policy| policy.delay_until))
             .map(|until| until.min(latest))
             .filter(|until| *until > now);
+        // A deadline of 0 means none, in the argument as in the policy.
         let deadline_at = self.execution_deadline_at.filter(|at| at.0 != 0).or_else(|| {
             policy
                 .as_ref()
@@ -499,6 +512,7 @@ impl CreateExecution {
             waits: None,
             extras: Tail::new(extras),
         };
+        // Copy the group's name into a tag, so that searches find it.
         execution.show_group()?;
         Ok(execution)
     }

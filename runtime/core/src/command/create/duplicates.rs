@@ -8,7 +8,8 @@
 //! The key alone cannot distinguish a retry from a new request in these modes, so a create may also carry a *submit
 //! token*. This file stores those tokens, and restores the key of a singleton that is replayed.
 //!
-//! Neither mode can be combined with `refuse_different`. A debounce leaves a hold in place.
+//! Neither mode can be combined with `refuse_different`. A debounce leaves an operator's hold in place. A
+//! *singleton* is an execution whose key is taken only until it finishes.
 
 use crate::access::{denial, lane_owner};
 use crate::command::controls::replay_choice::Selection;
@@ -51,6 +52,7 @@ impl Duplicates {
         check_holder(holder, requested)?;
         let has_required_limits = check_caller_scope(holder, requested, confined)?;
 
+        // A live grant counts as begun, because it has reserved the holder for a worker.
         let has_begun = holder.total_attempt_count > 0 || holder.live_grant(context.now).is_some();
         let debounces = self.debounces();
         if holder.vector().is_terminal() || (debounces && has_begun) {
@@ -100,6 +102,7 @@ impl Duplicates {
 
         // Write the record even if it is unchanged: the record cache only keeps a staged payload with its execution.
         view.put_execution(Arc::new(next));
+        // A holder has a waiter while it is queued for a budget or a quota.
         if vector.is_eligible() || vector.public_state() == PublicState::Delayed || holder.waiter().is_some() {
             RescheduleExecution { execution_id: holder.id, delay_until }.decide(view, context)?;
         }

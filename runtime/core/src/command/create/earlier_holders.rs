@@ -41,6 +41,7 @@ pub(crate) fn note_earlier_holders(
     let Some(holder) = holder else { return Ok(()) };
     let mut unfinished = holder.earlier_holders()?;
     unfinished.push(holder.id);
+    // Also leave out the new execution's own id, which it may have reused from a deleted holder.
     unfinished
         .retain(|id| *id != successor_id && view.find_execution(*id).is_some_and(|one| !one.vector().is_terminal()));
     if unfinished.is_empty() {

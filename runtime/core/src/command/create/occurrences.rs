@@ -11,6 +11,10 @@
 //!
 //! A name is tracked only once it can be used again, so an execution without failures stores nothing.
 //!
+//! A *hook* is the execution that runs after another has failed. To *adopt* a child is to resume an earlier one
+//! instead of creating another. In a *yield*, an actor's message is aborted and runs again to resolve a deadlock. A
+//! *restart* is a `forget` of the whole journal.
+//!
 //! Keys still change after a restore if the payload differs, which includes turning a codec on or off, or if a
 //! different caller is now the first to send an actor's message with a shared idempotency key. They also change if a
 //! replay happened on only one side of the restore and replaced this child, concerned over 1,024 failed, cancelled or
@@ -48,6 +52,7 @@ pub(crate) enum Occurrence {
 }
 
 impl Occurrence {
+    /// Returns the bytes that are hashed into the seed.
     pub fn to_bytes(self) -> Vec<u8> {
         match self {
             Self::Counted(number) => number.to_be_bytes().to_vec(),
@@ -151,6 +156,7 @@ impl Occurrences {
         self.track(name).map_or(Occurrence::Uncounted { replays, forgets: 0 }, |next| take_next(&mut next.undo))
     }
 
+    /// Numbers a new failure hook.
     pub fn next_hook(&mut self) -> Occurrence {
         take_next(&mut self.hooks)
     }
@@ -160,6 +166,8 @@ impl Occurrences {
         Occurrence::Uncounted { replays, forgets: self.forgets }
     }
 
+    /// Starts counting the name of a step that a replay forgets, if that step has created a child or declared an
+    /// undo.
     fn note_forgotten_step(&mut self, step: &StepEntry) {
         let creates_work = step.kind == EntryKind::Spawn || step.undo.is_some();
         if let Some(name) = step.name.as_deref().filter(|_| creates_work)

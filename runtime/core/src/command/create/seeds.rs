@@ -1,4 +1,5 @@
-//! Derives the seed of each execution that the engine creates. The idempotency keys of its steps come from that seed.
+//! Derives the *seed* of each execution that the engine creates: a hash from which the idempotency keys of its
+//! steps come. Steps pass those keys to outside services, so that work which runs twice has its effect only once.
 //! See `docs/design/workflows.md#idempotency-keys-of-steps`.
 //!
 //! Work that is created again after a restore must get the same seed, so no new id, lease, current time or journal
@@ -9,6 +10,10 @@
 //!
 //! A restore here means that the store is reset to a backup. An *origin* is a hash of who created the work and why.
 //! `occurrences.rs` does the counting.
+//!
+//! An *ask* is a message whose sender waits for the result, and a *tell* is one whose sender does not. A *reminder*
+//! is a message that an actor schedules for itself. An *adoption* resumes an earlier child, and a *restart* forgets
+//! a workflow's whole journal. A `forget` is the journal entry that makes stored steps run again.
 //!
 //! | Execution | Its seed is a hash of |
 //! |---|---|
@@ -74,7 +79,8 @@ fn of_creator(creator: &Execution) -> Result<Seed, EngineError> {
 fn with_content(origin: Seed, create: &CreateExecution) -> Result<Seed, EngineError> {
     let (name, key) = create.mailbox()?.map(|mailbox| (mailbox.name, mailbox.key)).unwrap_or_default();
 
-    // A codec salts its envelopes and digests with a lease or a parent's id, and both change after a restore.
+    // A payload that starts with `MARK` was encoded by a codec, and is left out. A codec salts its envelopes and
+    // digests with a lease or a parent's id, and both change after a restore.
     let lacks_payload = create.input_payload.starts_with(MARK);
     let payload = if lacks_payload { String::new() } else { unkeyed_digest(&create.input_payload) };
 
@@ -84,6 +90,7 @@ fn with_content(origin: Seed, create: &CreateExecution) -> Result<Seed, EngineEr
 
 /// Accounts for a journal entry from a worker. A restart replaces the seed, and any other `forget` is counted.
 pub(crate) fn note_entry(view: &View<'_>, execution: &mut Execution, entry: &NewEntry) -> Result<(), EngineError> {
+    // A `forget` with `of` concerns a single earlier entry, and one with `floor` is a restart.
     if entry.kind != EntryKind::Forget || entry.of.is_some() || !has_seeds(view) {
         return Ok(());
     }
@@ -107,6 +114,7 @@ pub(crate) enum SpawnKind {
     Replacement,
     /// It resumes a child, which keeps its seed. The new seed is used only if retention has removed a posted child.
     Adoption,
+    /// It creates the undo of a step.
     Undo,
 }
 
@@ -196,6 +204,7 @@ impl ReminderOrigin {
 }
 
 impl Mailbox {
+    /// Returns the stored origin of a reminder. One that was set before format 7 has none.
     pub(crate) fn reminder_origin(&self, name: &str) -> Result<Option<ReminderOrigin>, EngineError> {
         Ok(self.extensions.get::<ReminderOrigins>()?.and_then(|origins| origins.0.get(name).copied()))
     }

@@ -2,6 +2,8 @@
 //!
 //! The lease's expiry is not checked. A worker whose lease has expired may still cancel, as long as nobody has
 //! reclaimed the execution.
+//!
+//! A *reclaim* starts a new attempt after a lost lease. `vector()` is the execution's state.
 
 use crate::command::controls::saved_hold;
 use crate::command::leases::fencing::{self, FenceTriple, Source};
@@ -44,6 +46,8 @@ pub struct Cancelled {
 }
 
 impl CancelExecution {
+    /// Checks that the caller may cancel. A worker must hold the lease. Any other caller needs no fence, but one
+    /// that it gives must be current, unless it is an operator.
     fn require_authority(&self, execution: &Execution) -> Result<(), Rejection> {
         let fence = self.fence.shape()?;
         let vector = execution.vector();
@@ -99,6 +103,7 @@ impl ExecutionRule for CancelExecution {
         leasing::end_attempt(&mut next, AttemptLifecycle::EndedCancelled, Some(&why), None, now);
         next.cancellation_reason = Some(self.reason.clone());
         next.cancelled_by = Some(match self.source.as_str() {
+            // Without a source, the execution itself is recorded as the canceller.
             "" => self.execution_id.to_string(),
             source => source.to_owned(),
         });

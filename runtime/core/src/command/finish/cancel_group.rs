@@ -1,6 +1,7 @@
 //! The commands of `cancel_group`: they store its cut-off, end one member, and remove the cut-off a day later.
 //!
-//! The *cut-off* is the time of the cancellation. Executions that join the group later are not affected.
+//! A *group* is a name under which executions in any partition can be cancelled together. The *cut-off* is the time
+//! of the cancellation, and each partition stores a copy. Executions that join the group later are not affected.
 
 use super::groups;
 use crate::command::flow::{FlowView, Halt, On, member_rule};
@@ -30,6 +31,7 @@ fn store_with_timer(
     now: TimestampMs,
 ) -> Result<(), EngineError> {
     let key = cancel.key();
+    // The timer is named after the record's key, so that the next cancellation can find and replace it.
     let timer_name = key.kept().map(|(_, name)| name).unwrap_or_default();
     if let Some(old) = view.named::<GroupCancel>(&key) {
         view.cancel_timer(old.kept_until, &timer_name);
@@ -63,6 +65,8 @@ impl PartitionRule for StoreCutOff {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<TimestampMs, Halt> {
+        // If the stored cut-off is not older, the system partition moves the new one past it. Any other partition
+        // has already received this cancellation or a later one.
         let stored = view.view.named::<GroupCancel>(&self.cancel.key()).map(|old| old.cut_off);
         let cut_off = match stored.filter(|stored| *stored >= self.cancel.cut_off) {
             None => self.cancel.cut_off,

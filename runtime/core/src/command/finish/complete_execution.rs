@@ -1,4 +1,7 @@
 //! `complete_execution`: end the execution with success.
+//!
+//! This is how a worker reports its handler's result. An operator may also complete a running execution, without a
+//! fence. A retry under the same lease gets the same response.
 
 use crate::command::create::create_execution::PAYLOAD_BYTES_MAX;
 use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Override, Source};
@@ -63,6 +66,8 @@ impl ExecutionRule for CompleteExecution {
             return Ok(done);
         }
 
+        // Check the lease. An operator needs no fence, and an overdue lease is marked as expired although the call
+        // fails.
         let held = fencing::validate(
             view,
             context,
@@ -73,6 +78,7 @@ impl ExecutionRule for CompleteExecution {
             OnExpiry::Mark,
         )?;
         check_index(&held.execution, self.attempt_index)?;
+        // A result that must be sent to a parent in another partition has a lower size limit.
         crate::command::posts::check_result(&held.execution, self.result_payload.as_ref().map_or(0, Bytes::len))?;
 
         let now = context.now;
@@ -87,6 +93,7 @@ impl ExecutionRule for CompleteExecution {
 }
 
 impl CompleteExecution {
+    /// Stores a small result inside the execution's record, and a larger one as a separate blob.
     fn store_result(&self, view: &mut View<'_>, next: &mut Execution) {
         next.result_encoding.clone_from(&self.result_encoding);
         next.result = self.result_payload.as_ref().map(|bytes| {

@@ -126,6 +126,7 @@ pub(crate) fn expire(
     let class = (phase == ExpirePhase::AttemptTimeout).then_some(FailureClass::Timeout);
     let category = class.map(FailureClass::as_str);
     leasing::end_attempt(&mut next, AttemptLifecycle::EndedFailure, Some(phase.as_str()), category, now);
+    // A missed start deadline arrives here as `ExecutionDeadline`, but gets its own reason.
     let reason = if execution.has_missed_start(now) { StartDeadline::REASON } else { phase.as_str() };
     next.failure_reason = Some(reason.to_owned());
 
@@ -134,11 +135,13 @@ pub(crate) fn expire(
         .filter(|_| execution.deadline_at.is_none_or(|at| at > now))
         .and_then(|category| schedule_retry(view, &mut next, None, class, category, context));
     if retry.is_none() {
+        // Save any hold or start date for a replay, before `terminate` clears them.
         crate::command::controls::saved_hold::save(view, &mut next, now)?;
         leasing::release(view, &mut next, &format!("expired:{}", phase.as_str()), now);
         leasing::terminate(view, &mut next, TerminalOutcome::Expired, false, now);
     }
 
     view.put_execution(Arc::new(next));
+    // The handler may still be running. Where an overlap would do harm, make the retry wait until it has stopped.
     Ok(crate::command::steps::linger_after_timeout(view, context, execution)?)
 }

@@ -1,5 +1,8 @@
-//! `fail_execution`: end the attempt in failure; retry later or end the
-//! execution.
+//! `fail_execution`: ends the attempt in failure. The retry policy then schedules another attempt, or the execution
+//! fails for good.
+//!
+//! A worker that gets no response sends the call again, and receives the first call's outcome. `vector()` is the
+//! execution's state, and a *group* is a name under which executions are cancelled together.
 
 use super::complete_execution::check_index;
 use crate::backoff::{self, FailureClass};
@@ -88,6 +91,8 @@ impl ExecutionRule for FailExecution {
             return Ok(outcome);
         }
 
+        // Check the lease. An operator needs no fence, and an overdue lease is marked as expired although the call
+        // fails.
         let held = fencing::validate(
             view,
             context,
@@ -146,6 +151,7 @@ pub(crate) fn schedule_retry(
     let delay_until = context.now.plus(backoff::delay_ms(&policy.backoff, next.retry_count, context.random));
 
     let attempt = next.attempt.as_ref()?;
+    // Keep the failed lease's ids, by which `earlier_outcome` recognises a repeated call.
     next.pending = Some(Pending::Retry {
         reason: next.failure_reason.clone().unwrap_or_default(),
         previous_attempt_index: attempt.index,

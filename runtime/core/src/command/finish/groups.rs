@@ -1,7 +1,7 @@
 //! Applies the stored cancel of a [group](crate::record::group) to its members.
 //!
-//! Cancelling a group stores a *cut-off* time in each partition. It covers the executions that joined the group up to
-//! that time.
+//! A *group* is a name under which executions can be cancelled together. Cancelling a group stores a *cut-off* time
+//! in each partition. It covers the executions that joined the group up to that time.
 
 use super::cancel_execution::CancelExecution;
 use crate::command::execution_rule::ExecutionRule;
@@ -35,6 +35,7 @@ pub(crate) fn exempt(view: &mut View<'_>, next: &mut Execution) -> Result<(), En
 
 /// Calls [`exempt`] for a new execution, unless it inherited its group from a parent.
 pub(crate) fn exempt_root(view: &mut View<'_>, next: &mut Execution) -> Result<(), EngineError> {
+    // A membership that was inherited carries the time at which the parent joined. A root's has none.
     let is_root = next.extension::<Membership>()?.is_some_and(|own| own.since.is_none());
     if is_root { exempt(view, next) } else { Ok(()) }
 }

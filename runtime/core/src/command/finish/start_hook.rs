@@ -1,5 +1,7 @@
 //! Starts the `after_failure` hook of an execution once it has failed or expired and has settled.
 //!
+//! The *hook* is another execution, which the failed one's policy describes. Its payload says what failed and why.
+//!
 //! The commit that settles the execution only stores a timer, because a full store must still let work end. The timer
 //! holds everything that the hook needs, so replaying or removing the execution in between has no effect on it.
 
@@ -48,6 +50,7 @@ impl Hook {
                 return Err(refusal(&format!("the hook's policy cannot have `{member}`; {remedy}")));
             }
         }
+        // Build a sample create, only to run its checks.
         let create = self.create(Sender::Client(&Namespace::new("default")), String::new());
         create.map(drop).map_err(|error| refusal(&error))
     }
@@ -93,6 +96,7 @@ pub(crate) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
         let command = StoredCommand::of(&StartHook { create, failure: Failure::of(&failed)?, seed })?;
         view.set_timer(Timer::new(AT_ONCE, &[uuid.as_bytes(), b"hook".as_slice()].concat(), command));
 
+        // Record that this failure has had its hook. A replay raises the count, so a later failure gets another.
         failed.set_extension(&HookStarted(replays))?;
         view.put_execution(Arc::new(failed));
     }

@@ -83,6 +83,7 @@ impl DecideFlow for AddExecutionToFlow {
         next.last_mutation_at = now;
         view.put(next);
 
+        // The list of members is stored in pages. A member's *ordinal* is its position in that list.
         let key = FlowKey::MemberPage(flow_id, ordinal / PAGE_MEMBERS);
         let mut page = if ordinal.is_multiple_of(PAGE_MEMBERS) {
             MemberPage { flow_id, page: ordinal / PAGE_MEMBERS, members: Vec::new() }

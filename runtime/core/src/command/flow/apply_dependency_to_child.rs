@@ -2,6 +2,11 @@
 //!
 //! If the upstream has already finished, the same commit resolves the dependency. The join is evaluated again either
 //! way, because some of its outcomes must wait until every staged dependency is applied.
+//!
+//! The *upstream* is the member that must succeed, and the *downstream*, or child, is the one that waits. The
+//! *join* (`inbound`) is the downstream's condition on all its dependencies, with one *slot* for each. It has
+//! *fired* once it is satisfied or impossible. "Staged" here means added to the graph but not yet applied. A
+//! *cascade* passes outcomes on through the flow.
 
 use super::cascade::Cascade;
 use super::edges::data_ref;
@@ -57,6 +62,7 @@ fn invalid(detail: &str) -> Halt {
 }
 
 impl ApplyDependencyToChild {
+    /// Refuses arguments that differ from the dependency as it was staged.
     fn check_staged(&self, edge: &Edge) -> Result<(), Halt> {
         check_dependency_kind(&self.dependency_kind).map_err(|_| invalid("dependency_kind differs"))?;
         if edge.upstream != self.upstream_execution_id {
@@ -91,6 +97,7 @@ impl DecideFlow for ApplyDependencyToChild {
             return Ok(ApplyOutcome::AlreadyApplied);
         }
         self.check_staged(&edge)?;
+        // Called only for its check: the flow must be sealed and not cancelled.
         view.growing_flow(flow_id)?;
 
         let mut member = (*view.member(flow_id, child)?).clone();
@@ -112,6 +119,7 @@ impl DecideFlow for ApplyDependencyToChild {
         let resolution = member.inbound.evaluate(on.context.now);
         let mut cascade = Cascade::open(view, on.context, on.limits, flow_id, Vec::new())?;
         cascade.settle(member, resolution)?;
+        // `Bucket::of` returns `None` while the upstream is unfinished.
         if let Some(bucket) = Bucket::of(outcome) {
             let out =
                 OutEdge { edge_id: edge.edge_id, downstream: child, slot: edge.slot, passes_data: edge.passes_data() };

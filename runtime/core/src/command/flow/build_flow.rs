@@ -3,6 +3,9 @@
 //! A large flow does not fit in one commit, so it is built in parts. Its members stay blocked until the last part
 //! *seals* the flow. A flow that is not sealed in time is cancelled. The caller has already validated the whole graph,
 //! so this command does not search for cycles.
+//!
+//! A *node* here is a member of the graph, and an *edge* is a dependency. A member's *ordinal* is its position in
+//! the flow's paged list of members. Its `beneath` saves the hold or start date that applies once it is unblocked.
 
 use super::add_execution_to_flow::check_home;
 use super::cascade::Cascade;
@@ -147,6 +150,7 @@ impl BuildFlow {
         if is_cancelled { Err(StateKind::FlowAlreadyTerminal.into()) } else { Ok(()) }
     }
 
+    /// Stages the summary of a new flow, and returns its header and its build progress for the caller to store.
     fn open(&self, view: &mut FlowView<'_>, now: TimestampMs) -> (Flow, FlowBuild) {
         let flow_id = self.flow_id;
         view.put(FlowSummary::new(flow_id, now));
@@ -155,6 +159,7 @@ impl BuildFlow {
         (flow, FlowBuild { flow_id, next_part: 0, expires_at: now.plus(UNSEALED_MS_MAX) })
     }
 
+    /// Creates this part's executions as blocked members, and appends them to the list of members.
     fn add_nodes(&self, view: &mut FlowView<'_>, on: &On<'_>, flow: &mut Flow) -> Result<(), Halt> {
         check_nodes(flow.node_count as usize + self.nodes.len())?;
         view.need(self.further_keys().into_iter().map(Need::Record))?;
@@ -258,6 +263,7 @@ impl DecideFlow for BuildFlow {
 
         self.add_nodes(view, on, &mut flow)?;
         self.add_edges(view, on, &mut flow)?;
+        // The revision is what it would be if each member and dependency had been added by its own command.
         flow.graph_revision = u64::from(flow.node_count) + u64::from(flow.edge_count);
         flow.last_mutation_at = now;
         flow.sealed = self.last;
@@ -267,6 +273,7 @@ impl DecideFlow for BuildFlow {
 
         build.next_part += 1;
         if self.last {
+            // A flow with a single part has never stored its build progress.
             if self.part > 0 {
                 view.delete(FlowKey::Build(self.flow_id));
             }

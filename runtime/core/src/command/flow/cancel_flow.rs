@@ -80,6 +80,7 @@ pub enum CancelHeaderOutcome {
     },
 }
 
+/// Returns true if the policy cancels a member in this state.
 const fn selects(policy: CancellationPolicy, vector: &StateVector) -> bool {
     match policy {
         CancellationPolicy::CancelAll => !vector.is_terminal(),
@@ -113,6 +114,7 @@ fn cancel(
     let policy = if flow.sealed { policy } else { CancellationPolicy::CancelAll };
     let members = members_at(view, flow_id, &(0..flow.node_count).collect::<Vec<_>>())?;
     let mut selected = Vec::new();
+    // The selection is stored as ordinals, which are positions in the flow's list of members.
     let mut ordinals = Ordinals::default();
     if policy != CancellationPolicy::FlowOnly {
         view.need(members.iter().map(|id| Need::execution(*id)))?;

@@ -17,6 +17,11 @@
 //!
 //! The traversal is depth-first, and a member leaves the stack before its last dependency is followed. So the stack is
 //! no deeper than the longest path in the graph.
+//!
+//! A dependency leads from an *upstream* to a *downstream*, and has one *slot* in the downstream's join
+//! (`inbound`). A `Bucket` classifies the upstream's outcome. A join's *siblings* are its upstreams that are still
+//! unfinished when it fires. An *ordinal* is a member's position in the flow. A declared flow is *sealed* when its
+//! last part is stored, and `beneath` saves a blocked member's hold or start date.
 
 use super::edges::{in_page, out_page, upstreams};
 use super::view::{FlowView, Halt};
@@ -108,7 +113,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
         let mut acted = false;
         while !acted || self.has_room() {
             if let Some(work) = self.work.pop() {
-                // A member must not be replayed and end again in one change set.
+                // Stop after a replay, because a member must not be replayed and end again in one change set.
                 let is_last = matches!(work, Work::Replay(_));
                 self.process(work)?;
                 if is_last {
@@ -153,6 +158,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
 
     /// Estimates how many more pieces fit, which sets how far to load ahead.
     fn room(&self) -> usize {
+        // A typical piece writes two rows, the member and its execution.
         (self.limits.rows.saturating_sub(self.view.rows()) / 2).max(1)
     }
 
@@ -209,6 +215,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
         }
 
         let page;
+        // A member's first few dependencies are in its own record, and the rest in pages.
         let edges = match Listed::at(next) {
             Listed::Own(at) => member.first_out.get(at..),
             Listed::Page(number, at) => {
@@ -290,6 +297,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
         Ok(())
     }
 
+    /// Finishes a member as skipped, because its join has become impossible, and queues its own dependents.
     fn skip(&mut self, id: ExecutionId, out_edges: u32) -> Result<(), Halt> {
         let execution = self.view.execution(id)?;
         if execution.vector().is_terminal() {
@@ -470,10 +478,12 @@ impl<'v, 'a> Cascade<'v, 'a> {
         Ok(Some(id))
     }
 
+    /// Returns true if the flow's cancellation has selected this member and has not yet cancelled it.
     fn is_cancel_pending(&self, ordinal: u32) -> bool {
         self.pending.as_ref().is_some_and(|pending| pending.members.contains(ordinal))
     }
 
+    /// Asks for the member records and executions in one load. Halts the rule if any are not in memory.
     fn need_members(&mut self, members: &[ExecutionId]) -> Result<(), Halt> {
         self.view.need(
             members.iter().flat_map(|id| [Need::flow(FlowKey::Member(self.flow_id, id.uuid())), Need::execution(*id)]),

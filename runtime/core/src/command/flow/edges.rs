@@ -2,6 +2,9 @@
 //!
 //! Both ends list a dependency. A member's first few are in its own record, and the rest in pages. A dependency's
 //! *slot* is its index among the downstream's incoming ones.
+//!
+//! The *upstream* is the member that must succeed, and the *downstream* is the one that waits for it. The
+//! downstream's `inbound` tracks the state of each slot. `Listed` says where an index is stored.
 
 use super::view::{FlowView, Halt, missing};
 use crate::error::StateKind;
@@ -108,7 +111,8 @@ pub(super) fn in_page(view: &mut FlowView<'_>, member: &Member, page: u32) -> Re
     view.find_in_page(key)?.ok_or_else(|| missing(key, member.execution_id))
 }
 
-/// The members that wait for any of these, loaded a whole layer at a time.
+/// Returns the members that depend directly on any member of `layer`. Their records are loaded together, so a
+/// breadth-first search needs few loads.
 pub(super) fn downstreams(
     view: &mut FlowView<'_>,
     flow_id: FlowId,

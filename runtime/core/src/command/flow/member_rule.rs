@@ -2,6 +2,10 @@
 //!
 //! Before the command, a pending cancellation of the member is applied. After it, the member is blocked again if it
 //! must wait for dependencies, and the dependents of every member that finished are resolved.
+//!
+//! A member's *join* (`inbound`) is its condition on its upstreams, with one *slot* for each dependency. A
+//! *cascade* passes outcomes on through the flow. A declared flow is *sealed* once its last part is stored.
+//! `beneath` saves the hold or start date of a member that is blocked by dependencies.
 
 use super::build_flow::NOT_SEALED;
 use super::cascade::{self, Cascade};
@@ -123,6 +127,7 @@ fn replay(
         *state = PublicState::WaitingChildren;
         return Ok(());
     }
+    // A member without dependencies, or whose join is satisfied, can run at once.
     if member.inbound.applied == 0 || member.inbound.state == GroupState::Satisfied {
         return Ok(());
     }
@@ -142,6 +147,7 @@ fn replay(
 
     if let Some(next) = reopened.first() {
         let work = vec![Work::Recheck { downstream: before.id, next: *next }];
+        // Only store the work. A member must not be replayed and end again in one change set.
         Cascade::open(view, on.context, on.limits, flow_id, work)?.close()?;
     }
     Ok(())
@@ -150,6 +156,8 @@ fn replay(
 /// Makes a replayed member wait again if an upstream whose outcome it already has is being replayed too.
 ///
 /// A join that needs only some upstreams stays as it is, because firing again could cancel the others.
+///
+/// `runs_again` says whether an upstream is part of the same replay.
 pub(in crate::command) fn follow_upstreams(
     view: &mut FlowView<'_>,
     on: &On<'_>,
@@ -194,6 +202,7 @@ fn check_upstreams(view: &mut FlowView<'_>, member: &Member) -> Result<(), Halt>
             lost.push(id);
         }
     }
+    // An any-of or quorum join can do without some upstreams.
     if lost.len() <= join.policy().tolerates(join.staged()) as usize {
         return Ok(());
     }
@@ -244,6 +253,7 @@ pub(in crate::command) fn count(view: &mut FlowView<'_>, context: &Context) -> R
     for (old, new) in view.changed_executions() {
         let state_of = |execution: &Arc<Execution>| execution.vector().public_state();
         let Some(flow_id) = new.flow_id else { continue };
+        // An execution that has just joined the flow was not counted before.
         let from = old.filter(|old| old.flow_id.is_some()).map(|old| state_of(&old));
         let to = state_of(&new);
         if from != Some(to) {

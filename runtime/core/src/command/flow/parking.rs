@@ -1,4 +1,7 @@
 //! Blocks and unblocks an execution according to its dependencies.
+//!
+//! "Parking" here only sets the reason why a runnable execution waits, and is not a workflow's park. The state
+//! (`vector()`) has room for one reason, so the caller saves any hold or delay as a `Beneath` value.
 
 use super::view::FlowView;
 use crate::command::controls::saved_hold;
@@ -22,7 +25,9 @@ pub(super) fn block(
     let mut next = execution.clone();
     next.grant = None;
     next.delay_until = None;
+    // The time allowed for starting counts only from the moment at which the execution could start.
     next.stop_counting_start()?;
+    // An execution that is already blocked by its dependencies keeps the time at which that began.
     next.blocked_at = execution
         .blocked_at
         .filter(|_| vector.eligibility_state() == EligibilityState::BlockedByDependencies)

@@ -1,6 +1,9 @@
 //! Turns the results of upstreams into the payload of a downstream.
 //!
 //! Either one result replaces the payload (`pass_one`), or the member has asked for all results by name (`pass_all`).
+//!
+//! An *upstream* is a flow member on which another, the *downstream*, depends. A *blob* is a payload or a result
+//! that is stored outside the execution's record.
 
 use super::edges::upstreams;
 use super::view::{FlowView, Halt};
@@ -13,6 +16,7 @@ use crate::record::{Blob, BlobKey, BlobKind, Execution, ResultRef};
 use crate::state::PublicState;
 use crate::view::Need;
 
+/// Returns true if the member has asked for all results by name, which its payload's encoding shows.
 fn takes_all(execution: &Execution) -> bool {
     execution.spec.payload_encoding.as_deref() == Some(ENCODING)
 }
@@ -21,6 +25,7 @@ const fn key(id: ExecutionId, kind: BlobKind) -> BlobKey {
     BlobKey { execution: id.uuid(), kind }
 }
 
+/// Returns an execution's result, from its record or from its blob.
 fn result(view: &mut FlowView<'_>, id: ExecutionId) -> Result<Option<Blob>, Halt> {
     Ok(match &view.execution(id)?.result {
         None => None,
@@ -54,6 +59,7 @@ pub(super) fn pass_all(view: &mut FlowView<'_>, flow_id: FlowId, downstream: &Ex
     let upstreams = upstreams(view, flow_id, downstream.id)?;
     view.need(upstreams.iter().map(|id| Need::flow(FlowKey::Member(flow_id, id.uuid()))))?;
     let payload = key(downstream.id, BlobKind::Payload);
+    // Keep the member's own payload, but drop any results from before a replay.
     let mut results = Results::emptied(&view.blob(payload)?.unwrap_or_default());
 
     let mut sized = Vec::new();
@@ -77,6 +83,7 @@ pub(super) fn pass_all(view: &mut FlowView<'_>, flow_id: FlowId, downstream: &Ex
     for (bytes, name, id, is_stored) in sized {
         total += bytes;
         if total > PAYLOAD_BYTES_MAX {
+            // The member gets the upstream's id instead, with which it can read the result itself.
             results.too_large.insert(name, id.plain());
         } else {
             stored.extend(is_stored.then_some(Need::Blob(key(id, BlobKind::Result))));

@@ -6,6 +6,9 @@
 //! Members with `always` downstream of a replayed member run again too, with their dependents. With `from`, a dependent
 //! is left out if another upstream that it needs has not succeeded. Replayed members wait for their upstreams again,
 //! and receive the new results. A second replay without `from` has no effect until a member fails again.
+//!
+//! An *upstream* is a member on which another, its *downstream*, depends. A "step" here is one item of the plan,
+//! not a workflow step, and the *continuation* is the flow's stored list of remaining work.
 
 use super::cascade::{Cascade, members_at};
 use super::edges::in_edges;
@@ -66,6 +69,7 @@ impl DecideFlow for ReplayFlow {
         text::optional(text::reason, "reason", self.reason.as_deref())?;
 
         let flow = view.growing_flow(self.flow_id)?;
+        // The plan must be made from final states, so first finish the work that earlier commits have left.
         if view.summary(self.flow_id)?.work_left {
             Cascade::open(view, on.context, on.limits, self.flow_id, Vec::new())?.run()?;
             return Ok(ReplayFlowOutcome::Behind);
@@ -73,6 +77,7 @@ impl DecideFlow for ReplayFlow {
 
         let steps = graph(view, &flow)?.plan_replay(self.from.as_deref())?;
         let mut members = Vec::new();
+        // A step without a replay count only makes an unfinished member wait again.
         for execution_id in steps.iter().filter(|step| step.replay_count.is_some()).map(|step| step.execution_id) {
             members.push(ReplayedMember { execution_id, name: view.member(self.flow_id, execution_id)?.name.clone() });
         }
@@ -83,6 +88,7 @@ impl DecideFlow for ReplayFlow {
     }
 }
 
+/// Loads every member with its execution and its incoming dependencies, for planning.
 fn graph(view: &mut FlowView<'_>, flow: &Flow) -> Result<Graph, Halt> {
     let flow_id = flow.flow_id;
     let ids = members_at(view, flow_id, &(0..flow.node_count).collect::<Vec<_>>())?;

@@ -1,4 +1,7 @@
 //! `set_edge_group_policy`: sets how many of a member's upstreams must succeed before it runs.
+//!
+//! The *upstreams* are the members on which it depends, and this condition is its *join* (`inbound`), also called
+//! an edge group. It can be set only before the member's first dependency is added ("staged").
 
 use super::view::{FlowView, Halt};
 use super::{DecideFlow, On};
@@ -36,6 +39,7 @@ impl DecideFlow for SetEdgeGroupPolicy {
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<SetPolicyOutcome, Halt> {
+        // Called only to refuse an unknown flow.
         view.flow(self.flow_id)?;
         let policy = self.policy.check()?;
         let member =

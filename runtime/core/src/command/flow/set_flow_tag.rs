@@ -43,6 +43,7 @@ impl DecideFlow for SetFlowTag {
 
         let mut tags = (*flow.tags).clone();
         tags.insert(self.key.clone(), self.value.clone());
+        // Validate again, because only the whole set shows whether there are too many tags.
         validate_tags(&tags)?;
         let mut next = (*flow).clone();
         next.tags = Arc::new(tags);

@@ -3,6 +3,9 @@
 //!
 //! Draining deletes the list unconditionally, and reconciling only once it is obsolete. The engine processes these
 //! lists itself; both commands exist for callers that cancel manually.
+//!
+//! A *join* is a member's condition on its *upstreams*, the members on which it depends. An any-of or quorum join
+//! can cancel those that are still unfinished when it *fires*, which means that it is decided.
 
 use super::view::{FlowView, Halt};
 use super::{DecideFlow, On};

@@ -1,4 +1,7 @@
 //! `claim_execution`: use a grant and start a new attempt.
+//!
+//! A *grant* reserves an execution for one worker, and comes from `issue_claim_grant`. Fleets use `claim` instead,
+//! which needs no grant. `vector()` is the execution's state.
 
 use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
 use crate::command::registry::lanes;

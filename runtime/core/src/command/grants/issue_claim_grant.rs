@@ -3,6 +3,9 @@
 //!
 //! The execution stays eligible and in its queue, so an unused grant needs no cleanup: it just expires. The same kind
 //! of grant serves fresh and resumed claims.
+//!
+//! The worker then uses the grant with `claim_execution` or `claim_resumed_execution`. An execution is *eligible*
+//! if it can be claimed now, and *capabilities* are labels that it requires of its worker.
 
 use crate::capability::CapabilitySet;
 use crate::command::registry::lanes;

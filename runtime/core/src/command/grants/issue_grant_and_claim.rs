@@ -1,5 +1,9 @@
 //! `issue_grant_and_claim`: an operator takes one execution, without regard
 //! to capabilities.
+//!
+//! *Capabilities* are labels that an execution requires of its worker, and a *grant* reserves it for one worker.
+//! Despite the name, no grant is stored: the operator gets the lease at once. An *interrupted* attempt has released
+//! its lease without ending, and is continued instead of starting a new one.
 
 use crate::command::ExecutionRule;
 use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};

@@ -2,6 +2,8 @@
 //!
 //! A grant reserves an execution for one worker, which then claims it in a second call. Fleets use `claim` instead,
 //! which needs only one call.
+//!
+//! *Capabilities* are labels that an execution requires of its worker, and a *mismatch* is a worker that lacks one.
 
 pub(super) mod claim_execution;
 pub(super) mod claim_resumed_execution;

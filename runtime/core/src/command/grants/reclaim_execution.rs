@@ -1,7 +1,7 @@
 //! `reclaim_execution`: use a grant to start a new attempt after the previous lease expired or was revoked.
 //!
-//! An execution that kills its workers must not be reclaimed for ever: at the
-//! cap it ends as failed.
+//! A *grant* reserves the execution for one worker, and comes from `issue_reclaim_grant`. An execution that kills
+//! its workers must not be reclaimed for ever, so it fails at its *cap*, the maximum number of reclaims.
 
 use crate::command::grants::{self, GrantStatus};
 use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
@@ -133,7 +133,8 @@ pub(in crate::command) fn end_if_capped(
 ) -> Option<u32> {
     let count = execution.lease_reclaim_count;
     let cap = execution.reclaim_cap(cap_argument);
-    // A cap of 0 means at most once, whatever the cause.
+    // A loss that costs no reclaim, such as one during an outage of the engine, is allowed even at the cap. The
+    // exception is a cap of 0, which means that the execution runs at most once, whatever the cause.
     if count < cap || (cap > 0 && !execution.costs_reclaim()) {
         return None;
     }

@@ -1,4 +1,8 @@
 //! `append_frame`: a worker adds frames to the stream of its attempt.
+//!
+//! A *stream* is an attempt's live output, such as a model's tokens, and a *frame* is one piece of it. A frame's
+//! *mode* says whether it is durable, is best-effort, or patches the stream's *summary*, a JSON document. The
+//! *head* is the record with the stream's counters.
 
 use super::fencing::{self, OnExpiry, Override, Source};
 use crate::command::{ExecutionRule, text};
@@ -127,7 +131,7 @@ impl AppendFrame {
         AppendDigest(parts.fold(0, |sum, part| fnv1a64(&(sum ^ fnv1a64(part)).to_be_bytes())))
     }
 
-    /// Returns the execution if the caller holds its lease.
+    /// Returns the execution if the caller holds its lease. The errors of the lease check become those of streams.
     fn held(&self, view: &mut View<'_>, context: &Context) -> Result<Arc<Execution>, Rejection> {
         let id = self.execution_id;
         let fence = self.fence.into();
@@ -181,6 +185,7 @@ impl ExecutionRule for AppendFrame {
         let head = if execution.has_stream() {
             view.named::<StreamHead>(&stream.key(RecordKind::StreamHead))
         } else {
+            // This is the execution's first append, so there is no head to load.
             let mut next = (*execution).clone();
             next.extras.change(|extras| extras.has_stream = true);
             next.last_mutation_at = context.now;
@@ -191,6 +196,8 @@ impl ExecutionRule for AppendFrame {
 
         // A retry returns the first call's outcome. Sequence numbers are only compared within one lease.
         let digest = self.sequence.map(|_| self.digest(&payloads));
+        // `numbered` holds the lease epoch, the sequence number, the last frame id and the summary version of the
+        // last append that had a sequence number.
         if let Some((epoch, last, ..)) = head.numbered
             && (epoch, Some(last)) == (self.fence.lease_epoch, self.sequence)
             && head.extensions.get::<AppendDigest>()?.is_some_and(|stored| Some(stored) != digest)

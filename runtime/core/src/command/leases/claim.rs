@@ -3,6 +3,9 @@
 //!
 //! The partition tries one candidate after another. A candidate that is no longer ready, is granted to another worker
 //! or needs a capability that this worker lacks is skipped without an error.
+//!
+//! A *grant* reserves an execution for a worker that claims it in a second call. An attempt is *interrupted* when
+//! it releases its lease without ending, as in a wait. `vector()` is the execution's state.
 
 use super::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
 use crate::capability::{CapabilitySet, TIMEOUTS_CAPABILITY};
@@ -119,6 +122,7 @@ impl ExecutionRule for Claim {
         if reclaim && reclaim_execution::end_if_capped(view, &execution, None, now).is_some() {
             return Ok(ClaimOutcome::Skipped(Skip::ReclaimCapExceeded));
         }
+        // An attempt that was interrupted on its way into a wait may have a delay to serve before it runs again.
         if interrupted_wait::apply_resume_delay(view, &execution, now) {
             return Ok(ClaimOutcome::Skipped(Skip::Gone));
         }

@@ -6,6 +6,9 @@
 //!
 //! The time limit is ten minutes from the first decline, and the failure is the transient error `runtime_no_handler`.
 //! The execution's deadline applies throughout.
+//!
+//! A kind is *served* if a live worker has a handler for it, and *declared* if a worker has listed it in the
+//! engine's catalogue of tasks. The execution stores the state of its wait as `Unhandled`.
 
 use super::fencing::Source;
 use super::{give_back, leasing};
@@ -26,6 +29,7 @@ use std::sync::Arc;
 
 /// The default time for which a task of an unknown kind waits for a handler before it fails.
 pub(crate) const PATIENCE_MS: u64 = 600_000;
+/// The backoff after the first decline. It doubles with each further one, up to `PAUSE_MS_MAX`.
 const FIRST_PAUSE_MS: u64 = 1000;
 const PAUSE_MS_MAX: u64 = 60_000;
 
@@ -71,6 +75,7 @@ impl ExecutionRule for AwaitHandler {
 
         let backoff_until = now.plus(self.backoff_ms(wait.count));
         let until = wait.fails_at.map_or(backoff_until, |at| at.min(backoff_until));
+        // End this run like a give-back, so that it uses neither a retry nor any of the attempt's time.
         leasing::cut_off(view, &mut next, Attempt::GIVEN_BACK, Park::Until(DelayReason::Requested), now);
         next.delay_until = Some(until);
         view.put_execution(Arc::new(next));
@@ -119,6 +124,7 @@ impl AwaitHandler {
         FIRST_PAUSE_MS.saturating_mul(2_u64.saturating_pow(count - 1)).min(longest)
     }
 
+    /// Explains why the task cannot run, and what the user can do about it.
     fn reason(&self, execution: &Execution, has_parents_lane: bool) -> String {
         let kind = &execution.spec.kind;
         let lane = &execution.lane_id;
@@ -144,6 +150,7 @@ impl AwaitHandler {
         )
     }
 
+    /// Builds the command that fails the attempt, as if the worker had reported the failure.
     fn failure(&self, failure_reason: String, class: FailureClass) -> FailExecution {
         FailExecution {
             execution_id: self.call.execution_id,

@@ -1,6 +1,11 @@
-//! `delay`: releases the worker's lease, and continues the same attempt at a later time.
+//! `delay`: releases the worker's lease, and lets the execution continue at a later time, without using a retry.
 //!
-//! The attempt timeout pauses during the delay, and the next run gets the time that remains.
+//! Normally the same attempt continues. Its timeout pauses during the delay, and the next run gets the time that
+//! remains.
+//!
+//! A time that has already passed is how older workers give a task back. The run is then repeated, and its time
+//! does not count. If the execution has appended to its *output stream*, the live output that clients can follow,
+//! the repeat is a new attempt with a new stream, so that readers do not see the same output twice.
 
 use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::leasing;
@@ -44,6 +49,8 @@ impl ExecutionRule for Delay {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Delayed, Rejection> {
+        // Check the lease. An operator needs no fence, and an overdue lease is marked as expired although the call
+        // fails.
         let held = fencing::validate(
             view,
             context,
@@ -62,9 +69,13 @@ impl ExecutionRule for Delay {
             leasing::restore_time(&mut next);
         }
 
-        // A proxy may have held up this call. An attempt whose timeout is enforced at renewals therefore has an
-        // allowance: a fixed total of running time before its waits that is not deducted from the timeout.
+        // An SDK's worker enforces the attempt timeout itself, by renewing its lease at the limit. For such a
+        // worker, a late call does not prove that the handler was slow: a proxy may have held the request up. So
+        // each attempt has an *allowance* of 30 s in total. This call moves the timeout later by the duration of
+        // this run, as far as the remaining allowance covers it.
         next.apply_allowance(context.now)?;
+        // Release the lease and pause the timeout. `Park` is only the reason why the execution waits, not a
+        // workflow's park.
         leasing::interrupt(view, &mut next, "worker_delay", Park::Until(DelayReason::Requested), context.now);
 
         // `suspension_id` also stores why an attempt was interrupted. `GIVEN_BACK` makes the next claim start a new

@@ -2,6 +2,9 @@
 //!
 //! The order of the checks determines which error the caller gets. For example, an expired lease is reported as
 //! expired even if the fence is also wrong.
+//!
+//! An execution is *active* from a claim until its lease is released, which includes the time after that lease has
+//! expired or was revoked. `vector()` is the execution's state.
 
 use super::leasing;
 use crate::decision::{Context, Rejection};
@@ -209,6 +212,7 @@ pub(crate) fn validate_indexed(
     if execution.vector().ownership_state() == OwnershipState::LeaseExpiredReclaimable {
         return Err(StateKind::LeaseExpired.into());
     }
+    // The context also knows of a renewal that the partition has confirmed but not yet stored.
     if !context.lease_is_live(&lease) {
         if on_lapse == OnExpiry::Report {
             return Err(StateKind::LeaseExpired.into());

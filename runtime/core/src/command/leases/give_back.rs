@@ -5,6 +5,10 @@
 //!
 //! This file also has `SettleDelivery`, which decides whether the task of a lost poll is given back or delivered to the
 //! retry of that poll.
+//!
+//! A *poll* is a worker's request for tasks. A *rerun* repeats a run that was cut off. A lease *lingers* if its
+//! attempt has been ended while the handler may still run. A *grace period* is extra time that a lease gets after
+//! an outage of the engine. An attempt's *lineage* says why it exists, and `vector()` is the execution's state.
 
 pub use super::fencing::GiveBack;
 use super::fencing::{self, Held, OnExpiry, Override, Source};
@@ -61,7 +65,8 @@ impl ExecutionRule for GiveBack {
         // time again.
         let ran_until = context.now.min(held.lease.expires_at);
         let has_overrun = held.execution.attempt_timeout_at().is_some_and(|at| at <= ran_until);
-        // A lease that times out on calls is exempt, because its handler may only have been waiting for the server.
+        // A lease whose worker enforces the timeout by its own calls is exempt, because its handler may only have
+        // been waiting for the server.
         let is_on_timer = held.execution.timeout_on_call().is_none();
         if self.started && has_overrun && is_on_timer && held.execution.grace_until().is_some() {
             expire(view, &held.execution, ExpirePhase::AttemptTimeout, context)?;
@@ -213,6 +218,7 @@ fn unclaim(view: &mut View<'_>, next: &mut Execution, lease: &Lease, now: Timest
         }
         // If the lease held a quota slot (`seated`), clear that flag and lower `turn` by one, which makes its ticket
         // valid again. The next claim reuses the ticket, or the quota's audit frees its slot and rate.
+        // A *ticket* is the number with which a quota admits one claim. It is valid while it is above `turn`.
         extras.gate.turn -= u64::from(std::mem::take(&mut extras.gate.seated));
     });
     Ok(())
@@ -242,6 +248,7 @@ fn withdraw_attempt(
     let timeout = next.attempt_timeout.take();
     next.total_attempt_count = withdrawn.index.0;
 
+    // The previous attempt moves from its own record back into the execution.
     if let Some(index) = withdrawn.index.0.checked_sub(1).map(AttemptIndex) {
         let key = RecordKey::Attempt(AttemptKey { index, ..withdrawn.key() });
         let Some(Record::Attempt(previous)) = view.get(&key) else { return Err(missing()) };

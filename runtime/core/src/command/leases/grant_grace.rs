@@ -4,6 +4,11 @@
 //! The partition decides this before any other command on an overdue lease. It postpones a live lease's expiry,
 //! timeout and deadline. If the attempt has already ended, it extends the lingering lease and the quota slot that
 //! wait for the handler to stop. It never revives a lease that is marked as expired.
+//!
+//! Without this, an outage would cost every running task its lease, although its worker is healthy. A lease
+//! *lingers* if its attempt was cancelled or timed out while the handler may still run. A *quota slot* is an
+//! execution's share of a quota's concurrency. A timeout is *on call* if the worker's own calls trigger it, instead
+//! of a timer.
 
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Command, PartitionRule, Subject, limits, steps};
@@ -37,6 +42,7 @@ pub struct GrantGrace {
     pub is_suspect: bool,
 }
 
+/// Returns the lease, unless it is marked as expired or revoked.
 fn live_lease(execution: &Execution) -> Option<&Lease> {
     execution.lease.as_ref().filter(|_| !execution.vector().is_reclaimable())
 }
@@ -68,6 +74,8 @@ impl GrantGrace {
         self.next_grace(execution, now).is_some()
     }
 
+    /// Computes the grace period to store, or `None` if the outage has not affected the execution or it has had too
+    /// much.
     fn next_grace(&self, execution: &Execution, now: TimestampMs) -> Option<Grace> {
         let lease = live_lease(execution);
         // A lease that began after the outage was not affected by it.

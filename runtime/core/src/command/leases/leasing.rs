@@ -2,6 +2,11 @@
 //!
 //! Every transition into or out of the active phase uses these functions, so that a lease, its attempt, its events
 //! and its timers change together.
+//!
+//! An execution is *active* while it has a lease, and `vector()` is its state. A `Park` is the reason why it waits
+//! afterwards, not a workflow's park. A *reclaim* starts a new attempt after a lost lease. An attempt's timeout is
+//! either running (`At`) or paused (`Remaining`). It is *on call* if the worker's own calls trigger it, instead of
+//! a timer.
 
 use crate::error::EngineError;
 use crate::event::{Fact, LeaseFact};
@@ -91,7 +96,9 @@ impl ClaimedExecution {
 pub(crate) struct Grantee {
     pub worker_id: WorkerId,
     pub worker_instance_id: WorkerInstanceId,
+    /// The location of the worker: inside a node, or remote.
     pub holder: Holder,
+    /// The id of the poll, by which a retry of that poll finds this lease.
     pub request_id: Option<RequestId>,
     pub lease_id: LeaseId,
     pub lease_ttl_ms: u64,
@@ -102,7 +109,9 @@ pub(crate) struct Grantee {
 pub(crate) struct FreshAttempt {
     pub attempt_id: AttemptId,
     pub policy_json: Option<String>,
+    /// Overrides the policy's attempt timeout, unless it is 0.
     pub attempt_timeout_ms: Option<u64>,
+    /// Replaces the execution's deadline, unless it is 0.
     pub execution_deadline_at: Option<TimestampMs>,
 }
 
@@ -230,6 +239,7 @@ pub(crate) fn resume_attempt(
     Ok(activate(view, next, lease, kind, fact, now))
 }
 
+/// Returns the attempt timeout that the policy sets. A value of 0 means none.
 pub(crate) fn policy_attempt_timeout_ms(execution: &Execution) -> Option<u64> {
     execution
         .spec
@@ -263,6 +273,7 @@ fn lineage(execution: &Execution, kind: HandleKind) -> Lineage {
     }
 }
 
+/// Builds a lease with the execution's next lease epoch.
 fn lease(execution: &Execution, grantee: &Grantee, attempt_id: AttemptId, now: TimestampMs) -> Lease {
     let mut lease = Lease {
         lease_id: grantee.lease_id,
@@ -348,6 +359,7 @@ pub(crate) fn emit_lease_event(view: &mut View<'_>, execution: &Execution, fact:
 pub(crate) fn mark_expired(view: &mut View<'_>, execution: &Execution, now: TimestampMs) -> Result<(), EngineError> {
     let mut next = execution.clone();
     if let Some(lease) = execution.lease.as_ref().filter(|lease| execution.is_lost_to_outage(lease)) {
+        // The engine's outage is to blame for this expiry, so it does not count toward the reclaim limit.
         next.set_extension(&ExcusedLapse(lease.lease_epoch))?;
         // The worker cancelled its handler when the lease ended, so a later timeout no longer applies.
         next.attempt_timeout.take_if(|_| execution.attempt_timeout_at() > Some(lease.expires_at));
@@ -393,6 +405,8 @@ pub(crate) fn end_attempt(
 }
 
 /// Releases the lease and parks the current attempt, which continues later with its remaining timeout.
+///
+/// `suspension_id` is stored as the cause of the interruption, and is also the reason in the lease's event.
 pub(crate) fn interrupt(view: &mut View<'_>, next: &mut Execution, suspension_id: &str, park: Park, now: TimestampMs) {
     pause(view, next, suspension_id, suspension_id, now);
     let vector = next.vector().interrupted(park);
@@ -428,6 +442,7 @@ pub(crate) fn suspend(
     next.transition(vector, now);
 }
 
+/// Releases the lease, and pauses the attempt and its timeout. `released` is the reason in the lease's event.
 fn pause(view: &mut View<'_>, next: &mut Execution, suspension_id: &str, released: &str, now: TimestampMs) {
     if let Some(attempt) = next.attempt.as_mut() {
         attempt.lifecycle = AttemptLifecycle::Suspended;

@@ -1,5 +1,7 @@
 //! `mark_lease_expired_if_due`: note that a lease ran out, so that the
 //! execution can be reclaimed.
+//!
+//! A *reclaim* is the next claim after a lost lease, and starts a new attempt.
 
 use super::leasing;
 use crate::command::ExecutionRule;

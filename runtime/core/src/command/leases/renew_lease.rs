@@ -1,4 +1,7 @@
 //! `renew_lease`: move the expiry of a live lease.
+//!
+//! A worker sends this regularly while its handler runs. If the worker dies, its lease expires and another worker
+//! can claim the execution.
 
 use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::leasing;

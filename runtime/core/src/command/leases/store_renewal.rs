@@ -2,6 +2,8 @@
 //!
 //! The partition stores the promised expiry within half a TTL. It stores exactly that expiry, not one counted from
 //! now, so this write cannot extend the lease of a worker that has stopped renewing.
+//!
+//! Confirming renewals from memory saves a commit for each one. The *TTL* is the lease's duration.
 
 use super::leasing;
 use crate::command::ExecutionRule;
@@ -50,6 +52,7 @@ impl ExecutionRule for StoreRenewal {
             return Ok(RenewalStored { expires_at: Some(lease.expires_at) });
         }
 
+        // `renew` counts from a start time, so pass the start that gives exactly the promised expiry.
         lease.renew(promised.minus(lease.ttl_ms), lease.ttl_ms);
         let mut next = (*execution).clone();
         next.lease = Some(lease);

@@ -5,6 +5,10 @@
 //!
 //! The counter is part of the execution's `AdmissionState`. There, `seated` means that it holds a quota slot, and
 //! `called` that a quota has woken it. An execution *is taken* while it has a lease or grant.
+//!
+//! *Admission* is a limit's permission to start. A *slot* is one unit of a quota's concurrency, and its *ticket* is
+//! the number that the claim presents. A *waiter* is the record of an execution in a limit's queue, which is
+//! ordered by *rank*, a combination of priority and age. A *grant* reserves an execution for one worker.
 
 use super::slots::Refusal;
 use crate::command::flow::{FlowView, Halt, On};
@@ -35,6 +39,7 @@ pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
     for change in view.staged() {
         let (Some(Record::Execution(old)), Some(Record::Execution(new))) = (&change.old, &change.new) else { continue };
         let mut admission = new.admission();
+        // Every admission raises `turn`, so an unchanged one shows that this lease or grant had none.
         if old.needs_admission() && new.is_taken() && admission.turn == old.admission().turn {
             return Err(NEEDS_ADMISSION);
         }
@@ -82,6 +87,7 @@ impl PartitionRule for Admitted {
         let reply = self.command.rule(view, on)?;
 
         if let Some(taken) = view.view.find_execution(self.execution_id).filter(|found| needed && found.is_taken()) {
+            // Without a quota there is no ticket, and the turn simply advances.
             let turn = self.ticket.unwrap_or(taken.admission().turn + 1);
             if turn <= taken.admission().turn {
                 return Err(NEEDS_ADMISSION.into());
@@ -202,6 +208,8 @@ impl PartitionRule for WakeWaiters {
 }
 
 /// Finds slots whose executions are not running, invalidates their tickets, and returns the effects that free them.
+///
+/// This *audit* recovers a slot whose claim never arrived, for example because a node crashed in between.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct AuditSlots {
     /// The partition that decides.

@@ -1,5 +1,9 @@
 //! Detects spending that would exceed a budget's hard limit, records the breach, and decides whether the execution is
 //! suspended or failed.
+//!
+//! A budget limits amounts in named *dimensions*, such as tokens. A *reservation* sets an amount aside before it is
+//! spent, and a *settlement* replaces it with the amount that was really spent. A budget is *stopped* by an
+//! operator, and *closed* after a refusal, so that it admits no new work until the refused amounts would fit.
 
 use super::records::LimitRecords;
 use super::reservations;
@@ -99,6 +103,7 @@ impl SpendBudget {
         budget.breach_count += 1;
         let breach = Breach { at, dimension: dimension.clone(), limit, stop: verdict.stop.clone() };
         let earlier = budget.last_breach.replace(breach);
+        // Log only a breach that differs from the previous one, so that repeated refusals do not flood the log.
         if earlier.is_none_or(|earlier| earlier.dimension != dimension || earlier.limit != limit) {
             records.view.notify(at, Notice::BudgetBreached { budget_id, dimension, hard: true, usage, limit });
         }

@@ -2,6 +2,11 @@
 //!
 //! A budget has three kinds of dependent records. A *receipt* deduplicates a usage report, a *reservation* sets an
 //! amount aside before it is spent, and a *ledger* holds one execution's spending so that it can be refunded.
+//!
+//! A limit's `terms` are its definition. Its record can exist without one, for example if usage was reported first,
+//! and `head.created_at` is set only once it is defined. A *dimension* is a named amount, such as tokens. A *slot*
+//! is one unit of a quota's concurrency, whose maximum is `cap`. A *waiter* is an execution that is queued for a
+//! limit.
 
 use super::records::LimitRecords;
 use crate::error::{EngineError, Entity, ValidationKind};
@@ -15,6 +20,7 @@ use crate::record::limits::{
 use crate::text;
 use std::collections::BTreeSet;
 
+/// The longest window of a rate limit: one year.
 pub(super) const WINDOW_SECONDS_MAX: u64 = 366 * 86_400;
 
 /// Outcome of creating, deleting or releasing.
@@ -70,11 +76,13 @@ pub(super) fn checked(terms: QuotaTerms) -> Result<QuotaTerms, EngineError> {
     Err(EngineError::validation(ValidationKind::InvalidQuotaSpec, detail))
 }
 
+/// Opens a budget, or fails with "not found" if it has no definition.
 fn defined_budget<'a>(records: &'a mut LimitRecords<'_, '_>, id: BudgetId) -> Result<&'a mut Budget, EngineError> {
     let budget = records.budget(id);
     budget.head.created_at.map(|_| budget).ok_or(EngineError::not_found(Entity::Budget))
 }
 
+/// Opens a quota policy, or fails with "not found" if it has no definition.
 fn defined_quota<'a>(records: &'a mut LimitRecords<'_, '_>, id: QuotaPolicyId) -> Result<&'a mut Quota, EngineError> {
     let quota = records.quota(id);
     quota.head.created_at.map(|_| quota).ok_or(EngineError::not_found(Entity::QuotaPolicy))

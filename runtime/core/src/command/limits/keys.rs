@@ -1,5 +1,10 @@
 //! Handles quota keys: admits the executions of many keys in one command, and overrides the limits of a single key.
 //!
+//! A quota policy can apply separately to each *key*, such as a customer, and can also have a *total* across all
+//! keys. A *slot* is one unit of concurrency, and its *ticket* lets one claim start. The *pool* stores the slots of
+//! many keys in shared records. An *ask* is one execution's request for a slot, and its *rank* is its place by
+//! priority and age. An *audit* later frees the slots that were never used.
+//!
 //! With more than 4,096 keys in use, a change to the quota may take a minute to reach waiting executions.
 
 use super::define::checked;
@@ -62,12 +67,14 @@ fn take_pooled(records: &mut LimitRecords<'_, '_>, take: &TakeSlots) -> Result<V
     let mut results = Vec::new();
     let Some(key) = take.key.as_ref().filter(|_| !records.has_quota(take.id)) else { return Ok(results) };
     let policy = records.quota(key.policy_id);
+    // The pool only counts concurrency, so it cannot serve a rate limit. An undefined policy needs no slots.
     if policy.head.created_at.is_none() || policy.terms.rate > 0 {
         return Ok(results);
     }
 
     let cap = policy.cap();
     let range = records.pool.open(records.view, key.policy_id)?;
+    // `active` is the key's number of slots with the new one. The range ends at the cap, and so does the loop.
     for (active, &(execution_id, admission)) in (records.pool.count(range, take.id) + 1..=cap).zip(&take.asks) {
         let slot = next_slot(admission, records.now);
         let new = PooledSlot { quota_id: take.id, name: key.name.clone(), execution_id, slot, active, cap };

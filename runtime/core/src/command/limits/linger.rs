@@ -5,6 +5,10 @@
 //! report. A revoked lease keeps no slot, because the operator has declared its worker gone.
 //!
 //! Two extensions have similar names: `Lingering` marks a kept slot, and `Linger` a lingering lease.
+//!
+//! A *slot* is one unit of a quota's concurrency, and `seated` means that the execution holds one. A lease
+//! *lingers* when the engine holds back undos, a retry or the next message until the handler has stopped. A *plain
+//! task* has no steps and is not a message.
 
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::leases::worker_calls::caller;
@@ -67,6 +71,7 @@ fn follow_lingering_leases(view: &mut View<'_>) -> Result<(), EngineError> {
     Ok(())
 }
 
+/// Marks the slot as kept, and sets the timer that frees it.
 fn keep_slot(view: &mut View<'_>, next: &mut Execution, kept: Lingering) -> Result<(), EngineError> {
     let free = FreeSlot { execution_id: next.id, lease_epoch: kept.lease_epoch };
     view.set_timer(Timer::new(kept.until, &timer_name(next.id, kept.lease_epoch), StoredCommand::of(&free)?));
@@ -142,11 +147,14 @@ pub struct FreeSlot {
 }
 
 impl FreeSlot {
+    /// Returns the mark of the kept slot, if it belongs to this lease.
     fn kept(&self, view: &mut View<'_>) -> Result<Option<Lingering>, EngineError> {
         let Some(execution) = view.find_execution(self.execution_id) else { return Ok(None) };
         Ok(execution.extension::<Lingering>()?.filter(|kept| kept.lease_epoch == self.lease_epoch))
     }
 
+    /// Removes the mark and its timer. The execution then no longer holds the slot, so the quota is told to free
+    /// it.
     fn apply(&self, view: &mut View<'_>) -> Result<(), EngineError> {
         if let (Some(kept), Some(execution)) = (self.kept(view)?, view.find_execution(self.execution_id)) {
             view.cancel_timer(kept.until, &timer_name(self.execution_id, self.lease_epoch));

@@ -1,7 +1,16 @@
 //! Maintains budgets and quotas: applies the effects that executions send them, handles their due alarms, and repairs
 //! their counters.
 //!
-//! `define.rs` explains a budget's receipts, reservations and ledgers, and `admission.rs` explains tickets and turns.
+//! An *effect* is the content of an intent, and an *alarm* is the stored time at which a limit or one of its
+//! records needs attention. A limit's `head` has the counters that budgets and quotas share. A *waiter* is an
+//! execution in the limit's queue.
+//!
+//! A *slot* is one unit of a quota's concurrency, and an *audit* checks that its execution still uses it. A slot's
+//! *ticket* is valid while it is above the execution's `turn`, which grows with each admission (see
+//! `admission.rs`).
+//!
+//! A budget's *receipt* deduplicates a usage report, a *reservation* sets an amount aside, and a *ledger* holds one
+//! execution's spending for a refund (see `define.rs`).
 
 use super::define::ResetUsage;
 use super::records::{LimitRecords, replace};
@@ -84,6 +93,7 @@ pub(super) fn apply(records: &mut LimitRecords<'_, '_>, effect: &Effect) -> Resu
     Ok(())
 }
 
+/// Deletes the ledger of an execution, and returns it.
 fn take_ledger(records: &mut LimitRecords<'_, '_>, id: BudgetId, execution_id: ExecutionId) -> Option<Arc<Ledger>> {
     replace(records.view, About::Ledger(execution_id).key(LimitId::Budget(id)), None)
 }
@@ -166,6 +176,8 @@ impl ExpireRecords {
     pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<(), EngineError> {
         for alarm in &self.alarms {
             match alarm.about {
+                // The limit's own current alarm stays. Any other alarm about the limit is left over, and is deleted
+                // below.
                 About::Limit if records.head(alarm.limit).due_at == Some(alarm.at) => continue,
                 About::Limit => {}
                 About::Receipt(_) => drop(expire::<Receipt>(records, alarm)),
@@ -211,6 +223,7 @@ impl TendLimit {
         Self { home, limit, effects: Vec::new(), woken: 0, absent: 0, emptied: None, audited: None }
     }
 
+    /// Returns the ranks (queue positions) of the waiters that this pass removes.
     pub(super) fn woken_ranks(&self) -> impl Iterator<Item = i64> {
         self.effects
             .iter()
@@ -245,6 +258,7 @@ impl TendLimit {
                 quota.count_calls(self.woken, self.absent, now);
                 // If another audit was requested meanwhile, leave it due.
                 if let Some((_, next)) = self.audited.filter(|(doubts, _)| *doubts == quota.doubts) {
+                    // Wait at least a second before the next audit, so that audits cannot run in a tight loop.
                     quota.audit_at = quota.has_slots().then(|| next.clamp(now.plus(1000), now.plus(AUDIT_MS)));
                 }
             }

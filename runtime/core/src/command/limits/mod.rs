@@ -11,7 +11,9 @@
 //!
 //! A slot is stored before its lease and freed after it. An audit voids the ticket of a slot before it frees the slot.
 //!
-//! `record/limits/mod.rs` defines the terms.
+//! A *slot* is one unit of a quota's concurrency, and its *ticket* lets one claim start. A *waiter* is an execution
+//! in a limit's queue, and an *alarm* is the time at which the limit needs attention. An *audit* finds slots that
+//! are not in use. `record/limits/mod.rs` defines the other terms.
 
 mod admission;
 mod breach;

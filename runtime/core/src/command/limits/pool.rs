@@ -2,6 +2,9 @@
 //!
 //! A quota key below its limit has no record. Its slots are pooled with those of the policy's other keys, in one page
 //! per partition of the executions. A `KeyRange` is the id prefix that all keys of a policy share.
+//!
+//! A quota policy can apply separately to each *key*, such as a customer, and a *slot* is one unit of that key's
+//! concurrency. Pooling spares a policy with many keys from writing a record for each one.
 
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, QuotaPolicyId};
@@ -20,14 +23,17 @@ type Page = (Arc<PooledSlots>, Arc<PooledSlots>);
 /// The open pages of a policy, each with its partition and true if it has slots.
 type Listing = Vec<(u16, bool)>;
 
+/// The pages that the current command has opened.
 #[derive(Default)]
 pub(super) struct Pool {
+    /// The open pages, by their policy's range and their executions' partition.
     pages: BTreeMap<(KeyRange, u16), Page>,
     /// The policies whose pages are all open.
     whole: BTreeMap<QuotaPolicyId, KeyRange>,
 }
 
 impl Pool {
+    /// Returns the working copy of a page, which is empty if none is stored.
     fn page(&mut self, view: &mut View<'_>, policy_id: QuotaPolicyId, at: (KeyRange, u16)) -> &mut Arc<PooledSlots> {
         let (range, partition) = at;
         let open = || {

@@ -2,6 +2,11 @@
 //!
 //! A rule opens records through `LimitRecords` and changes them freely. `LimitRecords::close` then stages those that
 //! changed, and updates what derives from them: versions, alarms and totals.
+//!
+//! A *slot* is one unit of a quota's concurrency. A policy can apply separately to each *key*, and its *total*
+//! limits all keys together. The *pool* holds the slots of the keys that have no record of their own. An *alarm* is
+//! the stored time at which a record needs attention, and a limit's `head` has the counters that budgets and quotas
+//! share.
 
 use super::pool::Pool;
 use crate::decision::Context;
@@ -22,12 +27,14 @@ type Open<T> = BTreeMap<RecordKey, (Arc<T>, T)>;
 pub(super) struct LimitRecords<'a, 'v> {
     pub view: &'a mut View<'v>,
     pub now: TimestampMs,
+    /// A random number from 0 to 1, for jitter.
     pub random: f64,
     pub pool: Pool,
     pub totals: BTreeMap<QuotaPolicyId, Total>,
     budgets: Open<Budget>,
     quotas: Open<Quota>,
     slots: Open<Slots>,
+    /// Each quota's counts of waiting executions, by priority.
     contenders: BTreeMap<QuotaPolicyId, Contenders>,
 }
 
@@ -40,6 +47,7 @@ fn edit<'a, T: Named + Clone>(open: &'a mut Open<T>, view: &mut View<'_>, unused
     record
 }
 
+/// Returns the working copies that differ from their originals.
 fn changed<T: PartialEq>(open: Open<T>) -> impl Iterator<Item = (RecordKey, T)> {
     open.into_iter().filter_map(|(key, (old, new))| (*old != new).then_some((key, new)))
 }
@@ -86,6 +94,7 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
         edit(&mut self.budgets, self.view, Budget::unused(id))
     }
 
+    /// Opens a quota. `follow_clock` first adapts its times to a clock that has jumped.
     pub fn quota(&mut self, id: QuotaPolicyId) -> &mut Quota {
         edit(&mut self.quotas, self.view, Quota::unused(id)).follow_clock(self.now)
     }
@@ -115,6 +124,7 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
         Ok(quota)
     }
 
+    /// Opens a quota together with the record of its slots for the executions of one partition.
     pub fn slots(&mut self, quota_id: QuotaPolicyId, partition: u16) -> (&mut Quota, &mut Slots) {
         let slots = edit(&mut self.slots, self.view, Slots { quota_id, partition, held: BTreeMap::new() });
         (edit(&mut self.quotas, self.view, Quota::unused(quota_id)).follow_clock(self.now), slots)

@@ -8,6 +8,9 @@
 //!
 //! `Holdings` lists an execution's reservations in the budget's partition. `Ties` lists, on the execution, the budgets
 //! in which its current lease has reserved.
+//!
+//! A *reservation* sets an amount of a budget aside before it is spent. Without the tie to its lease, the
+//! reservation of a crashed worker would block that amount until it expires.
 
 use super::records::{LimitRecords, replace};
 use crate::command::flow::{FlowView, Halt, On};
@@ -40,6 +43,7 @@ pub(super) fn insert(
     let id = reservation.budget_id;
     if let Some((execution_id, lease)) = owner {
         let mut holdings = holdings(records.view, id, execution_id);
+        // Beyond this limit the reservation gets no owner, and so ends only when it is settled or expires.
         if holdings.held.len() < LINKS_MAX {
             // One `TieLease` covers all reservations of a lease, so send it only for the first.
             if let Some(lease_epoch) = lease.filter(|_| holdings.held.values().all(|tied| *tied != lease)) {
@@ -73,6 +77,7 @@ pub(super) fn remove(records: &mut LimitRecords<'_, '_>, reservation: &Reservati
     }
 
     let budget = records.budget(reservation.budget_id);
+    // Deleting a budget raises its generation, and older reservations then no longer count in it.
     if budget.generation == reservation.generation {
         budget.unreserve(&reservation.amounts);
     }
@@ -156,6 +161,7 @@ impl PartitionRule for TieLease {
         let Some(found) = view.find_execution(execution_id).filter(|found| found.lease_epoch >= lease_epoch) else {
             return Ok(());
         };
+        // The lease has already ended, so end its reservations now.
         if found.live_epoch() != Some(lease_epoch) {
             view.send(StoredCommand::of(&self.0)?);
             return Ok(());

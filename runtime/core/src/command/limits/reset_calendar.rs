@@ -2,6 +2,9 @@
 //!
 //! `DefineBudget` and `AdjustBudget` set the `BudgetTerms`, such as the limits and the reset interval. That stored
 //! struct cannot gain fields, so this command wraps either of them and stores the two options as extensions.
+//!
+//! An *extension* is an optional field of a record. `finish_started` lets executions that have started continue
+//! while the budget is exhausted.
 
 use super::define::{AdjustBudget, DefineBudget, LimitOutcome};
 use super::records::LimitRecords;

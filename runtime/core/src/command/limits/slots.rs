@@ -2,6 +2,11 @@
 //!
 //! A quota admits an execution by storing a slot and returning the slot's ticket, which the claim then presents (see
 //! `admission`). Capacity is held back for waiters that rank ahead, so new work cannot overtake them.
+//!
+//! A *slot* is one unit of a quota's concurrency. A *waiter* is an execution in the limit's queue, and its *rank*
+//! is its place by priority and age; `contenders` counts the waiters by priority. A waiter that the quota has woken
+//! is *called*. A policy can apply separately to each *key*, and its *total* limits all keys together. An *audit*
+//! frees a slot that turns out to be unused.
 
 use super::define::checked;
 use super::maintenance::apply;
@@ -115,6 +120,7 @@ impl Candidate {
         if let Some(rank) = self.rank.filter(|_| self.was_woken) {
             contenders.count_ask(rank);
         }
+        // This execution has now answered its wake-up, so the quota no longer holds capacity for it.
         quota.called -= i64::from(self.was_woken);
         quota.called_until = quota.called_until.filter(|_| quota.called > 0);
 
@@ -204,6 +210,7 @@ impl TakeSlots {
         Ok(Some(format!("{TOTAL}{cause}")))
     }
 
+    /// Admits or refuses one execution.
     fn take(
         &self,
         records: &mut LimitRecords<'_, '_>,
@@ -283,6 +290,7 @@ impl TakeGuard {
         Ok(if slots.held.contains_key(&self.execution_id) {
             AdmissionOutcome::AlreadyAdmitted
         } else if let Some(at) = quota.rate_frees_at(now).max(total_frees_at) {
+            // Adding 1 makes the jitter range from 0 to `jitter_ms` inclusive.
             let jitter = (random * (quota.terms.jitter_ms as f64 + 1.0)) as u64;
             AdmissionOutcome::RateExceeded { retry_after_ms: at.since(now).saturating_add(jitter) }
         } else if quota.room(now) == 0 || is_total_full {

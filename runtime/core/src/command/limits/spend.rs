@@ -12,6 +12,10 @@
 //!
 //! A report that would exceed the hard limit of one dimension counts no amount at all. A settlement is not a breach if
 //! it is within the reserved amount.
+//!
+//! A *dimension* is a named amount, such as tokens. A *reservation* sets an amount aside, and to *settle* it is to
+//! replace it with the amount that was really spent, which is unrelated to a settled execution. A *stop order* ends
+//! the lease of an execution that has breached the budget.
 
 use super::breach::HardBreach;
 use super::define::check_dimensions;
@@ -27,6 +31,7 @@ use crate::text;
 use crate::time::TimestampMs;
 
 const DAY_MS: u64 = 86_400_000;
+/// The lifetime of a reservation if the caller gives none.
 const DEFAULT_RESERVATION_MS: u64 = 600_000;
 
 // The prefixes of receipt names. They are stored, so they must not change. `track_refusal` builds a fourth one.
@@ -47,6 +52,7 @@ impl CountAmounts {
     }
 }
 
+/// Warns about calls that are probably mistakes, such as an unknown budget or a dimension without a limit.
 fn warnings(budget: &Budget, amounts: &Amounts) -> Vec<String> {
     let id = budget.id;
     let terms = &budget.terms;
@@ -64,11 +70,13 @@ impl SpendBudget {
         self.apply(records).map(|counted| Box::new((counted.outcome, counted.stop)))
     }
 
+    /// Decides the call: skips a retry, looks for a hard breach, and then reserves, counts or refuses the amounts.
     fn apply(&self, records: &mut LimitRecords<'_, '_>) -> Result<Counted, EngineError> {
         let id = self.id;
         let now = records.now;
         let settles = self.spending == Spending::Settle;
         let uses_reservation = settles || matches!(self.spending, Spending::Reserve(_));
+        // The key names a reservation, so it must not be empty. A report's key may be.
         if uses_reservation { text::name("key", &self.key) } else { text::label("key", &self.key) }?;
         if matches!(self.spending, Spending::Reserve(Some(ttl_ms)) if !(1..=DAY_MS).contains(&ttl_ms)) {
             return Err(EngineError::invalid_input(format!("ttl_ms: must be from 1 to {DAY_MS}")));
@@ -152,6 +160,7 @@ impl SpendBudget {
         receipt.is_some_and(|receipt| receipt.generation == generation && receipt.expires_at > now)
     }
 
+    /// Stores or deletes the key's receipt of this kind. A call without a key has no receipts.
     fn set_receipt(&self, records: &mut LimitRecords<'_, '_>, kind: &str, exists: bool) {
         if !self.key.is_empty() {
             let budget_id = self.id;
@@ -263,6 +272,7 @@ impl SpendBudget {
     }
 }
 
+/// Builds the response to a hard breach. It suggests a retry only if waiting can help and the lease continues.
 fn breach_response(breach: HardBreach, now: TimestampMs) -> Counted {
     let HardBreach { dimension, taken: current_usage, limit: hard_limit, stop, may_wait, .. } = breach;
     let retry_at = (may_wait && stop.is_none()).then(|| now.plus(RETRY_MS));

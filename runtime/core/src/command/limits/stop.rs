@@ -1,7 +1,8 @@
 //! Ends the lease of an execution that breached a budget.
 //!
-//! The budget's `finish_started` does not apply to an execution that it has suspended. That waits until the budget has
-//! capacity again.
+//! The budget is in another partition, and decides there whether the execution fails or is blocked. A blocked
+//! execution repeats its run once the budget has capacity again. The option `finish_started`, which lets started
+//! executions continue, does not apply to it.
 
 use crate::command::flow::{FlowView, Halt, On, member_rule};
 use crate::command::leases::leasing;
@@ -62,6 +63,8 @@ impl ExecutionRule for StopLease {
             leasing::cut_off(view, &mut next, CAUSE, Park::Blocked(BlockedBy::Budget), now);
             next.blocked_at = Some(now);
             next.blocking_detail = Some(stop.detail.clone());
+            // Queue the execution as a waiter of the budget. Raising its admission counter `turn` voids earlier
+            // admissions.
             let turn = found.admission().turn + 1;
             let waits_for = Some(LimitId::Budget(stop.budget_id));
             next.extras.change(|extras| extras.gate = AdmissionState { turn, waits_for, ..AdmissionState::default() });

@@ -1,6 +1,9 @@
 //! Sets, maintains and recounts a quota policy's total: the rate and concurrency limits across all of its keys.
 //!
-//! Executions wait at their key. A key that could wake a waiter joins the total's queue, so keys take turns.
+//! A quota policy can apply separately to each *key*, such as a customer. Executions wait at their key, as its
+//! *waiters*. A key that could wake a waiter joins the total's queue, so keys take turns. Its entry there is a
+//! *place*, and its *part* is what it contributes to the total. The total's `load` holds the counters, and a *slot*
+//! is one unit of concurrency.
 
 use super::define::{AdjustQuota, DefineQuota, LimitOutcome, WINDOW_SECONDS_MAX};
 use super::maintenance::TendLimit;

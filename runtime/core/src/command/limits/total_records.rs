@@ -2,6 +2,11 @@
 //!
 //! Each key stores its contribution, a `TotalPart`: its slot count and its queue entry. When a part changes, the total
 //! changes by the difference.
+//!
+//! A quota policy can apply separately to each *key*, such as a customer, and its *total* limits all keys together.
+//! A *slot* is one unit of concurrency, and a *waiter* is a queued execution. A key's entry in the total's queue is
+//! its *place*. A *rank* orders a queue by priority and then by time, and its *band* is the part that stands for
+//! the priority.
 
 use super::records::LimitRecords;
 use crate::error::EngineError;
@@ -58,6 +63,7 @@ impl LimitRecords<'_, '_> {
         Ok(())
     }
 
+    /// Returns the policy to which a key's quota belongs. A policy is its own.
     fn policy_of(&mut self, id: QuotaPolicyId) -> Result<QuotaPolicyId, EngineError> {
         Ok(self.quota(id).quota_key()?.map_or(id, |key| key.policy_id))
     }
@@ -130,6 +136,7 @@ impl LimitRecords<'_, '_> {
         // A key queues at the current time, with the priority of its most urgent waiter.
         let rank = now.0 + first.map_or(0, |first| (first - band(now.0)) * RANK_PER_PRIORITY);
 
+        // `calls` is the number of waiters that the key would wake now.
         if quota.calls(now) == 0 {
             part.place = None;
         } else if part.place.is_none_or(|place| band(place.rank) != band(rank)) {

@@ -1,6 +1,9 @@
 //! Counts *losses*, accepted work that did not run, so that findings can report them. `losses.rs` sends them here.
 //!
 //! The system partition has one counter per cause and kind, and deletes it a day after the latest loss.
+//!
+//! A *finding* is a problem that the engine shows to operators. An example of a loss is an inbox entry whose create
+//! was refused.
 
 use super::losses::NoteLoss;
 use crate::command::flow::{FlowView, Halt, On};
@@ -33,6 +36,7 @@ impl PartitionRule for NoteLoss {
             loss.last.at = loss.last.at.max(old.last.at);
         }
 
+        // Move the timer that deletes the counter, if this loss is the latest.
         if old.as_ref().is_none_or(|old| old.last.at < loss.last.at) {
             if let Some(old) = old {
                 view.cancel_timer(old.last.at.plus(KEPT_MS), &timer_name);

@@ -1,4 +1,7 @@
 //! Reports *losses*, accepted work that did not run, to the system partition. `keep_losses.rs` counts them there.
+//!
+//! Such work has no caller left to receive an error, as with an inbox entry whose create is refused. Operators see
+//! these losses instead.
 
 use crate::envelope::readable;
 use crate::error::EngineError;
@@ -8,6 +11,7 @@ use crate::text::{KIND_BYTES_MAX, fitted};
 use crate::time::TimestampMs;
 use crate::view::View;
 
+/// The length to which a loss's reason is shortened.
 const REASON_BYTES: usize = 512;
 
 /// Reports the loss of a stored execution.

@@ -1,4 +1,8 @@
 //! Turns a request to send a message, or to start a task from an actor, into a validated `CreateExecution`.
+//!
+//! Clients, workflow steps and actor methods all describe such work as a `ChildRequest`. A *message* is an
+//! execution whose policy names a mailbox. Its `on_failure` says whether its failure pauses that mailbox or is
+//! skipped.
 
 use crate::command::CreateExecution;
 use crate::error::{EngineError, ValidationKind};

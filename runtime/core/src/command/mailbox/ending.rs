@@ -1,6 +1,9 @@
 //! Completes or fails one message through the ordinary rules, even if the message was never claimed.
 //!
 //! Those rules need an attempt and a fence, so `begin` creates both for a message without a lease.
+//!
+//! This is needed for a *follower*, a message that a worker has run under the lease of the mailbox's first message,
+//! the *front*. It is also needed for a message that the engine fails without running it.
 
 use crate::backoff::FailureClass;
 use crate::command::leases::leasing::{self, FreshAttempt, Grantee};
@@ -23,6 +26,7 @@ pub(super) fn begin(
     front: Option<&Lease>,
 ) -> Result<FenceTriple, EngineError> {
     let waiting = Execution { blocked_at: None, delay_until: None, ..(*view.execution(id)?).clone() };
+    // A rule has no source of random ids, so derive them from the message and its number of attempts.
     let uuid = digest(&[id.uuid().as_bytes(), &waiting.total_attempt_count.to_be_bytes()]);
     let grantee = Grantee {
         worker_id: front.map_or_else(|| WorkerId::new("engine"), |lease| lease.worker_id.clone()),
@@ -60,6 +64,7 @@ pub(super) fn end(
         return complete.decide(view, context).map(drop);
     };
 
+    // The category's prefix marks a rejection, which is the method's answer and not a fault.
     let prefix = if is_rejection(&rejected.category) { "" } else { REJECTED };
     fail(view, context, (execution_id, fence), format!("{prefix}{}", rejected.category), rejected.reason.clone())
 }

@@ -1,4 +1,7 @@
 //! Validates a new message, and applies the defaults that its mailbox requires.
+//!
+//! A *message* is an execution in a mailbox. It is either a call of a durable actor's method or a task with an
+//! ordered key.
 
 use super::open;
 use crate::capability::CapabilitySet;
@@ -56,6 +59,7 @@ pub(in crate::command) fn enrol(
             let detail = format!("execution_kind: found {:?}, expected {}.METHOD", spec.kind, address.name);
             return Err(EngineError::invalid_input(detail));
         }
+        // Only a worker that has this actor offers the capability, so no other can claim the message.
         let capability = MailboxAddress::capability_of(&address.name);
         spec.requirements = CapabilitySet::parse_required(spec.requirements.iter().chain([capability.as_str()]))?;
     }

@@ -3,6 +3,11 @@
 //! A worker holds a lease on the first message in the mailbox, the front, and may also run the next ones, its
 //! followers. Their results, the actor's new state, the messages they send and their reminders are stored together or
 //! not at all.
+//!
+//! A *tell* is a message that a method sends without waiting for its result, and a *reminder* is one that the actor
+//! schedules for itself. A method *rejects* a message by answering with an error. A *pure* method has used no steps
+//! and touched nothing outside its actor. A *seed* is the hash from which an execution's steps derive their
+//! idempotency keys.
 
 use super::ending::{begin, end};
 use super::enrol::check_size;
@@ -33,6 +38,7 @@ struct OwnTells {
 }
 
 impl FinishMessages {
+    /// Checks the sizes and the shape of the call. It reads no stored state.
     fn check(&self) -> Result<(), EngineError> {
         let size = |json: &Option<JsonText>| json.as_ref().map_or(0, |json| json.bytes().len());
         let mut reminder_changes = 0;

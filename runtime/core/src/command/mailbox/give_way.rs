@@ -1,4 +1,8 @@
 //! Completes a [yield](super::yields): moves the asks that a deadlocked message blocked ahead of it, and replays it.
+//!
+//! An *ask* is a message whose sender waits for the result. If the *front*, the mailbox's first message, is part of
+//! a cycle of such waits, it *yields*: it undoes its steps (*unwinds*), lets the blocked asks run, and then runs
+//! again.
 
 use super::open;
 use super::step_results::keeps_result;
@@ -45,6 +49,7 @@ pub(in crate::command) fn give_way(view: &mut View<'_>, context: &Context, id: E
 
     // Count the consecutive yields that let no ask pass. After too many, the message stops yielding.
     let futile = if let_pass(view, &mut mailbox, &yields.asks)? { 0 } else { yields.futile + 1 };
+    // The new front has not been unblocked yet. `close` does that.
     mailbox.is_free = false;
     mailbox.close(view, context.now)?;
 

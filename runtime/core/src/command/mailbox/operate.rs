@@ -1,4 +1,7 @@
 //! Pauses and resumes a mailbox for an operator, and marks a mailbox as stuck if its first message makes no progress.
+//!
+//! The first message is the *front*. A front whose failure has paused the mailbox is its *poison* message, which
+//! the operator must retry or skip. A pause `is_ordered` if an operator requested it.
 
 use super::{LookAtMailbox, follow, open};
 use crate::command::flow::{FlowView, Halt, On};
@@ -107,6 +110,7 @@ impl PartitionRule for LookAtMailbox {
         let mut mailbox = open(view, &self.address);
         // `look` holds the time of this check, and the message that was first when the check was scheduled.
         let Some((_, front)) = mailbox.look.take_if(|(at, _)| *at <= now) else { return Ok(()) };
+        // A long-running message is stuck only if others wait behind it, or if it has failed a try.
         if mailbox.front() == Some(front) && (mailbox.count > 1 || mailbox.has_failed) {
             mailbox.mark_stuck(view, now);
         }

@@ -2,6 +2,10 @@
 //!
 //! The first ids are in the mailbox's own record, and the rest in a doubly linked list of pages. Each message remembers
 //! the page that it joined, so it can be removed without a search.
+//!
+//! Paging keeps the mailbox's record small, however long the queue is. Pages are numbered from 1, and `pages` holds
+//! the first and the last number. The *front* is the first message, and its *followers* are the next ones, which a
+//! worker may run in the same batch. The *poison* is a failed message that has paused the mailbox.
 
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -10,6 +14,7 @@ use crate::record::{Execution, Extensions, Kinded, Named};
 use crate::view::View;
 use std::sync::Arc;
 
+/// The number of ids that fill a page, or the mailbox's own record.
 const PAGE_IDS: usize = 128;
 
 impl Mailbox {
@@ -77,6 +82,7 @@ impl Mailbox {
         Ok(())
     }
 
+    /// Deletes a page, and links its neighbours to each other.
     fn unlink(&mut self, view: &mut View<'_>, page: &MailboxPage) -> Result<(), EngineError> {
         view.set(page.key(), None);
         self.pages = match self.pages.filter(|(first, last)| first != last) {

@@ -1,6 +1,9 @@
 //! Sets, removes and fires an actor's reminders: messages that it sends to itself later, once or periodically.
 //!
 //! The mailbox lists the reminders by name. Each has a timer, which holds the command that creates its message.
+//!
+//! A reminder's *origin* identifies the message that set it. The idempotency keys of the steps in its messages
+//! derive from the origin, through a hash called the *seed*.
 
 use super::{Sender, open};
 use crate::command::create::seeds::ReminderOrigin;
@@ -22,6 +25,7 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use uuid::Uuid;
 
+/// The shortest period of a reminder.
 const EVERY_MS_MIN: u64 = 1000;
 
 /// The command of a reminder's timer.
@@ -54,6 +58,7 @@ pub(super) fn change(
 
     for change in &finished.reminders {
         text::name("reminder", &change.name)?;
+        // A change without a message removes the reminder.
         let Some(request) = &change.message else {
             if *change != (ReminderChange { name: change.name.clone(), ..ReminderChange::default() }) {
                 return Err(invalid(change, "it has a time but no message; add the message to send").into());
@@ -62,6 +67,7 @@ pub(super) fn change(
             continue;
         };
 
+        // A periodic reminder fires again anyway, so by default its failure does not pause the mailbox.
         let default = if change.every_ms.is_some() { OnFailure::Skip } else { OnFailure::Pause };
         let create = CreateExecution::requested(request, Sender::Execution(sender), default, uuid, &view.partitions())?;
         if !create.mailbox()?.is_some_and(|to| to.actor && (&to.name, &to.key) == (&address.name, &address.key)) {
@@ -90,11 +96,14 @@ fn invalid(change: &ReminderChange, fault: &str) -> EngineError {
 }
 
 impl Mailbox {
+    /// Counts the reminders that will still fire. One that has fired stays listed until its message has finished.
     fn due_reminders(&self) -> usize {
         self.reminders.iter().filter(|reminder| reminder.due_at.is_some()).count()
     }
 
     /// Returns the names of the periodic reminders that last fired at a time that is now in the future.
+    ///
+    /// That happens after the clock has jumped backward.
     #[doc(hidden)]
     pub fn reminders_ahead(&self, now: TimestampMs) -> Result<Vec<&str>, EngineError> {
         let mut names = Vec::new();
@@ -175,7 +184,8 @@ impl Mailbox {
                 return Ok(());
             }
             if change.every_ms.is_some() && change.every_ms == old.every_ms {
-                // A time that is due but has not fired yet must not be skipped.
+                // The period is unchanged, so keep the reminder's rhythm and its waiting message. A time that is
+                // due but has not fired yet must not be skipped.
                 due_at = old.due_at.filter(|old| change.at.is_none() || *old <= context.now).unwrap_or(due_at);
                 message = old.message.take();
                 keeps_schedule = old.due_at == Some(due_at);
@@ -217,6 +227,7 @@ fn waiting(view: &mut View<'_>, reminder: &ActorReminder) -> Option<ExecutionId>
 }
 
 impl FireReminder {
+    /// Sets the timer that runs this command.
     fn set(&self, view: &mut View<'_>, mailbox: &Mailbox, at: TimestampMs) -> Result<(), EngineError> {
         view.set_timer(Timer::new(at, &mailbox.timer_name(&self.name), StoredCommand::of(self)?));
         Ok(())

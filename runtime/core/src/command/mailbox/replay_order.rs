@@ -2,6 +2,8 @@
 //!
 //! That message, the poison, returns to the front, while any other replayed message joins the end. So the older
 //! messages of the same job are moved to the front, and the poison returns directly behind them.
+//!
+//! A *bulk replay* is a job that replays every execution that matches a filter.
 
 use super::finish::move_up;
 use super::open;
@@ -31,6 +33,7 @@ pub(in crate::command) fn keep_ahead_of_poison(
         return Ok(());
     }
 
+    // Change only this copy of the mailbox, so that the message is not counted as being ahead of itself.
     mailbox.first.retain(|id| *id != replayed.id);
     let position = replayed_ahead(view, &mailbox, &poison);
     if must_run_first(&poison) || position >= AHEAD_MAX {

@@ -1,4 +1,6 @@
 //! `send_to_actor`: create several messages in their order.
+//!
+//! All of them go to one mailbox. Each gets its own outcome, so one refused message does not fail the others.
 
 use crate::command::create::create_execution::Writer;
 use crate::command::flow::{FlowView, Halt, On};

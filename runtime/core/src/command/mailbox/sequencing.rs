@@ -5,6 +5,10 @@
 //!
 //! A mailbox's `is_free` means that its front has been unblocked, and `look` is its pending check for being stuck. A
 //! pause `is_ordered` if an operator requested it. A message has a `page` only while it is queued.
+//!
+//! An *ask* is a message whose sender waits for the result. The *poison* is a failed message that has paused its
+//! mailbox. A *hold* is an operator's block on starting an execution, and `is_lost` means that an execution has
+//! finished without success. A mailbox's `has_failed` means that its front has failed a try.
 
 use super::queue::replayed_ahead;
 use super::step_results::keeps_result;
@@ -102,6 +106,7 @@ pub(in crate::command) fn follow(view: &mut View<'_>, now: TimestampMs) -> Resul
         let is_settled = execution.is_settled()?;
         let matters = is_settled || has_failed_a_try(view, &execution);
         let Some(mut message) = execution.message()?.filter(|_| matters) else { continue };
+        // A message without a page is outside the queue. If it is eligible, its backoff is over and it rejoins.
         let Some(page) = message.page else {
             returning.extend(execution.vector().is_eligible().then_some(execution));
             continue;
@@ -146,6 +151,7 @@ fn has_failed(ended: &Execution) -> bool {
 
 /// Returns true if every worker that claimed the message declined it for lack of its method.
 fn is_untried(message: &Execution) -> bool {
+    // Each claim raises the lease epoch by one, so the epoch is the number of claims.
     matches!(message.last_decline(), Ok(Some(wait)) if u64::from(wait.count) == message.lease_epoch.0)
 }
 
@@ -173,6 +179,7 @@ impl Mailbox {
             self.stuck_since = self.stuck_since.filter(|_| self.pause.is_some());
         }
         if is_first && std::mem::take(&mut self.is_free) {
+            // `batch` lets the next task carry further messages. Keep it only if this message has set it.
             self.batch = self.batch.filter(|(front, _)| *front == ended.id);
             if has_failed(ended) && message.on_failure == OnFailure::Pause {
                 let is_ordered = self.pause.is_some();
@@ -185,6 +192,7 @@ impl Mailbox {
         }
 
         self.remove(view, ended.id, message.page.take().unwrap_or_default())?;
+        // A reminder is removed once it has neither a message nor a next time.
         self.reminders.retain_mut(|reminder| {
             reminder.message.take_if(|id| *id == ended.id);
             reminder.message.is_some() || reminder.due_at.is_some()
@@ -208,6 +216,7 @@ impl Mailbox {
         view.named::<ActorState>(&self.address.record_key(RecordKind::ActorState)).map_or(0, |state| state.version)
     }
 
+    /// Pauses the mailbox, and logs that. A paused mailbox also counts as stuck.
     pub(super) fn stop(&mut self, view: &mut View<'_>, pause: MailboxPause) {
         let MailboxAddress { namespace, name, key } = self.address.clone();
         let poison = pause.poison;
@@ -217,6 +226,7 @@ impl Mailbox {
         self.pause = Some(pause);
     }
 
+    /// Ends the pause, if there is one.
     pub(super) fn resume(&mut self, view: &mut View<'_>, now: TimestampMs) {
         if self.pause.take().is_some() {
             let MailboxAddress { namespace, name, key } = self.address.clone();
@@ -255,6 +265,7 @@ impl Mailbox {
         let key = self.key();
         let old = view.named::<Self>(&key);
         let new = (!self.is_empty()).then(|| Arc::new(self));
+        // A stuck mailbox has a further record, so that such mailboxes can be listed without a scan of all.
         let stuck_record = |mailbox: &Self| mailbox.stuck().map(|stuck| Arc::new(stuck).into_record());
         let was_stuck = old.as_deref().and_then(stuck_record);
         let is_stuck = new.as_deref().and_then(stuck_record);
@@ -294,6 +305,7 @@ fn unblock_front(
     let park = saved_hold::apply(&mut next, hold, now);
     next.transition(next.vector().parked(park), now);
     if now != next.spec.created_at {
+        // A message that had to wait is ranked in its lane from now on, and not from its creation.
         next.rank_from(now)?;
     }
     view.put_execution(Arc::new(next));

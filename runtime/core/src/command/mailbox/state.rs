@@ -1,4 +1,8 @@
 //! Reads, stores and removes the state of an actor.
+//!
+//! A durable actor's state is one JSON object. Its `version` is an id that changes with each write, by which a
+//! change that is based on an outdated state is refused. Its `schema` is the application's number for the state's
+//! layout. The *front* is the first message of the mailbox.
 
 use super::open;
 use crate::command::flow::{FlowView, Halt, On};
@@ -140,6 +144,7 @@ impl PartitionRule for EditActor {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<ActorSnapshot, Halt> {
         let view = &mut view.view;
         let address = &self.address;
+        // Called only to validate the actor's name and key.
         MailboxPolicy::actor(&address.name, &address.key).address(&address.namespace)?;
         let mut mailbox = open(view, address);
         check_version(view, address, self.if_version)?;
@@ -154,6 +159,7 @@ impl PartitionRule for EditActor {
             );
             return Err(EngineError::invalid_input(detail).into());
         }
+        // A codec keeps the real state under `$leasehold`, and may put readable copies of some fields beside it.
         if read(view, address).state.is_some_and(|old| differs_only_beside(old.bytes(), self.state.bytes())) {
             let detail = "state: the fields next to `$leasehold` are only copies, so editing them has no effect; \
                           send the whole decoded state through a client or a profile that has the codec";

@@ -2,6 +2,10 @@
 //! steps were computed from an older state of the actor.
 //!
 //! A timer does this, so that a long series of such messages is spread over many decisions.
+//!
+//! The first message is the *front*. An *ask* is a message whose sender waits for the result, and a *tell* is one
+//! whose sender does not. A duplicate is marked with `RepeatOf`. To *yield* is to undo a message's steps and run it
+//! again later, which resolves a deadlock.
 
 use super::ending::{begin, end};
 use super::{fail_unrun, open};
@@ -63,6 +67,7 @@ impl PartitionRule for EndUnrun {
             return Ok(());
         }
 
+        // Mark the front as unblocked, so that `close` does not set this timer again.
         mailbox.is_free = true;
         mailbox.close(view, on.context.now)?;
 

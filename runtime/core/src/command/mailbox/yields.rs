@@ -14,6 +14,10 @@
 //! step without an undo, and an ask that ran ahead has since changed the state. The reason is then `steps_outdated`, or
 //! `state_changed` if the step is in a method that it called. A replay with `--keep-steps` keeps the step's result, and
 //! one with `--from` runs the step again.
+//!
+//! An *ask* is a message whose sender waits for the result, and a *tell* is one whose sender does not. The *front*
+//! is a mailbox's first message. A *probe* follows the waits between executions to find a cycle, and to *unwind* is
+//! to run the undos.
 
 use super::open;
 use crate::error::EngineError;

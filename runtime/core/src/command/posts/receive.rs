@@ -2,6 +2,10 @@
 //!
 //! A `PostMark` records the last post applied from that sender. It advances in the same commit as the posts' effects,
 //! so a redelivered post is recognised and skipped.
+//!
+//! Most posts are about a child that is in another partition than its parent. A *tie* or *link* names the parent
+//! and the journal entry that spawned the child. A *tell* is a message whose sender does not wait, a *probe*
+//! searches for a deadlock, and a *seed* is the hash from which an execution's steps derive their idempotency keys.
 
 use super::send::decode;
 use crate::command::flow::{FlowView, Halt, On};
@@ -31,6 +35,7 @@ pub struct ReceivePosts {
     pub posts: Vec<(PostPosition, Arc<Post>)>,
 }
 
+/// Applies one post to the execution that it is addressed to.
 fn apply(view: &mut FlowView<'_>, on: &On<'_>, post: &Post) -> Result<(), Halt> {
     let id = post.to;
     let context = on.context;

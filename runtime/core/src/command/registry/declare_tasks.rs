@@ -1,5 +1,8 @@
 //! `declare_tasks`: stores the tasks that a worker declares it can run. A timer removes a declaration once no worker
 //! has refreshed it for 30 days.
+//!
+//! A "task" here is a kind of job in a lane, not one claimed execution. The declarations form the *catalogue*, from
+//! which the engine knows that a kind has a handler even while no worker is running.
 
 use super::workers::{NAMESPACE, REGISTRY, within};
 use crate::catalogue::{DECLARE_TASKS_MAX, DeclareTasks, DeclaredCount, DeclaredKind, DeclaredTask, TasksDeclared};
@@ -46,6 +49,8 @@ impl PartitionRule for DeclareTasks {
             extensions.keep(self.actor_of(kind).as_ref())?;
             let new = DeclaredTask { namespace: namespace.clone(), task, declared_at: now, extensions };
             let key = new.key();
+            // Name the timer after the declaration. `kept` returns the kind and name under which a record is
+            // stored.
             let timer_name = key.kept().map(|(_, timer_name)| timer_name).unwrap_or_default();
 
             let is_same = |old: &DeclaredTask| old.task == new.task && old.extensions == new.extensions;
@@ -91,6 +96,7 @@ impl PartitionRule for ExpireDeclaration {
     }
 }
 
+/// Returns the number of tasks that a namespace has declared.
 fn tasks_of(view: &mut View<'_>, namespace: &Namespace) -> u32 {
     view.named::<DeclaredCount>(&DeclaredCount::key_of(namespace)).map_or(0, |count| count.tasks)
 }
@@ -107,6 +113,7 @@ fn adjust_counts(view: &mut View<'_>, DeclaredTask { namespace, task, .. }: &Dec
     put_unless_zero(view, namespaces, DeclaredKind { lane_id, kind, namespaces });
 }
 
+/// Stores a counter's record, or deletes it if the count is 0.
 fn put_unless_zero(view: &mut View<'_>, count: u32, record: impl Named) {
     view.set(record.key(), (count > 0).then(|| Arc::new(record).into_record()));
 }

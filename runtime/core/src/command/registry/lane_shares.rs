@@ -1,6 +1,10 @@
 //! `set_lane_shares`: turns fair scheduling between a lane's keys on or off, and sets their weights.
 //!
-//! The settings are part of the [`LaneOrder`], which `lanes.rs` distributes to every partition.
+//! In a *fair* lane, the executions of different *keys*, such as tenants, take turns, so that one key's backlog
+//! cannot starve the others. A key's *weight* is its share of those turns.
+//!
+//! The settings are part of the [`LaneOrder`], the versioned record of a lane's requested settings, which
+//! `lanes.rs` distributes to every partition.
 
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{PartitionRule, Subject, text};

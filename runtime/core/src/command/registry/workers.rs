@@ -1,4 +1,9 @@
-//! Registers, refreshes and removes workers. The registry never touches a lease.
+//! Registers, refreshes and removes workers.
+//!
+//! The *registry* is the list of live workers in the system partition, which shows operators who serves which lanes
+//! and kinds. It never touches a lease. A *logical worker* is the name that an application gives its worker, and an
+//! *instance* is one process of it. A remote worker stays listed by heartbeats, and one inside a node for as long
+//! as that node lives.
 
 use crate::capability::CapabilitySet;
 use crate::command::flow::{FlowView, Halt, On};
@@ -70,6 +75,7 @@ impl RegisterWorker {
         }
     }
 
+    /// Validates the arguments, and builds the record to store.
     fn record(&self, node: Option<NodeId>, now: TimestampMs) -> Result<Registration, EngineError> {
         let ttl_ms = self.liveness_ttl_ms.unwrap_or(WORKER_TTL_MS);
         within("liveness_ttl_ms", ttl_ms, 1000..=86_400_000)?;
@@ -96,6 +102,7 @@ impl RegisterWorker {
     }
 }
 
+/// Refuses a value outside the range, and names the field in the error.
 pub(crate) fn within(field: &str, value: u64, range: RangeInclusive<u64>) -> Result<(), EngineError> {
     if range.contains(&value) {
         return Ok(());
@@ -270,6 +277,7 @@ impl PartitionRule for SweepWorkers {
     }
 }
 
+/// Deletes a registration that has expired or whose node is dead. Returns true if it did.
 fn sweep(view: &mut View<'_>, key: &RecordKey, dead_nodes: &[NodeId], now: TimestampMs) -> bool {
     let Some(old) = view.named::<Registration>(key).filter(|old| !old.lives(now, dead_nodes)) else { return false };
     let (namespace, worker_id, worker_instance_id) = names(&old);

@@ -2,6 +2,10 @@
 //!
 //! The first step blanks the execution's own record and marks it, after which it never runs again and takes no new
 //! value. So a scan of the store finds all its other records, and the service sends them in pages.
+//!
+//! An *erasure* removes personal data, such as payloads, results and reasons, and keeps the execution's history. To
+//! *blank* a record is to remove those values from it. A "step" here is one command, not a workflow step, and "the
+//! service" is the code in the node that sends these commands.
 
 use crate::command::controls::saved_hold;
 use crate::command::flow::{FlowView, Halt, On};
@@ -57,6 +61,9 @@ pub enum EraseStage {
 }
 
 /// Returns true once no rule reads the values of an execution, unless somebody replays it.
+///
+/// That excludes an execution whose journal still has background work, and a failed message that pauses its
+/// mailbox.
 fn is_erasable(view: &mut View<'_>, execution: &Execution) -> Result<bool, EngineError> {
     // A member that starts later may take its result.
     let is_flow_open = match execution.flow_id.and_then(|flow_id| view.get(&FlowKey::Summary(flow_id).into())) {
@@ -78,6 +85,7 @@ fn stage_of(view: &mut View<'_>, execution: &Execution) -> Result<EraseStage, En
     })
 }
 
+/// Deletes the payload and the result, blanks the execution's own record, and marks it as being erased.
 fn begin(view: &mut View<'_>, mut next: Execution) -> Result<(), EngineError> {
     let execution = next.id.uuid();
     view.put_blob(BlobKey { execution, kind: BlobKind::Payload }, None);

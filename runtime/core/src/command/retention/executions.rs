@@ -2,6 +2,10 @@
 //!
 //! A small execution is deleted in one step. A larger one is hidden first, and `PurgeExecution` then deletes its
 //! records in batches. If an execution must stay longer, a cleanup marker brings the sweep back to it.
+//!
+//! The *sweep* is the background duty that finds the candidates. Its *cut-offs* are the finish times up to which
+//! each retention rule no longer keeps an execution. A *cleanup marker* is a record that tells the sweep to look at
+//! something again at a given time.
 
 use super::markers::{discard, free_key, set_marker};
 use crate::command::flow::{FlowView, Halt, On};
@@ -159,7 +163,9 @@ pub(super) fn raise_horizon(view: &mut View<'_>, ended_at: Option<TimestampMs>) 
 /// Deletes an ended execution, or hides it if its records must be scanned for.
 pub(super) fn remove(view: &mut View<'_>, execution: &Execution, now: TimestampMs) {
     raise_horizon(view, execution.ended_at());
+    // `ranges` lists the kinds of dependent records that only a scan can find. Without any, all keys are known.
     if execution.ranges().is_empty() && execution.total_attempt_count <= ATTEMPTS_AT_ONCE {
+        // The last attempt is stored inside the execution, so it has no record of its own.
         for index in (0..execution.total_attempt_count.saturating_sub(1)).map(AttemptIndex) {
             discard(view, RecordKey::Attempt(AttemptKey { execution: execution.id.uuid(), index }));
         }
@@ -174,6 +180,7 @@ pub(super) fn remove(view: &mut View<'_>, execution: &Execution, now: TimestampM
     }
 }
 
+/// Deletes an execution's own record, its payload and its result, and frees its idempotency key.
 fn delete(view: &mut View<'_>, execution: &Execution, now: TimestampMs) {
     let id = execution.id.uuid();
     view.set(RecordKey::Execution(id), None);
@@ -216,6 +223,7 @@ impl PartitionRule for PurgeExecution {
 
         for record in &self.records {
             if let Record::Wait(WaitRecord::Waitpoint(waitpoint)) = record {
+                // A waitpoint has a second record, which finds its execution by the waitpoint's id.
                 view.set_derived(Some(Record::Wait(WaitRecord::WaitpointOwner(Arc::new(waitpoint.owner())))), None);
             }
             view.set_derived(Some(record.clone()), None);

@@ -7,6 +7,9 @@
 //! removed flow, and is written automatically with its summary (`CleanupMarker::derived`).
 //!
 //! If you reuse the id of a large flow that is still being deleted, you get a retryable error.
+//!
+//! The *sweep* is retention's background duty, and a *cleanup marker* tells it to look at something at a given
+//! time. A flow's *header* is its main record, and its *summary* has the counts of its members by state.
 
 use super::executions::{is_due, is_idle, is_past_retention, raise_horizon, remove};
 use super::markers::{discard, set_marker};

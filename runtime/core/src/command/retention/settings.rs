@@ -1,4 +1,7 @@
 //! Writes the rules and the progress of retention to the system partition.
+//!
+//! A *rule* here is a setting that says how long finished executions or events are kept, not the function that
+//! decides a command. The *sweep* is the background duty that applies those rules.
 
 use crate::command::Subject;
 use crate::command::flow::{FlowView, Halt, On};
@@ -58,10 +61,12 @@ impl ChangeRetention {
         }
 
         let is_changed = new.executions != old.executions || new.lanes != old.lanes || new.extensions != old.extensions;
+        // The revision covers only the rules for executions, so a change to the event log's rule leaves it alone.
         new.revision += u64::from(is_changed);
         Ok(new)
     }
 
+    /// Sets or clears the minimum retention of failures for a lane, or for the whole store if `lane` is `None`.
     fn keep_failures(&self, rules: &mut RetentionRules, lane: Option<LaneId>) -> Result<(), EngineError> {
         check_age("keep_failed_ms", self.keep_failed_ms)?;
         let mut failures = rules.kept_failures()?;
@@ -79,6 +84,7 @@ impl PartitionRule for ChangeRetention {
 
     fn decide(&self, view: &mut FlowView<'_>, _on: &On<'_>) -> Result<Arc<RetentionRules>, Halt> {
         let stored = view.view.named::<RetentionRules>(&RetentionRules::record_key());
+        // The default rules depend on the format in which the store was created.
         let old = stored.map_or_else(|| RetentionRules::initial(self.born_format), Arc::unwrap_or_clone);
         let new = self.apply(&old)?;
         view.view.put_named(new.clone());

@@ -1,4 +1,7 @@
 //! `trim_log`: removes the oldest entries of a partition's event log.
+//!
+//! Retention sends this command. The record `LogStart` stores how far the log has been trimmed, so that a reader
+//! can tell that it has missed entries.
 
 use crate::command::Subject;
 use crate::command::flow::{FlowView, Halt, On};

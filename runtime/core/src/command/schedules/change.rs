@@ -1,4 +1,9 @@
 //! `put_schedule` stores a definition. `change_schedule` pauses, resumes, retires, deletes or checks a schedule.
+//!
+//! A schedule's *target* is the template of the executions or flows that it starts, and its *cursor* is the last
+//! scheduled time that it has handled. Its `conduct` holds the overlap and catch-up policies, and its *salt* is a
+//! random value from which the ids of its runs derive. A *set* is all the schedules that one owner declares in
+//! code. A schedule is *retired* when its set no longer has it.
 
 use super::fire::{arm, next_due};
 use super::{find, home, loaded, overdue};
@@ -129,6 +134,7 @@ impl PartitionRule for StoreSchedule {
         let Self { address, definition, set_number, .. } = self;
         let stored = find(view, address)?;
         let old_target = find_target(view, address)?;
+        // A set's commands are intents, which may be repeated or arrive late. Ignore any but the newest.
         if set_number.is_some() && *set_number <= old_target.as_ref().and_then(|old| old.set_number) {
             return Ok(response(ScheduleOutcome::Unchanged, stored));
         }
@@ -184,6 +190,7 @@ fn delete(view: &mut View<'_>, mut schedule: Schedule, now: TimestampMs) -> Resu
     Ok(response(ScheduleOutcome::Deleted, None))
 }
 
+/// Looks for an active schedule whose timer is missing, and sets that timer again if `repair` is true.
 fn check(view: &mut View<'_>, mut schedule: Schedule, repair: bool) -> Result<ScheduleKept, Halt> {
     let due_at = next_due(&schedule, &Times::of(&schedule)?);
     let timer = schedule.timer_at.and_then(|at| view.get(&Timer::key_of(at, &schedule.address.timer_name())));

@@ -2,6 +2,10 @@
 //!
 //! The schedule's cursor is the last time that was handled. `Due::of` picks the later times that the catch-up policy
 //! keeps, and `Due::stage` starts, skips or queues each one according to the overlap policy.
+//!
+//! A *time* is one scheduled instant, and a *run* is the execution or flow that the schedule creates for it from
+//! its *target*, the template. The *catch-up policy* says which times still run after an outage. The *overlap
+//! policy* says what happens if the previous run has not finished. Both are in `conduct`.
 
 use super::overlap::LastRun;
 use super::runs::{self, Run};
@@ -77,6 +81,7 @@ impl Due {
             return Ok(Self { times, dropped_until: schedule.cursor, runs: Vec::new() });
         };
 
+        // `Latest` drops every time before the newest, and a catch-up window drops those that are too old.
         let outdated = (conduct.catch_up == CatchUp::Latest).then(|| newest.minus(1));
         let stale = conduct.catch_up_window_ms.and_then(|window| times.newest_due(now.minus(window).minus(1)));
         let dropped_until = outdated.into_iter().chain(stale).fold(schedule.cursor, TimestampMs::max);
@@ -150,6 +155,7 @@ impl Due {
         schedule.counts.missed += new.missed;
         schedule.counts.refused += new.refused;
 
+        // Count the consecutive times that the previous run has kept from starting.
         let is_held_up = rule == Some(Overlap::Skip) || schedule.queued_ms > 0;
         if new.started > 0 {
             schedule.extensions.remove::<DroppedInARow>();
@@ -164,6 +170,7 @@ impl Due {
         Ok(fired)
     }
 
+    /// Logs the times that were missed, skipped because of an overlap, or refused.
     fn log_times_without_run(
         &self,
         view: &mut View<'_>,

@@ -13,6 +13,9 @@
 //! Times that fall due while a schedule is paused or retired count as `skipped`. An edit starts no runs for other past
 //! times. A rollback of a declaration catches up as after an outage, unless the change is over seven days old, the
 //! schedule has run since, or it was only renamed. A forward jump of the clock also acts as an outage.
+//!
+//! A *time* is one scheduled instant, and the *cursor* is the last time that was handled. A schedule is *retired*
+//! when the application no longer declares it.
 
 use super::log_dropped;
 use crate::calendar::COUNT_MAX;

@@ -6,6 +6,9 @@
 //!
 //! With `skip`, an unfinished run blocks later runs even if no worker claims it. But once workers have declined it for
 //! ten minutes, the next run cancels and replaces it.
+//!
+//! A *run* here is the execution or flow that a schedule creates. To *unwind* is to run the undos. A worker
+//! *declines* a task for which it has no handler.
 
 use super::loaded;
 use super::runs::{self, Run};
@@ -83,6 +86,7 @@ impl LastRun {
 
         if matches!(self.id, RunId::Flow(_)) || next.members().is_some() {
             for execution in &self.unsettled {
+                // Such an execution may have undos to run, or may itself wait for an earlier run's undos.
                 if execution.has_journal() || execution.predecessor()?.is_some() {
                     return Ok(false);
                 }

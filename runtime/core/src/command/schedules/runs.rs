@@ -1,6 +1,10 @@
 //! Creates, finds and cancels the runs of a schedule.
 //!
 //! A run's id derives from the schedule and the time, so a second attempt to start it finds the first.
+//!
+//! A *run* here is the execution or flow that a schedule creates, and the *target* is its template. The *salt* is a
+//! random value of the schedule. A *seed* is the hash from which an execution's steps derive their idempotency
+//! keys.
 
 use super::loaded;
 use crate::command::create::seeds;
@@ -75,9 +79,11 @@ pub(super) fn cancel(view: &mut FlowView<'_>, on: &On<'_>, id: RunId) -> Result<
 
 /// A run that may not exist yet.
 pub(super) struct Run {
+    /// The scheduled instant that the run is for.
     pub time: TimestampMs,
     /// Its id as an execution and as a flow. An earlier target may have been of the other sort.
     ids: [RunId; 2],
+    /// The command that creates the execution or builds the flow.
     command: Command,
     /// True if an operator repeats the run on purpose. It then gets no seed, so its keys include its creation time.
     pub is_repeat: bool,
@@ -102,6 +108,7 @@ impl Run {
         let hash = digest(&[salt, &order.0.to_be_bytes(), key.unwrap_or_default().as_bytes()]).to_be_bytes();
         let random = std::array::from_fn(|at| hash[at]);
         let id: Uuid = uuid::Builder::from_unix_timestamp_millis(order.since(TimestampMs(0)), &random).into_uuid();
+        // Adjust the id so that it belongs to the schedule's partition.
         let id = address.config().moved(id, address.partition);
 
         let command = match target {

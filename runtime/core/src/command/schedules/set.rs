@@ -2,6 +2,10 @@
 //!
 //! During a deploy, old and new workers declare different sets. A set never seen before takes effect at once. An
 //! earlier set takes effect again, as a rollback, only after nobody has declared the current set for `ROLLBACK_MS`.
+//!
+//! A *set* is all the schedules that one *owner*, an application, declares in its code. The system partition stores
+//! a digest of each, and sends every change to the schedule's own partition as an intent. A schedule that leaves
+//! the set is *retired*: it stays stored, but no longer fires.
 
 use super::change::{ChangeSchedule, ScheduleChange, StoreSchedule};
 use super::loaded;
@@ -60,6 +64,7 @@ impl SetDeclared {
     }
 }
 
+/// Hashes the names and digests of a set's schedules into one digest.
 fn digest_of(members: &BTreeMap<String, u64>) -> u64 {
     let add =
         |sum: u128, (name, own): (&String, &u64)| digest(&[&sum.to_be_bytes(), name.as_bytes(), &own.to_be_bytes()]);

@@ -1,4 +1,8 @@
 //! `trigger_schedule` and `backfill_schedule`: create runs on demand, ignoring any pause and the overlap policy.
+//!
+//! A *run* here is the execution or flow that a schedule creates. A *trigger* starts one now, and a *backfill*
+//! starts those of the scheduled times in a past range. The schedule's *cursor* is the last time that its timer has
+//! handled. The *horizon* is the latest finish time of anything that retention has removed from the partition.
 
 use super::runs::{self, Run};
 use super::{find, home, loaded};
@@ -42,6 +46,7 @@ impl PartitionRule for TriggerRun {
         let Some(schedule) = find(&mut view.view, &self.address)? else { return Ok((ScheduleOutcome::NotFound, None)) };
 
         let target = runs::target(&mut view.view, &schedule)?;
+        // With a caller's key, the id must not depend on the time, so that a retry finds the first run.
         let order = self.minted_at.unwrap_or(schedule.created_at);
         let mut run = Run::new(&schedule, &target, on.context.now, order, Some(&self.key))?;
         if let Some(trace) = &self.trace {

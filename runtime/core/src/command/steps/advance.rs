@@ -9,6 +9,10 @@
 //! The execution shows its final state before its undos run. They start once its children have unwound, and its worker
 //! has stopped the running steps or its lease has expired. A worker can take a third of the lease to learn of a
 //! cancellation. Up to 1,024 failed undos are retried, and any others must be replayed by hand.
+//!
+//! A *spawn* is the entry that starts a child, and a *posted* child may be in another partition. The journal's
+//! *floor* is its first entry that still counts, which a restart raises. `journal.spawns` and `journal.undos` are
+//! the ranges of entries that are still to be searched.
 
 use super::writer::{self, JournalWriter};
 use super::{AdvanceJournal, adopt};
@@ -224,6 +228,7 @@ impl PartitionRule for AdvanceJournal {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
         let execution = view.view.execution(self.execution_id)?;
         let mut writer = JournalWriter::open(execution)?;
+        // The timer has fired. If work remains after this turn, `follow` sets it again.
         if !std::mem::take(&mut writer.journal.has_timer) {
             return Ok(());
         }

@@ -1,4 +1,8 @@
 //! Validates a `write_steps` request: its sizes, and the fields of each journal entry. It reads no stored state.
+//!
+//! The *floor* is the journal's first entry that still counts. A `forget` entry makes earlier steps run again, a
+//! `gave_up` entry says that the handler has stopped waiting for a step, and a `close` entry rejects further
+//! messages on a topic.
 
 use crate::error::{EngineError, ValidationKind};
 use crate::steps::{
@@ -15,6 +19,7 @@ fn at_most(what: &str, count: usize, max: usize) -> Result<(), EngineError> {
     if count > max { invalid(format!("{what}: got {count}, but the limit is {max} in one write")) } else { Ok(()) }
 }
 
+/// Refuses a value that has more than `max` bytes.
 pub(in crate::command) fn size(what: &str, bytes: usize, max: usize) -> Result<(), EngineError> {
     if bytes <= max {
         return Ok(());
@@ -40,6 +45,7 @@ pub(super) fn at_entry(index: usize, error: EngineError) -> EngineError {
     }
 }
 
+/// Validates a whole write.
 pub(super) fn write(write: &WriteSteps) -> Result<(), EngineError> {
     at_most("entries", write.entries.len(), WRITE_ENTRIES_MAX)?;
     at_most("spawns", write.spawns(), WRITE_SPAWNS_MAX)?;

@@ -2,6 +2,10 @@
 //!
 //! It looks at the staged states and not at the command, so individual commands do not have to wake a waiting
 //! execution, start an unwinding or report a child's end.
+//!
+//! An *unwinding* cancels the children of an execution that did not succeed, and runs its undos. A *successor* is
+//! an execution that waits until another has settled. A child is *posted* if it may be in another partition than
+//! its parent. A lease *lingers* while the handler of an ended attempt may still run.
 
 use super::writer::{self, JournalWriter};
 use super::{AdvanceJournal, NOTICE_REASON_BYTES, linger, succession};

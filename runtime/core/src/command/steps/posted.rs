@@ -9,6 +9,11 @@
 //! Posts keep their order, so a cancel never overtakes its spawn. Posts in opposite directions may cross, so each
 //! names its spawn. The parent checks a post against that spawn's *tag* ([`PostedSpawn`]), and the child checks it
 //! against its *link* ([`Parent`]).
+//!
+//! A *spawn* is the journal entry that starts a child. A [`Tie`] is the link together with what the child inherits.
+//! To *adopt* a child is to reuse it after the parent's replay, which *supersedes* the earlier spawn. A spawn's
+//! *identity* is a digest by which that replay recognises the same child. A payload's `Form` says how it can be
+//! compared, which depends on its codec.
 
 use super::writer::{self, JournalWriter};
 use super::{adopt, follow, spawn};

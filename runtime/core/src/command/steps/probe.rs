@@ -6,6 +6,10 @@
 //!
 //! Only a child that joins a mailbox can close a cycle, so a probe starts there and nothing polls. All probes of one
 //! cycle choose the same victim.
+//!
+//! A *hop* is one execution on a probe's path. The *victim* is the queued message that is failed to break the
+//! cycle, and a hop's *stake* is its rank in that choice. `BlocksMailbox` marks a child for which a message waits,
+//! directly or through other children.
 
 use super::writer;
 use crate::command::mailbox::yields;
@@ -162,11 +166,12 @@ fn choose_victim(view: &mut View<'_>, cycle: &mut [Hop], stakes: &[i64], now: Ti
     let predecessors = waiting.iter().cycle().skip(waiting.len().saturating_sub(1));
     let ranked = waiting.iter().zip(predecessors).map(|((at, hop, front), (previous, ..))| {
         let sender_stake = stakes[(previous + 1) % stakes.len()];
-        // The id breaks ties, so that every probe picks the same victim.
+        // The greatest tuple wins. The id breaks ties, so that every probe picks the same victim.
         (!hop.is_undo, sender_stake, hop.id.uuid(), hop.id, *front, *at)
     });
 
     if let Some((.., victim, front, at)) = ranked.max() {
+        // Rotate the cycle so that its description ends with the victim.
         cycle.rotate_left(at + 1);
         let labels: Vec<_> = cycle.iter().map(|hop| hop.label.as_str()).collect();
         view.post(victim, now, PostBody::Break { front, cycle: fitted(&labels.join(" → "), REASON_BYTES_MAX / 2) });

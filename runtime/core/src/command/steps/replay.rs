@@ -1,4 +1,8 @@
 //! Prepares the replay of an execution that has a parent, a lingering lease or successors.
+//!
+//! A lease *lingers* while the handler of an ended attempt may still run. A *successor* is an execution that waits
+//! until this one has settled. A *posted* child or undo may be in another partition than its parent, and a parent
+//! *keeps* a step whose undo has failed. `is_lost` means that an execution has finished without success.
 
 use super::writer::{self, JournalWriter};
 use super::{linger, succession};

@@ -1,4 +1,7 @@
 //! `send_message`: appends a message to the journal of an execution that has not ended.
+//!
+//! This is how a client sends data to a running workflow, which receives it by its *topic*. Such a message is a
+//! journal entry, and is unrelated to the messages in a mailbox.
 
 use super::check;
 use super::writer::JournalWriter;
@@ -13,6 +16,7 @@ use crate::text;
 use crate::view::View;
 
 impl SendMessage {
+    /// Returns the idempotency key. An empty one counts as none.
     fn key(&self) -> Option<&str> {
         self.idempotency_key.as_deref().filter(|key| !key.is_empty())
     }

@@ -1,5 +1,10 @@
 //! Starts children and undos. A local child is created in the same commit as its `spawn` entry. A child that may belong
 //! to another partition is sent there in a post.
+//!
+//! The parent waits for an *attached* child and cancels it on failure, while a *detached* one is independent. An
+//! *ask* is an attached message to an actor, and a *tell* is a message for which nobody waits. To *adopt* is to
+//! reuse the child from before a replay. A [`Tie`] is the child's link to its parent, with what it inherits. A
+//! *seed* is the hash from which the child's steps derive their idempotency keys.
 
 use super::check;
 use super::writer::JournalWriter;
@@ -136,6 +141,7 @@ impl Tie {
     /// Stages the child with its link to the parent and the properties that it inherits.
     pub(super) fn apply(&self, view: &mut View<'_>, child_id: ExecutionId) -> Result<(), EngineError> {
         let mut child = Arc::unwrap_or_clone(view.execution(child_id)?);
+        // An erased child must not be resumed. This returns the error that says so.
         if Remains::of(&child)? == Remains::Erased {
             child.check_not_erased()?;
         }
@@ -258,6 +264,7 @@ impl JournalWriter {
             self.journal.spawns = Span::grown(self.journal.spawns, seq);
         }
 
+        // Mark the children for which a message waits, because the search for deadlocks follows only those.
         let blocks = self.execution.is_message() || self.execution.has_extension::<BlocksMailbox>();
         Ok(Tie {
             link: Parent { id, created_at, seq, role, depth, by_parent: false, is_reported: false },

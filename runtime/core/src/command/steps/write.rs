@@ -1,6 +1,11 @@
 //! `write_steps`: a worker appends entries to an execution's journal, and may park it, which gives up the lease.
 //!
 //! The writes under one lease are numbered. The journal remembers the last one, so a retried write appends nothing.
+//!
+//! A write's `seen` is the last journal entry that its worker has read. A *spawn* is an entry that starts a child.
+//! A *restart* runs the workflow again from nothing, and sets the *floor*, the first entry that still counts. A
+//! lease *lingers* after a cancel or timeout, so that the handler can still store the outcomes of its running
+//! steps.
 
 use super::writer::{self, JournalWriter};
 use super::{NOTICE_REASON_BYTES, check, linger, spawn};
@@ -98,6 +103,7 @@ impl AppendSteps {
                 "sequence: {sequence} is lower than the previous number, {}; give each write a higher number",
                 last.sequence
             ),
+            // A lingering handler only reports outcomes, and need not have read the journal.
             _ if self.write.linger_ms.is_some() => return Ok(false),
             _ if seen > journal.length => {
                 format!("seen: {seen} is too high, because the journal ends at entry {}", journal.length)
@@ -120,6 +126,7 @@ impl AppendSteps {
         StepsWritten::new(outcome, length, items(self.write.execution_id, after_seen, false, &|key| view.peek(key)))
     }
 
+    /// Appends the write's entries in order, and starts the child of each spawn.
     fn append_all(&self, view: &mut View<'_>, context: &Context, writer: &mut JournalWriter) -> Result<(), Rejection> {
         let mut child_ids = self.child_ids.iter();
         for (index, new) in self.write.entries.iter().enumerate() {
@@ -138,6 +145,7 @@ impl AppendSteps {
             appended.map_err(|rejection| check::at_entry(index, rejection.error))?;
         }
 
+        // A write that only records a wake-up is accepted even if the journal is full.
         if self.write.entries.iter().any(|new| new.kind != EntryKind::Woke) {
             writer.check_room()?;
         }
@@ -282,6 +290,7 @@ impl ExecutionRule for AppendSteps {
             return Ok(self.answer(view, WriteOutcome::Written, writer.journal.length));
         }
 
+        // From the first write on, only workers that support steps may claim the execution.
         let is_first = writer.require(STEPS_CAPABILITY)?;
         self.append_all(view, context, &mut writer)?;
         let has_parked = self.park(view, &mut writer, now);

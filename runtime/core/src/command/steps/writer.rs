@@ -1,4 +1,7 @@
 //! Appends entries to an execution's journal, and updates the journal's head: the summary stored on the execution.
+//!
+//! All writers go through this type, so that the head's counters always match the entries. A `seq` is an entry's
+//! position in the journal, counted from 1.
 
 use crate::capability::CapabilitySet;
 use crate::command::create::occurrences;
@@ -14,6 +17,7 @@ use std::sync::Arc;
 pub(super) struct JournalWriter {
     pub execution: Execution,
     pub journal: Journal,
+    /// Further counters and lists, such as unread messages, closed topics and the steps whose undo has failed.
     pub marks: Marks,
 }
 
@@ -32,6 +36,7 @@ impl JournalWriter {
     /// Stops waiting for one child or undo.
     pub fn close_child(&mut self) {
         let journal = &mut self.journal;
+        // With no open child left, there is no range of spawns to cancel either.
         journal.open_children = journal.open_children.saturating_sub(1);
         journal.spawns = journal.spawns.filter(|_| journal.open_children > 0);
     }

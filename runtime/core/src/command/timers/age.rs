@@ -22,6 +22,7 @@ impl Age {
         execution.is_claimable(now) && !execution.is_aged() && now.since(execution.last_transition_at) >= Self::YOUNG_MS
     }
 
+    /// Gives the boost. It is tied to the current lease epoch, so the next claim ends it.
     pub(crate) fn apply(view: &mut View<'_>, old: &Execution, now: TimestampMs) {
         let mut next = old.clone();
         next.extras.change(|extras| extras.aged_in = Some(old.lease_epoch));

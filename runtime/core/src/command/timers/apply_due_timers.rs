@@ -2,6 +2,10 @@
 //!
 //! The partition sends this command when a timer fires, and after a takeover for leases whose worker is known to be
 //! dead. It uses the same rules as the individual commands, such as `expire_execution` and `promote_delayed`.
+//!
+//! "Settle" here is unrelated to a settled execution. These timers are due times in the execution's own records,
+//! not stored commands. A *grant* reserves an execution for one worker, and a *pending* waitpoint was created ahead
+//! of a suspension that has not come. `vector()` is the execution's state.
 
 use super::promote_delayed;
 use crate::command::finish::expire_execution::{self, ExpirePhase};
@@ -120,6 +124,7 @@ impl ApplyDueTimers {
         let ran_out: Vec<_> = waits.expiries.iter().filter(|(_, at)| *at <= context.now).map(|(id, _)| *id).collect();
         if !ran_out.is_empty() {
             let mut waits = (*waits).clone();
+            // `NeverCommitted` records that no suspension ever used these waitpoints.
             close_waitpoints(view, &mut waits, &ran_out, CloseReason::NeverCommitted, context.now);
             view.put_waits(waits);
             done.waitpoints_closed += ran_out.len() as u32;
@@ -132,12 +137,14 @@ impl ApplyDueTimers {
                 let expire = ExpireSuspension { execution_id: self.execution_id, timeout_signal_id };
                 expire.decide(view, context)?
             }
+            // This outcome only means that there is no suspension to expire.
             None => ExpireSuspensionOutcome::NoActiveSuspensionCleaned,
         };
         if let ExpireSuspensionOutcome::Expired { behavior } = expired {
             done.suspension_expired = Some(behavior);
         }
 
+        // Copy the next due time of the waits into the execution, where the caller's loop reads it.
         view.follow_waits();
         Ok(done.suspension_expired.is_some() || !ran_out.is_empty())
     }

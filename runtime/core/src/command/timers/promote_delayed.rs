@@ -2,6 +2,9 @@
 //! eligible.
 //!
 //! An outcome whose name ends in `Cleaned` means that there was nothing to do. Nothing is deleted.
+//!
+//! An execution is *eligible* if it can be claimed now. `vector()` is its state, and `parked` there only sets the
+//! reason why it waits.
 
 use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
@@ -62,6 +65,7 @@ impl ExecutionRule for PromoteDelayed {
         if execution.vector().eligibility_state() != EligibilityState::NotEligibleUntilTime {
             return Ok(PromoteOutcome::NotDelayedCleaned);
         }
+        // A retry also waits while the previous attempt's lease lingers, because that handler may still be running.
         if execution.delay_until.max(execution.lingers_until()?).is_some_and(|until| until > context.now) {
             return Ok(PromoteOutcome::NotYetDue);
         }

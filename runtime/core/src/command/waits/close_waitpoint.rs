@@ -1,4 +1,8 @@
 //! `close_waitpoint`: closes a pending waitpoint that has expired or will not be used.
+//!
+//! A waitpoint is *pending* from `create_waitpoint` until a suspension uses it, which makes it *active*. A wait is
+//! *notifying* while its worker tells others where to send their signals. It is *postponed* if it was interrupted
+//! then, and the handler has since started another wait.
 
 use super::waiting::close_waitpoints;
 use crate::command::ExecutionRule;

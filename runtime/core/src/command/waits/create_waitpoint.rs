@@ -1,5 +1,8 @@
 //! `create_waitpoint`: creates a waitpoint before the execution suspends, so that its token can be handed out first.
 //! Signals that arrive before the suspension are buffered.
+//!
+//! Until then the waitpoint is *pending*. Its *token* is a signed proof that allows its bearer to send signals to
+//! it. A *notification* is the handler's code that hands the token out, for example in an email.
 
 use super::interrupted_wait;
 use super::waiting::OPEN_WAITPOINTS_MAX;
@@ -82,6 +85,8 @@ impl ExecutionRule for CreateWaitpoint {
         }
         let now = context.now;
         let mut waits = view.waits(self.execution_id);
+        // If an earlier worker was interrupted while notifying, its token may have been sent, so return the same
+        // one.
         if let Some(existing) = interrupted_wait::waitpoint(view, &waits, &held, &self.waitpoint_key)?
             && let Some(hmac_token) = existing.token.clone()
         {

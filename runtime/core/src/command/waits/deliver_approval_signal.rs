@@ -1,6 +1,8 @@
 //! `deliver_approval_signal`: delivers a signal for a person whom the caller has already authenticated.
 //!
 //! It needs no waitpoint token. People may respond days later, when the key that signed the token has been retired.
+//!
+//! A *postponed* wait was interrupted, and still counts signals while the handler runs another wait first.
 
 use super::deliver_signal::{DEFAULT_SIGNAL_ENCODING, DeliverSignal, SignalOutcome};
 use crate::access::votes::{personal_key, voted_already};
@@ -61,6 +63,7 @@ impl DeliverApprovalSignal {
         })
     }
 
+    /// Builds the equivalent ordinary signal. Its token is empty, because `deliver` does not check it.
     fn signal(&self) -> DeliverSignal {
         DeliverSignal {
             execution_id: self.execution_id,
@@ -117,6 +120,7 @@ impl ExecutionRule for DeliverApprovalSignal {
                 format!("lane_mismatch: args.lane_id={} exec_core.lane_id={}", self.lane_id, execution.lane_id);
             return Err(EngineError::invalid_input(detail).into());
         }
+        // A vote under the approver's personal key counts once per wait, even if the wait has several waitpoints.
         if self.idempotency_suffix == personal_key(&self.source_identity)
             && self.has_voted(view, execution.postponed_waits()?)
         {

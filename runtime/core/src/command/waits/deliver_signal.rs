@@ -5,6 +5,10 @@
 //!
 //! A signal that does not count toward the condition is still stored, with an effect such as `no_op`. Its idempotency
 //! key is valid for a day, or until the wait ends if that is later.
+//!
+//! The *token* is a signed proof that the sender may signal this waitpoint. A waitpoint is *pending* until a
+//! suspension uses it, and then *active*. A wait is *notifying* while its worker still tells the senders about it.
+//! A *postponed* wait was interrupted then, and counts signals while the handler runs another wait first.
 
 use super::postponed_waits::PostponedWaits;
 use super::waiting::{BUFFERED_SIGNALS_MAX, close_suspension, resume};
@@ -113,6 +117,7 @@ impl DeliverSignal {
         SignalKey { waitpoint_id: self.waitpoint_id, signal_id: self.signal_id }
     }
 
+    /// Returns the key that detects a duplicate, or `None` if the signal is not deduplicated.
     fn dedup_key(&self) -> Option<SignalDedupKey> {
         let key = self.idempotency_key.as_deref().filter(|key| !key.is_empty() && self.dedup_ttl_ms > 0)?;
         Some(SignalDedupKey { waitpoint_id: self.waitpoint_id, key: key.into() })
@@ -163,6 +168,7 @@ impl DeliverSignal {
             .or_else(|| view.signal(self.execution_id, self.key()).map(|signal| signal.key.signal_id))
     }
 
+    /// Stores the signal and its idempotency key. A large payload gets a record of its own.
     fn store(&self, view: &mut View<'_>, effect: SignalEffect, now: TimestampMs) {
         let payload = self.payload.as_ref().map(|bytes| {
             if bytes.len() <= INLINE_PAYLOAD_BYTES_MAX {
@@ -346,6 +352,7 @@ impl DeliverSignal {
         Ok((effect, resumes.then_some(delay_ms)))
     }
 
+    /// Refuses the signal if the execution has reached its maximum number of signals.
     fn require_room(&self, waits: &Waits) -> Result<(), EngineError> {
         let max = self.max_signals_per_execution;
         if max > 0 && waits.signal_count >= max {
@@ -384,6 +391,7 @@ impl DeliverSignal {
     }
 }
 
+/// Builds the error for too many signals. `whose` names what is full.
 fn limit(whose: &str, max: u64) -> EngineError {
     EngineError::validation(ValidationKind::SignalLimitExceeded, format!("{whose} takes at most {max}"))
 }

@@ -2,6 +2,11 @@
 //!
 //! A current worker continues it by its suspension id. A 0.4.0 worker knows nothing of that and starts the wait again,
 //! so the engine recognises the wait and gives it the existing waitpoints.
+//!
+//! To *notify* is to send out a wait's tokens, for example as links in an email. Those links must stay valid when
+//! another worker takes over. A suspension's *pointer* is the SDK's note of the step that it belongs to. A
+//! *postponed* wait was set aside because the handler started another first. A *resume delay* must pass between the
+//! end of a wait and the next run.
 
 use crate::command::leases::fencing::Held;
 use crate::command::leases::leasing;
@@ -34,7 +39,8 @@ impl Waits {
     }
 }
 
-/// The pointer of Rust's `Waits`. Its other fields change when new code adds an earlier wait.
+/// The pointer that the Rust SDK's `Waits` writes. Only `step` identifies the wait, because the other fields change
+/// when new code adds an earlier wait.
 #[derive(serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 struct WaitsPointer {
@@ -118,6 +124,7 @@ pub(crate) fn apply_resume_delay(view: &mut View<'_>, execution: &Execution, now
     true
 }
 
+/// Returns the end of the resume delay of a wait that ended while its worker was notifying, if there is one.
 fn resume_at(view: &mut View<'_>, execution: &Execution) -> Option<TimestampMs> {
     // These checks come first, so that an ordinary claim loads nothing.
     let was_interrupted =

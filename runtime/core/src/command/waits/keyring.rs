@@ -1,4 +1,7 @@
 //! Sets and rotates the HMAC key with which one partition signs waitpoint tokens.
+//!
+//! A *token* allows its bearer to send signals to one waitpoint. The *key ring* holds the current key and the
+//! earlier ones that still verify tokens, each under an id (`kid`). To *seed* the ring is to give it its first key.
 
 use crate::command::{Command, Operation, Reply};
 use crate::decision::{Context, Rejection};
@@ -83,6 +86,7 @@ impl KeyringCommand {
                 (next, KeyringReply::Rotate(rotated))
             }
         };
+        // There is no new ring if the call has changed nothing, as in a retry.
         if let Some(next) = next {
             install(view, next);
         }
@@ -94,6 +98,7 @@ fn install(view: &mut View<'_>, ring: Keyring) {
     view.put_wait(WaitRecord::Keyring(Arc::new(ring)));
 }
 
+// Implements `Operation` for one of the two commands, as `commands!` does for the others.
 macro_rules! keyring_operation {
     ($name:ident, $variant:ident, $outcome:ty, $wire:literal) => {
         impl Operation for $name {

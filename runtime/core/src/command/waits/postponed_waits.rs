@@ -13,6 +13,8 @@
 //!
 //! An execution can have eight postponed waits with 256 KiB in total. Beyond that, the oldest is closed, and later
 //! starts with new links. A restart, or a retry that repeats an earlier step, also closes them.
+//!
+//! The *notification* is the handler's code that sends out a wait's tokens, for example as links in an email.
 
 use super::waiting::close_waitpoints;
 use crate::error::{EngineError, ValidationKind};
@@ -73,6 +75,7 @@ impl PostponedWaits {
         }
     }
 
+    /// Stores the waits in the execution, or removes the extension if there are none. Fails if they are too large.
     pub fn save(&self, execution: &mut Execution) -> Result<(), EngineError> {
         if self.is_too_large() {
             let detail = "this wait is postponed and has no room for more signals; send the signal again later";

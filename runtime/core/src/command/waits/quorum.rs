@@ -2,6 +2,9 @@
 //!
 //! Only the first vote at each waitpoint counts. A rejection is stored in the suspension's list of satisfying
 //! signals, but its waitpoint is not counted toward the quorum. This avoids a new field in the record.
+//!
+//! A *quorum* is a wait for a number of approvals, in which each approver has a waitpoint and each *vote* is a
+//! signal. Without the option, such a wait would last until its timeout even if too many approvers have rejected.
 
 use crate::access::votes::voted_already;
 use crate::error::EngineError;

@@ -1,4 +1,6 @@
 //! `resume_execution`: resume a suspended execution regardless of its condition.
+//!
+//! This is how an operator ends a wait whose signal will not come. The same attempt then continues.
 
 use super::waiting::{close_suspension, resume};
 use crate::command::ExecutionRule;

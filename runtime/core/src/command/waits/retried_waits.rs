@@ -2,6 +2,10 @@
 //!
 //! [`survives_retry`] has the basic rule. A workflow still waits again if its retry repeats an earlier step, because
 //! that step may have a different result, and the votes were cast for the old one.
+//!
+//! A *vote* is a signal that approves or rejects. To *forget* a step is to discard its stored outcome, so that it
+//! runs again. A *postponed* suspension was interrupted and set aside for another wait. The *notification* is the
+//! handler's code that tells the senders of signals about a wait.
 
 use super::postponed_waits;
 use super::waiting::abandon_suspension;

@@ -3,6 +3,13 @@
 //!
 //! If signals that a pending waitpoint has buffered already satisfy the condition, the suspension closes immediately
 //! and the worker keeps its lease.
+//!
+//! A waitpoint is *pending* if `create_waitpoint` has made it in advance, and *fresh* if this call makes it. A
+//! worker may also suspend in two calls, and send out the waitpoints' tokens in between, which is the
+//! *notification*.
+//!
+//! The field `continuation_metadata_pointer` holds a `Note`: options such as the stage of the notification,
+//! together with the *pointer*, by which the SDK recognises the wait. A *handle* is the opaque form of a lease.
 
 mod notification;
 mod postpone;
@@ -106,6 +113,7 @@ impl Suspend {
         Note::read(self.continuation_metadata_pointer.as_deref()).notification
     }
 
+    /// Returns the SDK's own pointer, without the options that share its field.
     fn pointer(&self) -> Option<&str> {
         Note::read(self.continuation_metadata_pointer.as_deref()).pointer
     }
@@ -114,6 +122,7 @@ impl Suspend {
         self.timeout_at.map(|at| SuspensionTimeout { at, behavior: self.timeout_behavior })
     }
 
+    /// Returns the key under which the outcome is stored for a retry, if there is one.
     fn dedup_key(&self) -> Option<SuspendDedupKey> {
         // The suspension id already makes the first of two calls idempotent. The key belongs to the second.
         if self.notification() == Some(Notification::Started) {
@@ -132,6 +141,7 @@ impl Suspend {
             .map(WaitpointBinding::waitpoint_id)
     }
 
+    /// Returns the lifetime of the idempotency key, which should outlast the suspension.
     fn dedup_ttl_ms(&self) -> u64 {
         self.timeout_at.map_or(DEDUP_MS_MAX, |at| at.since(self.now).saturating_add(DEDUP_MARGIN_MS).min(DEDUP_MS_MAX))
     }
@@ -218,6 +228,7 @@ impl Suspend {
         Ok(waitpoint)
     }
 
+    /// Builds the record of a new, open suspension.
     fn suspension(&self, execution: &Execution, waitpoints: &[Waitpoint], now: TimestampMs) -> Suspension {
         Suspension {
             suspension_id: self.suspension_id,
@@ -408,8 +419,10 @@ fn release_lease(
     now: TimestampMs,
 ) -> Result<SuspendOutcome, EngineError> {
     let mut next = (*held.execution).clone();
+    // A notification of several waitpoints pauses the attempt timeout. Add that pause to the time limit.
     next.exempt_pause(now);
-    // A proxy may have held up this call, so some of the run's time may be exempt from the timeout.
+    // A proxy may have held up this call. So the run's time is not deducted from the attempt timeout, as far as the
+    // attempt's *allowance*, a fixed total of such time, covers it.
     next.apply_allowance(now)?;
     leasing::suspend(view, &mut next, suspension.suspension_id, suspension.reason.suspended_for(), now);
     next.blocking_detail =
@@ -452,6 +465,7 @@ fn apply_buffered_signals(
     Ok(())
 }
 
+/// Builds the response's list of waitpoints with their tokens. The first waitpoint is the primary one.
 fn details(suspension_id: SuspensionId, waitpoints: &[Waitpoint]) -> Result<SuspendDetails, EngineError> {
     let mut issued = Vec::with_capacity(waitpoints.len());
     for waitpoint in waitpoints {
