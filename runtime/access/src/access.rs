@@ -3,6 +3,10 @@
 //! Each `resolve` method turns one kind of credentials into a [`Caller`]: a bearer token, a read token in a URL, a
 //! login cookie or a proxy's headers. [`Access::recheck`] tells a long call whether those credentials are still valid.
 //! `access/issue.rs` creates the cookies and read tokens.
+//!
+//! The *root key* is the server's own token. A *read token* is a signed, short-lived text that can read one execution
+//! or actor. A *row* is an operation's entry in the table of operations, and names the *scope* (permission) that the
+//! operation needs. Each rotation of an API key's secret starts a new *generation*.
 
 mod issue;
 
@@ -51,21 +55,27 @@ pub struct AccessOptions {
     pub without_audit: bool,
 }
 
+/// The state that all clones of an [`Access`] share.
 pub(crate) struct State {
     pub engine: Arc<dyn Engine>,
     pub clock: Arc<dyn Clock>,
     /// Generates ids that must be unpredictable, so it is never a seeded source.
     pub entropy: SystemEntropy,
+    /// Caches the lanes of leased executions, for checking a tenant's workers.
     pub leases: KnownLeases,
+    /// Caches the lanes in which actors are declared, for checking a tenant's messages.
     pub actor_lanes: ActorLanes,
+    /// The logins that were ended before their cookies expired.
     logouts: Logouts,
     /// The SHA-256 digest of the root key, or `None` if authentication is off.
     token_digest: Option<[u8; 32]>,
     root: Caller,
+    /// The caller of every request while authentication is off.
     everybody: Caller,
     is_read_only: bool,
     proxy: Option<Proxy>,
     grants: Vec<Grant>,
+    /// The cache of API keys, or `None` without a keystore.
     keys: Option<Arc<Keys>>,
     /// The store of the audit log, or `None` if that is off.
     audit: Option<Arc<dyn Keystore>>,
@@ -73,6 +83,7 @@ pub(crate) struct State {
     stored_secret: OnceCell<SigningSecret>,
     /// The secret that this process uses if no shared one can be stored.
     own_secret: SigningSecret,
+    /// Counts the denials for the metrics, and limits how often they are logged.
     denials: Tallies,
 }
 
@@ -285,7 +296,8 @@ impl Access {
         self.note_denial_at(error, Some(caller.name()), caller.address(), operation);
     }
 
-    /// The log line quotes nothing from the request, because any part of it might be a secret.
+    /// Counts and logs a denial. The log line quotes nothing from the request, because any part of it might be a
+    /// secret.
     fn note_denial_at(&self, error: &EngineError, caller: Option<&str>, address: Option<IpAddr>, operation: &str) {
         if let Some(denial) = Denial::of(error)
             && let Some(repeats) = self.0.denials.add(denial, self.0.clock.monotonic())
@@ -341,6 +353,8 @@ impl Access {
         self.0.keys.as_ref().map_or_else(|| self.0.clock.now(), |keys| keys.store.now())
     }
 
+    /// Returns true if these bytes are the root key. It compares digests in constant time, so the duration reveals
+    /// nothing.
     fn is_root(&self, given: &[u8]) -> bool {
         self.0.token_digest.is_some_and(|digest| digest.ct_eq(&<[u8; 32]>::from(Sha256::digest(given))).into())
     }

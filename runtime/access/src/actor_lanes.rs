@@ -1,5 +1,8 @@
 //! Caches the lanes in which workers have declared each actor, for checking a tenant's messages.
 //!
+//! A *tenant* is a caller that is confined to one namespace. Its message in a lane that no worker of the actor serves
+//! would never run, and would block the actor's mailbox.
+//!
 //! The catalogue of declared tasks has no index by actor across namespaces. So a node reads the whole catalogue, and
 //! keeps the lanes for up to a minute.
 
@@ -38,6 +41,7 @@ struct Known {
 }
 
 impl Known {
+    /// Adds the lane of a declared task to the actor whose method it is.
     fn add(&mut self, task: TaskEntry) {
         let name = match &task.actor {
             Some(actor) => actor.name.as_str(),
@@ -53,6 +57,7 @@ impl Known {
         set.insert(task.lane_id);
     }
 
+    /// Returns an actor's declared lanes, or the guessed ones if no worker names the actor.
     fn lanes(&self, actor: &str) -> BTreeSet<LaneId> {
         let Some(Lanes { declared, guessed }) = self.by_actor.get(actor) else { return BTreeSet::new() };
         if declared.is_empty() { guessed.clone() } else { declared.clone() }

@@ -2,6 +2,10 @@
 //!
 //! `caller/checks.rs` checks a [`Caller`] against the row of an operation. The checks that depend on the arguments are
 //! in [`crate::guarded`].
+//!
+//! A *scope* is a permission, such as `read` or `submit`. A caller is *confined* if it is restricted to one namespace.
+//! The lanes named `NAMESPACE:NAME` are then *private* to it, and it may use other, *shared* lanes only if they were
+//! granted to it. A *grant* gives a role to the people in a group.
 
 mod checks;
 
@@ -44,8 +48,11 @@ pub(crate) struct Permissions {
     pub namespace: Option<Namespace>,
     /// The shared lanes to which a confined caller may submit.
     pub lanes: Vec<LaneId>,
+    /// The budgets that all work of a confined caller gets.
     pub budget_ids: Vec<BudgetId>,
+    /// The quota policy that all work of a confined caller gets.
     pub quota_policy_id: Option<QuotaPolicyId>,
+    /// The highest priority and the longest retention that the caller may set.
     pub ceilings: Ceilings,
     /// Set if the caller has a read token.
     pub token_target: Option<TokenTarget>,
@@ -74,6 +81,7 @@ pub(crate) struct Credential {
     pub generation: u32,
 }
 
+/// The part of a caller that its clones share.
 #[derive(Clone, Debug)]
 struct Identity {
     kind: CallerKind,
@@ -84,6 +92,7 @@ struct Identity {
     expires_at: Option<TimestampMs>,
     /// The signed expiry of its cookie, which identifies the login among those of the same key.
     login: Option<TimestampMs>,
+    /// True if the caller stands for one person, and so votes only under its own name.
     is_personal: bool,
     permissions: Permissions,
     /// A person's permissions in the namespace of each of their grants.
@@ -131,6 +140,7 @@ impl Caller {
         Self { identity: Arc::new(identity), address: None, is_read_only: false }
     }
 
+    /// Changes the identity, which is copied first if other clones share it.
     fn with(mut self, change: impl FnOnce(&mut Identity)) -> Self {
         change(Arc::make_mut(&mut self.identity));
         self
@@ -151,6 +161,8 @@ impl Caller {
         Self::named(name, groups, self::role(role)?.scopes(), namespace.map(confinable).transpose()?)
     }
 
+    /// Returns a person with these scopes. The names `root` and `anonymous` are reserved, because callers with those
+    /// names may vote anywhere.
     pub(crate) fn named(
         name: &str,
         groups: Vec<String>,
@@ -364,6 +376,7 @@ impl Caller {
         self.name() == ANYBODY
     }
 
+    /// Returns the value that identifies the caller's login, if it has a cookie.
     pub(crate) fn login(&self) -> Option<TimestampMs> {
         self.identity.login
     }

@@ -88,11 +88,13 @@ pub(crate) fn unauthorized() -> EngineError {
     Denial::Unauthorized.error("the API key is missing, wrong, expired or revoked")
 }
 
+/// The count of one kind of denial, and the state of its logging.
 #[derive(Clone, Copy, Default)]
 struct Tally {
     count: u64,
     /// The count at the last log line.
     logged: u64,
+    /// No further line is logged before this monotonic time.
     quiet_until: Duration,
 }
 

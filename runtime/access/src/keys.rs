@@ -51,6 +51,7 @@ const OLD_SECRET_EVERY: Duration = Duration::from_mins(10);
 /// The maximum number of reads per second for ids that are not known to be keys.
 const UNKNOWN_READS_MAX: usize = 20;
 
+/// The messages of [`cannot_verify`] for the rate limit and for an outage of the store.
 const CROWDED: &str = "the server is receiving too many unknown API keys; try again in a second";
 
 const STORE_AWAY: &str = "cannot verify the API key because the store is not responding; try again";
@@ -70,6 +71,7 @@ struct Load {
     end: End,
 }
 
+/// The cached state of one key id. All durations are times on the monotonic clock.
 #[derive(Default)]
 struct Entry {
     /// The result of the last successful read, which is `None` if the key does not exist.
@@ -101,6 +103,7 @@ impl Entry {
     }
 }
 
+/// The contents of the cache, behind its lock.
 #[derive(Default)]
 struct Table {
     entries: HashMap<ApiKeyId, Entry>,
@@ -127,7 +130,7 @@ impl Table {
     }
 }
 
-/// The keys of a node.
+/// A node's cache of API keys.
 pub(crate) struct Keys {
     pub store: Arc<dyn Keystore>,
     clock: Arc<dyn Clock>,
@@ -220,18 +223,21 @@ impl Keys {
         entry.key.clone().filter(|_| self.clock.monotonic() < until)
     }
 
+    /// Notes that a key has scraped `/metrics` during an outage, which lets it continue to do so.
     pub fn note_scrape(&self, id: ApiKeyId) {
         if let Some(entry) = self.table().entries.get_mut(&id) {
             entry.scraped_at = Some(self.clock.monotonic());
         }
     }
 
+    /// Starts a read of a key in its own task, and returns a future that completes with it.
     fn begin_load(self: &Arc<Self>, table: &mut Table, id: ApiKeyId, now: Duration) -> End {
         let end = tokio::spawn(self.clone().load(id, now)).map(drop).boxed().shared();
         table.entries.entry(id).or_default().load = Some(Load { began: now, has_ended: false, end: end.clone() });
         end
     }
 
+    /// Reads a key from the store into the cache. After a failure, the previous result stays.
     async fn load(self: Arc<Self>, id: ApiKeyId, began: Duration) {
         let read = tokio::select! {
             biased;

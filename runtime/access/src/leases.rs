@@ -2,6 +2,8 @@
 //!
 //! An execution's id can be reused in another namespace. So the cache is keyed by the lease too, and is used only for
 //! calls that the engine rejects under any other lease.
+//!
+//! A *confined* worker is restricted to one namespace, and may write only to executions in that namespace's own lanes.
 
 use leasehold_core::ids::{ExecutionId, LaneId, LeaseId};
 use std::collections::HashMap;
@@ -12,7 +14,8 @@ const GENERATION_MAX: usize = 16_384;
 
 type Generation = HashMap<(ExecutionId, LeaseId), LaneId>;
 
-/// Two generations of leases. When the young one is full, the old one is dropped.
+/// The cached leases, in two generations that bound the memory. New entries go into the young generation. When that is
+/// full, it replaces the old one.
 #[derive(Default)]
 pub(crate) struct KnownLeases(Mutex<[Generation; 2]>);
 

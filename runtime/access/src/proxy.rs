@@ -1,5 +1,8 @@
 //! Accepts the people whom a trusted proxy names, and gives them the roles of their groups.
 //!
+//! The proxy sets two headers, with the person's name and groups. Any client could send those too, so they count only
+//! on a connection from one of the addresses in `from`. A *grant* gives a role to the members of a group.
+//!
 //! `from` is compared with the connection's address, never with `X-Forwarded-For`. A request with a duplicate header is
 //! rejected.
 //!
@@ -96,6 +99,7 @@ fn permissions_in(namespace: Option<&Namespace>, grants: &[&Grant]) -> Permissio
     permissions
 }
 
+/// Parses a CIDR range or a single address.
 fn range(text: &str) -> EngineResult<IpNet> {
     let range = text.trim().parse().or_else(|_| text.trim().parse::<IpAddr>().map(|one| one.to_canonical().into()));
     range.map_err(|_| {
@@ -103,6 +107,7 @@ fn range(text: &str) -> EngineResult<IpNet> {
     })
 }
 
+/// Checks the name of a header, and returns it in lower case. `field` is the option's name, for the error.
 fn header(field: &str, name: &str) -> EngineResult<String> {
     let name = name.trim().to_ascii_lowercase();
     if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {

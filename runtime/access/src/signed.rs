@@ -7,6 +7,8 @@
 //! ```
 //!
 //! The issuer is the id of a key, or `root`. The signature is an HMAC-SHA256 of the text before it.
+//!
+//! The generation counts the rotations of the key's secret. A *read token* lets a browser read one execution or actor.
 
 use crate::caller::{Credential, TokenTarget};
 use base64::Engine as _;
@@ -29,6 +31,7 @@ pub const READ_TOKEN_TTL: Duration = Duration::from_mins(15);
 /// The longest life of a read token.
 pub const READ_TOKEN_TTL_MAX: Duration = Duration::from_hours(24);
 
+/// The prefixes of a cookie's value and of a read token.
 pub(crate) const COOKIE: &str = "lhc_";
 pub(crate) const READ_TOKEN: &str = "lhr_";
 
@@ -62,6 +65,7 @@ pub(crate) struct Claims {
     pub token_target: Option<TokenTarget>,
 }
 
+/// Starts an HMAC under the signing secret.
 fn keyed(secret: &SigningSecret) -> Hmac<Sha256> {
     Hmac::new_from_slice(secret.reveal()).expect("an HMAC takes a key of any length")
 }
@@ -117,7 +121,7 @@ impl Claims {
         Some(Self { issuer, expires_at, token_target })
     }
 
-    /// Returns true if signing them gives exactly this text.
+    /// Returns true if signing these claims gives exactly this text. The comparison takes constant time.
     pub fn are_signed_in(&self, text: &str, secret: &SigningSecret, root: Option<&[u8; 32]>) -> bool {
         self.sign(secret, root).text.as_bytes().ct_eq(text.as_bytes()).into()
     }

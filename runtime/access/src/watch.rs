@@ -1,4 +1,6 @@
 //! Ends feeds and long calls when their caller's key is revoked, or its token expires.
+//!
+//! Credentials are checked when a request arrives, but a feed can stay open for hours afterwards.
 
 use crate::access::Access;
 use crate::caller::Caller;
@@ -7,7 +9,7 @@ use futures::{FutureExt, stream};
 use leasehold_contract::{EngineError, EngineResult, Feed};
 use std::convert::Infallible;
 
-/// Checks a caller's credentials again whenever the last check has run out.
+/// Checks a caller's credentials again whenever the result of the last check is no longer trusted.
 pub(crate) struct Watch {
     access: Access,
     caller: Caller,
@@ -20,6 +22,7 @@ impl Watch {
         Self { access: access.clone(), caller: caller.clone(), due: future::ready(()).boxed() }
     }
 
+    /// Checks the credentials now, and schedules the next check.
     fn check(&mut self) -> BoxFuture<'_, EngineResult<()>> {
         Box::pin(async move {
             self.due = match self.access.recheck(&self.caller).await? {

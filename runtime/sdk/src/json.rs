@@ -1,4 +1,7 @@
 //! Writes users' values as JSON, and notices the numbers that `serde_json` would turn into `null`.
+//!
+//! JSON has no infinity and no NaN. `serde_json` writes `null` for them without an error, so the value would silently
+//! change.
 
 use serde::ser::{self, Error as _, Serialize, Serializer};
 use serde_json::{Error, Result};
@@ -22,6 +25,7 @@ pub(crate) fn check<T: Serialize + ?Sized>(value: &T) -> Result<()> {
     Ok(())
 }
 
+/// Prefixes an error with the field in which it occurred.
 fn within(field: impl Display, error: &Error) -> Error {
     Error::custom(format_args!("{field}: {error}"))
 }
@@ -29,9 +33,10 @@ fn within(field: impl Display, error: &Error) -> Error {
 /// A serializer that writes nothing, and fails at the first number for which its predicate is true.
 struct Finder(fn(f64) -> bool);
 
+/// The answer of the methods that have nothing to return.
 const fn finish(_: Finder) {}
 
-/// Defines the methods that ignore their arguments.
+/// Defines serializer methods that ignore their arguments. Each returns `$answer(self)`.
 macro_rules! ignore {
     ($answer:expr, $type:ty: $($method:ident($($argument:ty),*))*) => {
         $(fn $method(self $(, _: $argument)*) -> Result<$type> { Ok($answer(self)) })*

@@ -9,8 +9,10 @@ use std::time::Duration;
 /// The options that a builder has collected. `None` leaves the policy's own value.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queueing {
+    /// The mailbox of an ordered task or of a message to an actor.
     pub mailbox: Option<MailboxPolicy>,
     pub fair_key: Option<String>,
+    /// The task that `after_failure` starts.
     pub hook: Option<Hook>,
     pub retries: Option<u32>,
     pub timeout: Option<Duration>,
@@ -19,13 +21,14 @@ pub(crate) struct Queueing {
     pub start_by: Option<TimestampMs>,
 }
 
-/// Rounds up to milliseconds, because a limit of 0 has another meaning.
+/// Rounds up to milliseconds, so that a very short time does not become 0, which can mean no limit.
 pub(crate) fn ceil_ms(time: Duration) -> u64 {
     u64::try_from(time.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
 impl Queueing {
-    /// Returns the mailbox, which has no key at first.
+    /// Returns the mailbox, and creates one with an empty key if there is none. `attach` rejects that key unless
+    /// `ordered_by` sets it.
     pub fn mailbox(&mut self) -> &mut MailboxPolicy {
         self.mailbox.get_or_insert_with(|| MailboxPolicy::ordered_by(""))
     }

@@ -1,4 +1,7 @@
 //! Decodes the result of an execution, and the values in a journal.
+//!
+//! Both are usually JSON. But a handler can also return plain text, which a caller should still be able to read as a
+//! `String`.
 
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Result;
@@ -8,6 +11,7 @@ use serde_json::Result;
 /// A handler of `on` stores a `String` without quotes. So text that is not JSON is read as a string, and so is text
 /// that looks like a number or a boolean.
 pub(crate) fn decode<T: DeserializeOwned>(result: Option<&[u8]>) -> Result<T> {
+    // Valid JSON that is `null`, an array, an object or a string is never taken for text.
     json_or_text(result, |text| !text.trim_start().starts_with(['n', '[', '{', '"']) || !is_json(text))
 }
 

@@ -1,4 +1,7 @@
 //! Holds the default options of a typed task, and turns them into a policy.
+//!
+//! *Task* here means a `TaskDef`, the definition that callers and workers share. A *hook* is the task that
+//! `after_failure` starts.
 
 use crate::hook::Hook;
 use crate::queueing::ceil_ms;
@@ -20,7 +23,7 @@ pub(crate) struct Definition {
     pub after_failure: Option<&'static Self>,
 }
 
-/// The quota of a task. A constant cannot derive the id of a name, so that happens at each use.
+/// The quota of a task. A name is hashed into an id, which a `const fn` cannot do, so that happens at each use.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Quota {
     Id(QuotaPolicyId),
@@ -57,10 +60,12 @@ impl Definition {
         policy
     }
 
+    /// Returns the task that runs after this one has failed, if there is one.
     pub fn failure_hook(&self) -> Option<Hook> {
         self.after_failure.map(Self::as_hook)
     }
 
+    /// Returns this task as the hook of another one, with its own lane, priority and policy.
     pub fn as_hook(&self) -> Hook {
         let mut hook = Hook::new(self.kind);
         if let Some(lane) = self.lane {
@@ -78,7 +83,8 @@ impl Definition {
     }
 }
 
-/// Leaves out an empty list of budgets. The engine reads it as "none", and would not pass the parent's budgets on.
+/// Returns a policy as JSON, without an empty list of budgets. The engine reads that list as "no budgets", and would
+/// not pass the parent's budgets on.
 pub(crate) fn inheriting_budgets(policy: &ExecutionPolicy) -> Value {
     let mut json = json!(policy);
     if let Some(members) = json.as_object_mut().filter(|_| policy.budget_ids.is_empty()) {

@@ -1,4 +1,7 @@
 //! Issues cookies and read tokens, and ends logins.
+//!
+//! Both are signed texts that the server need not store. A cookie stands for the key with which somebody has logged in,
+//! and a *read token* lets a browser read one execution or actor without a key.
 
 use super::Access;
 use crate::caller::{Caller, CallerKind, TokenTarget, beyond_token};
@@ -108,6 +111,7 @@ impl Access {
         Ok(caller.expires_at().map_or(end, |own| own.min(end)))
     }
 
+    /// Signs a read token. Unlike a cookie, it fails if the keystore cannot store a shared secret.
     async fn token(&self, caller: &Caller, expires_at: TimestampMs, token_target: TokenTarget) -> EngineResult<Signed> {
         let claims = Claims { issuer: caller.credential(), expires_at, token_target: Some(token_target) };
         Ok(claims.sign(&self.secret().await?, self.0.token_digest.as_ref()))

@@ -1,4 +1,7 @@
-//! Checks a caller against the row of an operation.
+//! Checks a caller against the *row* of an operation: its entry in the table of operations, which names the *scopes*
+//! (permissions) that it needs.
+//!
+//! These checks need no read of the store. A *confined* caller is one that is restricted to one namespace.
 
 use super::{Caller, CallerKind, TokenTarget};
 use crate::denial::Denial;

@@ -1,8 +1,11 @@
-//! Confines the calls to durable actors.
+//! Checks the calls to durable actors of a *tenant*, a caller that is confined to one namespace.
 //!
 //! A message is checked like any other [new work](super::work). A tenant may message and read every actor in its
 //! namespace, but may change the state only of its own actors, whose names begin with `NAMESPACE:`. A read token shows
 //! only the listed fields of one actor's state.
+//!
+//! A *private* lane is one named `NAMESPACE:NAME`. A *tell* is a message that a method sends without waiting for the
+//! result, and an *ask* is a message whose sender waits.
 
 use super::Checked;
 use super::work::NewWork;
@@ -78,12 +81,14 @@ impl Checked {
         Err(Denial::LaneRefused.error(detail))
     }
 
+    /// Checks one message of a confined caller, and adds the caller's budgets and quota to its policy.
     async fn confine_message(&self, actor: &str, item: &mut ActorMessage) -> EngineResult<()> {
         if self.caller.confinement().is_none() {
             return Ok(());
         }
         let lane = item.lane_id.as_ref();
         let priority = item.priority.unwrap_or(0);
+        // A message has no parent, so it inherits no budgets.
         let verdict = self
             .confine_new_work(NewWork { lane, priority, actor: Some(actor), inherited: &[] }, &mut item.policy)
             .await;
@@ -104,10 +109,13 @@ impl Checked {
             verdicts.push(self.confine_message(&args.name, &mut item).await.map(|()| args.items.push(item)));
         }
 
+        // `watched` ends the call if the caller's credentials are revoked while it waits for results. The engine
+        // returns one outcome for each message that has passed, and those are merged with the denials in order.
         let mut stored = self.watched(self.engine().send_to_actor(args)).await?.items.into_iter();
         let mut next = || {
             let mut sent: SentMessage = stored.next().ok_or(EngineError::OutcomeUnknown { op: "send_to_actor" })??;
-            // Hide the state together with the result. Otherwise the ask would seem to have finished without one.
+            // The caller lacks the scope `payloads`, so hide the result. Hide the execution's state too, or an ask
+            // would seem to have completed without a result.
             if self.redacts() && (sent.result.is_some() || sent.result_base64.is_some()) {
                 sent.public_state = None;
                 sent.result = None;
@@ -125,9 +133,11 @@ impl Checked {
         }
 
         if self.caller.confinement().is_some() {
+            // The call names the first message of the mailbox, whose kind begins with the actor's name.
             let front = self.engine().read_execution_info(args.execution_id).await?;
             let front = front.ok_or_else(EngineError::execution_not_found)?;
             self.check_actor(&front.execution_kind)?;
+            // Tells and reminders inherit no lane, priority or budgets from the method, hence the empty defaults.
             for message in &mut args.messages {
                 for request in &mut message.tells {
                     self.confine_child(&front, NewWork::default(), request).await?;
@@ -157,10 +167,13 @@ impl Checked {
         Ok(snapshot)
     }
 
+    /// Reads an actor's state, without the fields that a read token hides.
     pub(super) async fn read_actor(&self, args: ReadActor) -> EngineResult<ActorSnapshot> {
         self.shown_state(self.engine().read_actor(args).await?)
     }
 
+    /// Streams an actor's states, without the fields that a read token hides. The feed ends if the caller's credentials
+    /// expire or are revoked.
     pub(super) async fn watch_actor(&self, args: WatchActor) -> EngineResult<ActorFeed> {
         let states = self.engine().watch_actor(args).await?;
         let checked = self.clone();

@@ -33,8 +33,8 @@ fn words(change: &Value, target: &[String]) -> Vec<String> {
 }
 
 impl Checked {
-    /// Stores the audit entry of a call. The names supply its *target*, which says what the call acts on, and its
-    /// detail.
+    /// Stores the audit entry of a call. `names` are the ids, lanes and other parts of its arguments. They supply the
+    /// entry's *target*, which says what the call acts on, and its detail.
     pub(super) async fn begin_audit(
         &self,
         operation: &str,

@@ -1,4 +1,7 @@
-//! Confines bulk jobs. A job belongs to the namespace in its filter.
+//! Restricts a *confined* caller, who may use only one namespace, to its own bulk jobs.
+//!
+//! A bulk job applies one action to all executions that match a filter, and belongs to the namespace in that filter. A
+//! *foreign* job, which belongs to another namespace, must look like one that does not exist.
 
 use super::Checked;
 use super::creates::taken;
@@ -12,6 +15,7 @@ impl Checked {
         self.is_own(report.filter.namespace.as_ref())
     }
 
+    /// Reads a job to find out whether it is the caller's.
     async fn job_ownership(&self, bulk_id: BulkId) -> EngineResult<Ownership> {
         match self.engine().describe_bulk(DescribeBulk::new(bulk_id)).await {
             Err(error) if error == bulk::unknown(bulk_id) => Ok(Ownership::Unknown),
@@ -27,6 +31,7 @@ impl Checked {
         Ok(())
     }
 
+    /// Restricts the filter to the caller's namespace, and rejects a chosen id that a foreign job has.
     pub(super) async fn start_bulk(&self, mut args: StartBulk) -> EngineResult<BulkReport> {
         if self.caller.confinement().is_some() {
             // Validate before the namespace is filled in, which would make an empty filter look valid.
@@ -43,7 +48,8 @@ impl Checked {
         self.engine().start_bulk(args).await
     }
 
-    /// The call can wait, so the job that it finally reports is checked again.
+    /// Checks the job before and after the call. The call can wait, and another job may have the id by the time it
+    /// ends.
     pub(super) async fn describe_bulk(&self, args: DescribeBulk) -> EngineResult<BulkReport> {
         let bulk_id = args.bulk_id;
         self.check_job(bulk_id).await?;

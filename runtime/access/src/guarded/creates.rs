@@ -2,6 +2,8 @@
 //!
 //! A confined caller's new work is [checked and gets the caller's limits](super::work). A caller can also choose ids.
 //! If a foreign execution or flow has the chosen id, the call fails with `id_taken` instead of reporting a duplicate.
+//!
+//! A *confined* caller is restricted to one namespace, and anything in another namespace is *foreign* to it.
 
 use super::Checked;
 use super::work::{NewWork, actor_of};
@@ -31,6 +33,7 @@ pub(super) fn taken(field: &str, id: &dyn Display) -> EngineError {
 }
 
 impl Checked {
+    /// Checks the namespace, lane and priority of a new execution, and adds the caller's limits to its policy.
     async fn confine_create(&self, args: &mut CreateExecution) -> EngineResult<()> {
         self.caller.check_namespace(&args.namespace)?;
         let actor = actor_of(args.policy_json.as_deref())?;
@@ -68,6 +71,7 @@ impl Checked {
         self.reject_foreign_duplicate(chosen, self.engine().create_execution(args).await?).await
     }
 
+    /// Creates an execution under a generated id, which cannot collide with a foreign one.
     pub(super) async fn create_under_new_id(&self, mut args: CreateExecution) -> EngineResult<CreateOutcome> {
         if self.caller.confinement().is_some() {
             self.confine_create(&mut args).await?;
@@ -123,7 +127,8 @@ impl Checked {
         Ok(outcomes)
     }
 
-    /// Adds the caller's limits to the request first. The stored execution has them, and they are not a difference.
+    /// Compares a request with an existing execution. It adds the caller's limits to the request first, because the
+    /// stored execution got them too, and they must not count as a difference.
     pub(super) async fn compare_execution(
         &self,
         existing: ExecutionId,
@@ -179,6 +184,8 @@ impl Checked {
         answer
     }
 
+    /// Checks the children and undos in a write to the journal. They create executions, so they need the scope
+    /// `submit`.
     pub(super) async fn write_steps(&self, mut args: WriteSteps) -> EngineResult<StepsWritten> {
         if args.entries.iter().any(|entry| entry.child.is_some() || entry.undo.is_some()) {
             self.caller.require(Scope::Submit, "starting a child or registering an undo")?;
@@ -195,7 +202,8 @@ impl Checked {
         let parent = parent.ok_or_else(EngineError::execution_not_found)?;
         let terms = self.engine().read_execution_policy(ReadExecutionPolicy::new(args.execution_id)).await?;
 
-        // The children of an actor's method do not inherit its lane.
+        // The children of an actor's method do not inherit its lane. A method is recognised by the capability that it
+        // requires of its worker.
         let of_actors = MailboxAddress::capability_of("");
         let is_method = terms.required_capabilities.iter().any(|one| one.starts_with(&of_actors));
         let lane = (!is_method).then_some(&parent.lane_id);

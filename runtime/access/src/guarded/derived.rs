@@ -2,6 +2,9 @@
 //!
 //! Each of them takes one struct of arguments. The `names!` block implements [`Names`] for those structs, and the macro
 //! at the end implements the traits for `Guarded`.
+//!
+//! A `Name` is a part of the arguments that must be checked or audited, such as an execution's id or a lane.
+//! `subject.rs` says what each variant requires of a *confined* caller, who is restricted to one namespace.
 
 use super::subject::Name::{
     self, Budget, Change, Execution, Flow, Label, Lane, Lease, Mailbox, Namespace, Quota, State, Task,
@@ -40,6 +43,7 @@ macro_rules! whole {
     };
 }
 
+/// Names the mailbox whose name, key and namespace the arguments have.
 macro_rules! mailbox {
     ($args:ident) => {
         Mailbox { name: &$args.name, key: &$args.key, namespace: &mut $args.namespace }
@@ -160,6 +164,7 @@ names! {
     CheckMailboxes => |_| Vec::new();
 }
 
+/// Receives the table of derived operations, and implements each of its traits for `Guarded`.
 macro_rules! concerns {
     ($($(#[$about:meta])* $concern:ident: $trait:ident {
         $($(#[$doc:meta])* $kind:ident $name:ident($args:ident) -> $outcome:ident:

@@ -1,4 +1,7 @@
 //! Keeps tenants' reports and reservations in a budget apart, and lists only a confined caller's own limits.
+//!
+//! A *tenant*, or *confined* caller, is restricted to one namespace. Several tenants may share a budget, and none may
+//! learn of the budgets and quotas that are not assigned to it.
 
 use super::Checked;
 use base64::Engine as _;
@@ -51,6 +54,8 @@ impl Checked {
         settle_budget(SettleBudget) settle_budget_with_warnings(SettleBudgetWithWarnings) |args| Some(&mut args.key);
     }
 
+    /// Lists the budgets. A confined caller gets a page that is built from its own budgets, without any that were
+    /// deleted.
     pub(super) async fn list_budgets(&self, args: ListBudgets) -> EngineResult<BudgetPage> {
         if self.caller.confinement().is_none() {
             return self.engine().list_budgets(args).await;
@@ -70,10 +75,12 @@ impl Checked {
         Ok(page)
     }
 
+    /// Lists the quota policies. A confined caller has at most one.
     pub(super) async fn list_quota_policies(&self, args: ListQuotaPolicies) -> EngineResult<QuotaPolicyPage> {
         if self.caller.confinement().is_none() {
             return self.engine().list_quota_policies(args).await;
         }
+        // The limit is only validated, because one item fits into any page.
         super::lists::page_length(args.limit, 100)?;
         let mut page = QuotaPolicyPage::default();
         if let Some(quota_policy_id) = self.caller.permissions().quota_policy_id.filter(|id| Some(*id) > args.cursor) {

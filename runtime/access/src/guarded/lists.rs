@@ -2,6 +2,8 @@
 //!
 //! The arguments of these operations cannot restrict the whole response to one namespace. So the response is filtered
 //! afterwards for a confined caller.
+//!
+//! A *confined* caller is restricted to one namespace, and its *private* lanes are those named `NAMESPACE:NAME`.
 
 use super::Checked;
 use leasehold_contract::{
@@ -30,6 +32,7 @@ fn before_lanes(namespace: &Namespace) -> EngineResult<Option<LaneId>> {
     Ok(Some(format!("{:~<LANE_BYTES_MAX$}", format!("{namespace}9")).parse()?))
 }
 
+/// Adds up the statistics of several lanes.
 fn sum(lanes: &[LaneStats]) -> LaneStats {
     let mut total = LaneStats::default();
     total.states = PublicState::ALL.iter().map(|state| (*state, 0)).collect();
@@ -101,6 +104,7 @@ impl Checked {
         let mut page = self.engine().list_errors(args).await?;
         self.hide_nodes(&mut page.missing_nodes);
         if self.caller.confinement().is_some() {
+            // This counts the failures whose error groups a node has dropped. A confined caller is not shown it.
             page.ungrouped = 0;
         }
         Ok(page)

@@ -103,6 +103,7 @@ const fn row(name: &str) -> &'static Operation {
     let row = leasehold_operations::named(name);
     // This panics, and so fails the build, if the row does not say whether it is audited.
     let _ = row.is_audited(row.scope);
+    // An operation that only extends a released one is checked and audited under the released name.
     match row.extends {
         Some(released) if row.keeps_released_name => leasehold_operations::named(released),
         _ => row,
@@ -117,6 +118,7 @@ pub struct Guarded(Checked);
 
 /// Runs a call whose scopes and names have passed their checks.
 #[derive(Clone)]
+// The name refers to those checks. Its own methods make the remaining ones.
 struct Checked {
     access: Access,
     caller: Caller,
@@ -162,7 +164,9 @@ impl Access {
 struct ActiveCall<'g> {
     checked: &'g Checked,
     row: &'static Operation,
+    /// The call's audit entry, if it is audited.
     audit: Option<OpenAuditEntry>,
+    /// The changes that an error of this call needs, so that it reveals nothing about other namespaces.
     fixes: ErrorFixes,
 }
 
@@ -205,6 +209,7 @@ impl Guarded {
 }
 
 impl<'g> ActiveCall<'g> {
+    /// Checks the scopes, stores the audit entry, and then checks the names.
     async fn check(&mut self, mut names: Vec<Name<'_>>) -> EngineResult<()> {
         let Checked { access, caller, is_behind_route, .. } = self.checked;
         let row = self.row;
@@ -215,7 +220,8 @@ impl<'g> ActiveCall<'g> {
         };
         caller.check(row, scope)?;
 
-        // The audit entry comes before the check of the names, so that it has the caller's ids instead of stand-ins.
+        // The check of the names replaces a foreign id with a random stand-in. The audit entry comes first, so that it
+        // has the ids that the caller sent.
         if row.is_audited(scope) && access.audits(caller) {
             self.audit = self.checked.begin_audit(row.name, &mut names).await?;
         }

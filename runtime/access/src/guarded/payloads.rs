@@ -1,4 +1,6 @@
 //! Removes payloads, results and other user data from the responses to a caller without the scope `payloads`.
+//!
+//! Such a caller may still see the state and the progress of work, so these operations are filtered instead of denied.
 
 use super::Checked;
 use leasehold_contract::{

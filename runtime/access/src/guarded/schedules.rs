@@ -2,6 +2,9 @@
 //!
 //! A schedule's *target* is the execution or flow that it submits. Defining a schedule checks the target as [new
 //! work](super::work). Triggering, backfilling or resuming it checks the stored target.
+//!
+//! A *confined* caller is restricted to one namespace, and must not use a schedule to run work that it could not submit
+//! directly.
 
 use super::Checked;
 use super::subject::Name::{Change, Label, Namespace};
@@ -63,6 +66,7 @@ impl Checked {
         Ok(self.shown_schedule(answer))
     }
 
+    /// Checks each schedule. Workers repeat this call, so it is audited afterwards, and only if something has changed.
     pub(super) async fn declare_schedules(&self, mut args: DeclareSchedules) -> EngineResult<SchedulesDeclared> {
         args.schedules.iter_mut().try_for_each(|schedule| self.confine_schedule(schedule))?;
         let owner = args.owner.clone();

@@ -7,6 +7,9 @@
 //! random id that nothing has, and the engine gives its usual response for an unknown id. An unknown id is replaced
 //! too, because another namespace could take it between the check and the call. If the engine's error quotes the
 //! stand-in, [`Checked::fix_error`] puts the caller's id back.
+//!
+//! A *confined* caller is restricted to one namespace. Anything in another namespace is *foreign*, and the lanes named
+//! `NAMESPACE:NAME` are *private* to the caller. A *ceiling* is the highest priority or retention that it may set.
 
 use super::Checked;
 use crate::caller::{TokenTarget, beyond_token};
@@ -256,6 +259,7 @@ impl Checked {
         self.check_private(&lane).map(|()| lane)
     }
 
+    /// Rejects a lane that is not private to a confined caller.
     fn check_private(&self, lane: &LaneId) -> EngineResult<()> {
         match self.caller.confinement() {
             Some(own) if !self.caller.owns_lane(lane) => Err(Denial::LaneRefused

@@ -12,6 +12,7 @@ use leasehold_contract::{
 use leasehold_core::approval::{personal_key, voted_already};
 
 impl Checked {
+    /// Returns true if the caller may vote only under its own name.
     fn votes_in_person(&self) -> bool {
         (self.is_for_pages || self.caller.is_personal()) && !self.caller.is_anonymous()
     }
@@ -70,13 +71,14 @@ impl Checked {
                 "this vote is for {key}, and {name} is neither that person nor a member of that group"
             ));
         }
-        // Unlike the partition's check, this also rejects a repeat with the same signal id.
+        // The partition accepts a repeat with the same signal id as a duplicate. This check rejects that too.
         if approval.votes.iter().any(|vote| vote.counted && vote.by == name) {
             return Err(voted_already(name));
         }
 
         args.waitpoint = WaitpointName::Id(chosen.waitpoint_id);
         args.source_identity = name.to_owned();
+        // The key is derived from the name, which lets the partition count each person once.
         args.idempotency_key = personal_key(name);
         self.engine().deliver_approval(args).await
     }

@@ -1,4 +1,7 @@
 //! Protects the ids of waitpoints. Callers choose them, and all namespaces in a partition share one space of ids.
+//!
+//! A *confined* caller is restricted to one namespace. It must not read the token of a *foreign* waitpoint, which
+//! belongs to another namespace, because the token lets its holder send signals there.
 
 use super::Checked;
 use super::creates::taken;
@@ -10,6 +13,7 @@ use leasehold_core::suspension::WaitpointBinding;
 use leasehold_platform::Entropy;
 
 impl Checked {
+    /// Reads a waitpoint's token. A foreign waitpoint looks like one that does not exist.
     pub(super) async fn read_waitpoint_token(
         &self,
         partition: Partition,
@@ -22,8 +26,8 @@ impl Checked {
         }
     }
 
-    /// Rejects a new waitpoint whose id is foreign. An existing waitpoint that is not the caller's gets a
-    /// [stand-in](super::subject).
+    /// Rejects a new waitpoint whose id is foreign. The id of an existing waitpoint that is not the caller's is
+    /// replaced by a random [stand-in](super::subject), so that the engine reports it as unknown.
     async fn confine_waitpoints(&self, execution_id: ExecutionId, args: &mut SuspendArgs) -> EngineResult<()> {
         // Validate first. That limits the number of reads below, and its errors quote the ids without stand-ins.
         leasehold_core::suspension::validate(&args.waitpoints, &args.resume_condition, args.timeout_at, args.now)?;

@@ -20,6 +20,7 @@ use std::time::Duration;
 /// The maximum number of feed items that share one check of the execution's owner.
 const ITEMS_AT_ONCE: usize = 64;
 
+/// Implements subscriptions whose feed ends when the caller's credentials expire or are revoked.
 macro_rules! subscriptions {
     ($($name:ident($args:ty);)*) => {$(
         pub(super) async fn $name(&self, args: $args) -> EngineResult<EventFeed> {
@@ -29,12 +30,14 @@ macro_rules! subscriptions {
 }
 
 impl Checked {
+    /// Returns a watch that notices when the caller's credentials expire or are revoked.
     pub(super) fn watch(&self) -> Watch {
         Watch::new(&self.access, &self.caller)
     }
 
     /// Awaits a call, but drops it and fails if the caller's credentials expire or are revoked first.
     pub(super) async fn watched<T>(&self, call: BoxFuture<'_, EngineResult<T>>) -> EngineResult<T> {
+        // Without an API key or an expiry, the credentials cannot become invalid.
         if self.caller.credential().is_none() && self.caller.expires_at().is_none() {
             return call.await;
         }

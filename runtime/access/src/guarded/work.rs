@@ -7,6 +7,9 @@
 //!   schedule, and [`Checked::check_could_create`] an execution.
 //!
 //! A *hook* is the `after_failure` task in a policy. It is checked like any other work.
+//!
+//! A *confined* caller is restricted to one namespace. Its *limits* are the budgets and the quota that all its work
+//! must have, and its *ceilings* are the highest priority and the longest retention that it may set.
 
 use super::Checked;
 use crate::denial::Denial;
@@ -22,10 +25,12 @@ use leasehold_core::record::Extras;
 use serde_json::{Map, Value, json};
 use std::fmt::Display;
 
+/// The names of three fields in a policy's JSON.
 const BUDGETS: &str = "budget_ids";
 const HOOK: &str = "after_failure";
 const QUOTA: &str = "quota_policy_id";
 
+/// Returns the error for a policy that cannot be read.
 pub(super) fn malformed(detail: String) -> EngineError {
     EngineError::validation(ValidationKind::InvalidPolicyJson, detail)
 }
@@ -76,6 +81,7 @@ impl Checked {
         }
     }
 
+    /// Rejects a value above the ceiling `most`, if there is one.
     fn check_ceiling<T: PartialOrd + Display + Copy>(
         &self,
         field: &str,
@@ -143,6 +149,7 @@ impl Checked {
         self.check_has_limits(&terms.budget_ids, terms.quota_policy_id)
     }
 
+    /// Rejects stored work that lacks one of the caller's budgets or its quota.
     fn check_has_limits(&self, budgets: &[BudgetId], quota: Option<QuotaPolicyId>) -> EngineResult<()> {
         let own = self.caller.permissions();
         let name = self.caller.name();

@@ -2,6 +2,10 @@
 //!
 //! An empty list does not mean that the operation is unchecked. Either its row rejects confined callers, or its method
 //! on `Checked` confines the call, or the operation concerns nobody's data.
+//!
+//! A `Name` is a part of the arguments that must be checked or audited, such as an execution's id or a lane.
+//! `subject.rs` says what each variant requires of a *confined* caller, who is restricted to one namespace. The
+//! `guard!` blocks give each method's signature, and after `=` its names.
 
 use super::subject::Name::{self, Change, Execution, ExistingFlow, Flow, Input, Lane, Output, Task};
 use bytes::Bytes;
@@ -61,10 +65,12 @@ fn voting<'a>(id: &'a mut ExecutionId, vote: &str, by: &str, at: &c::WaitpointNa
     vec![Execution(id), Change(Ok(json!({"vote": vote, "sent_as": by, "at": at.key(), "waitpoint_id": at.id()})))]
 }
 
+/// Names a flow and one of its members.
 fn member<'a>(flow: &'a mut FlowId, id: &'a mut ExecutionId) -> Vec<Name<'a>> {
     vec![Flow(flow), Execution(id)]
 }
 
+/// Returns the execution whose edges are listed.
 fn end_of(direction: &mut EdgeDirection) -> &mut ExecutionId {
     let (EdgeDirection::Outgoing(id) | EdgeDirection::Incoming(id)) = direction;
     id
@@ -81,6 +87,7 @@ macro_rules! edge {
     };
 }
 
+/// Names a single execution.
 macro_rules! execution {
     ($id:expr) => {
         vec![Execution(&mut $id)]

@@ -1,4 +1,5 @@
-//! Reaches the application's keyed actors and fleets, on whichever node they run.
+//! Gives an embedded client access to the fleets on all nodes, and to the deprecated keyed actors, which live actors
+//! have replaced.
 
 use super::Client;
 use leasehold_actors::fleet_control::FleetControl;

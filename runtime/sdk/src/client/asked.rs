@@ -1,4 +1,7 @@
 //! Waits for the result of a message to a durable actor.
+//!
+//! The errors must tell the caller whether the message may still run. Once it is stored, a failure to read its result
+//! is therefore reported as a timeout, and never as a refusal that would invite sending it again.
 
 use super::target::{self, Target};
 use leasehold_contract::{
@@ -183,6 +186,7 @@ async fn result(target: &dyn Target, sent: &Sent, max: Duration) -> Result<Optio
     })
 }
 
+/// Decodes the result of a completed execution. The error says that the execution itself has succeeded.
 pub(super) fn decode<O: DeserializeOwned>(id: ExecutionId, result: Option<&[u8]>) -> EngineResult<O> {
     crate::results::decode(result).map_err(|error| {
         let expected = std::any::type_name::<O>();

@@ -1,4 +1,5 @@
-//! Adds keys to a submission: for its quota, against other executions of its kind, and for its turn.
+//! Defines the options of a submission that take a key: the key of its quota, the keys that make it a singleton, a
+//! replacement or a debounce, and the key by which tenants take fair turns.
 
 use super::Submission;
 use super::keys::UniqueKey;
@@ -14,7 +15,7 @@ const LANES_MAX: u8 = 64;
 impl<T> Submission<T> {
     /// Applies the limits of its [quota policy](Self::quota) to this key alone, such as a customer.
     ///
-    /// A key has 1 to 256 bytes, and is not created.
+    /// A key has 1 to 256 bytes, and need not be created first.
     ///
     /// The limits are exact, even in a cluster. All executions without a quota key share one limit. Children inherit
     /// the quota key unless you give them their own.
@@ -93,6 +94,8 @@ impl<T> Submission<T> {
         self
     }
 
+    /// Sets the key of `singleton`, `replacing` or `debounce`. `method` is the option's name, for the error if two of
+    /// them are combined.
     fn with_mode(mut self, method: &'static str, mode: KeyMode, key: String) -> Self {
         match self.draft.keys.mode.replace(UniqueKey { method, mode, key }) {
             Some(UniqueKey { method: earlier, .. }) if earlier != method => self

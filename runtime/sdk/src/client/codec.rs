@@ -1,4 +1,7 @@
 //! Encodes the payloads of submissions, and gives the clients their methods for key rotation and object cleanup.
+//!
+//! An *object* holds one large value in the codec's object storage. A *draft* is a submission that is not sent yet. A
+//! *salt* makes the encoding of equal payloads differ.
 
 use super::draft::{Draft, FlowDraft};
 use super::target::Target;
@@ -70,6 +73,7 @@ both_clients!(
     }
 );
 
+/// Finds, and unless it is a dry run marks or deletes, the unused objects that are older than `older_than`.
 async fn sweep(target: &dyn Target, older_than: Duration, mode: Sweep) -> EngineResult<Vec<String>> {
     let age_ms = u64::try_from(older_than.as_millis()).unwrap_or(u64::MAX);
     target.codec().sweep(target.engine(), target.clock().now().minus(age_ms), mode).await
@@ -89,6 +93,7 @@ impl Draft {
         Some(key.as_deref().or(flow).map_or_else(own, str::to_owned))
     }
 
+    /// Encodes the payload, and uploads it if it is large. `flow` is the id of its flow, if the caller chose one.
     pub(super) async fn encode(&mut self, target: &dyn Target, flow: Option<&str>) -> EngineResult<()> {
         self.encode_with(&mut target.codec().encoder(target.engine(), || ()), target, flow).await
     }
@@ -132,6 +137,7 @@ impl FlowDraft {
 /// so that none overtakes another in a mailbox.
 pub(super) async fn encode_all(target: &dyn Target, drafts: &mut [Draft]) {
     let mut encoder = target.codec().encoder(target.engine(), || ()).parallel();
+    // The number of drafts whose uploads are known to be complete.
     let mut stored = 0;
     let encoding = async {
         for (index, draft) in drafts.iter_mut().enumerate() {

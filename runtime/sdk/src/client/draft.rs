@@ -1,4 +1,7 @@
-//! Holds what the builders have collected, and turns it into arguments once the time and the ids are known.
+//! Holds the options that the builders of submissions and flows have collected, in a *draft*.
+//!
+//! The engine's arguments are built only when the draft is sent, because delays count from that moment, and ids depend
+//! on all the options.
 
 use super::keys::Keys;
 use super::outbox::Destination;
@@ -40,7 +43,7 @@ static BLANK: LazyLock<CreateExecution> = LazyLock::new(|| CreateExecution {
 pub(super) struct Draft {
     pub args: CreateExecution,
     pub given_id: Option<ExecutionId>,
-    /// False if the server may use the namespace to which the API key is confined.
+    /// True if the caller has set the namespace. Otherwise the server may use the one to which the API key is confined.
     pub names_namespace: bool,
     /// True if a duplicate with other content is an error, and not only a warning.
     pub refuses_different: bool,
@@ -91,7 +94,8 @@ impl Draft {
         Some(Destination { namespace, name: mailbox.name.clone(), key: mailbox.key.clone() })
     }
 
-    /// Rejects the option that needs an answer before the application's transaction commits.
+    /// Rejects `refuse_different` for a submit inside the application's transaction, which gets no response that could
+    /// report a duplicate.
     pub fn check_for_inbox(&self) -> EngineResult<()> {
         if self.refuses_different {
             return Err(EngineError::invalid_input(
@@ -101,8 +105,9 @@ impl Draft {
         Ok(())
     }
 
-    /// Returns the arguments with an id. A generated id selects the partition that would hold a duplicate, or that
-    /// holds the rest of its mailbox.
+    /// Returns the arguments with an id. An id determines its partition, so a generated one is chosen to fall into the
+    /// partition that would hold a duplicate, or that holds the rest of its mailbox. `runs` chooses the partitions of
+    /// new executions.
     pub fn place(
         self,
         now: TimestampMs,
@@ -174,7 +179,7 @@ impl Draft {
 pub(super) struct FlowDraft {
     pub kind: String,
     pub namespace: Namespace,
-    /// False if a server may use the namespace of a confined key.
+    /// True if the caller has set the namespace. Otherwise the server may use the one to which the API key is confined.
     pub names_namespace: bool,
     pub given_id: Option<FlowId>,
     pub nodes: Vec<NodeDraft>,

@@ -16,6 +16,7 @@ use std::panic::Location;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The default time that an ask waits for its result.
 const ASK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The pause before a watch connects again.
@@ -127,6 +128,7 @@ impl<A: DurableActor> ActorHandle<A> {
         Ok(Feed::new(stream::try_unfold(start, |(this, mut feed, last)| async move {
             loop {
                 let stored = this.next(&mut feed).await?;
+                // A feed that has reconnected starts with the current state again, which must not be yielded twice.
                 if last != Some(stored.version) {
                     let snapshot = Snapshot { state: this.decode(stored.clone()).await?, version: stored.version };
                     return Ok(Some((snapshot, (this, feed, Some(stored.version)))));
@@ -135,6 +137,7 @@ impl<A: DurableActor> ActorHandle<A> {
         })))
     }
 
+    /// Opens the engine's feed of this actor's states.
     async fn open(&self) -> EngineResult<ActorFeed> {
         let args = WatchActor::new(self.address.name(), self.address.key()).in_namespace(self.namespace.clone());
         self.target.engine().watch_actor(args).await
@@ -155,16 +158,19 @@ impl<A: DurableActor> ActorHandle<A> {
         }
     }
 
+    /// Returns the arguments that read this actor's state.
     fn reading(&self) -> ReadActor {
         ReadActor::new(self.address.name(), self.address.key()).in_namespace(self.namespace.clone())
     }
 
+    /// Decrypts a stored state, migrates it to the current schema, and decodes it.
     async fn decode(&self, stored: ActorSnapshot) -> EngineResult<A> {
         let stored = self.target.codec().open_state(stored).await?;
         let unreadable = |cause| format!("the state of {} cannot be read: {cause}", self.address);
         read(&stored).map(|(state, _)| state).map_err(|cause| EngineError::invalid_input(unreadable(cause)))
     }
 
+    /// Builds a message with the default options.
     #[track_caller]
     fn unsent<I: Serialize, O>(&self, verb: Verb, method: Method<A, I, O>, argument: I) -> Unsent {
         let name = self.address.name().to_owned();

@@ -1,4 +1,5 @@
-//! Delivers events to an application's own actor.
+//! Forwards the engine's events to an application's own ractor actor, which cannot await a subscription while it
+//! handles other messages.
 
 use leasehold_actors::events::{Received, Subscription};
 use ractor::{ActorRef, Message};

@@ -1,4 +1,5 @@
-//! A flow, declared in one expression and submitted as one.
+//! Builds a flow, a graph of executions that depend on each other, and submits it as a whole. In this file a *node* is
+//! a member of that graph, and its *upstreams* are the nodes that it waits for.
 
 use super::DEFAULT_NAMESPACE;
 use super::draft::{FlowDraft, NodeDraft};
@@ -60,6 +61,7 @@ impl Flow {
         }
     }
 
+    /// Remembers an error for [`Self::send`], unless an earlier argument was invalid too.
     fn refuse(mut self, error: EngineError) -> Self {
         self.draft.refused = self.draft.refused.or(Some(error));
         self
@@ -141,6 +143,7 @@ impl Flow {
         }
     }
 
+    /// Adds upstreams to the last node. With `takes`, an upstream's result becomes the node's payload.
     fn depends<N: Into<String>>(mut self, upstreams: impl IntoIterator<Item = N>, takes: bool) -> Self {
         match self.draft.nodes.last_mut() {
             Some(node) => {
@@ -151,6 +154,7 @@ impl Flow {
         }
     }
 
+    /// Sets how many upstreams the last node needs.
     fn policy(mut self, policy: EdgeGroupPolicy) -> Self {
         let is_always = |policy| policy == EdgeGroupPolicy::Always;
         match self.draft.nodes.last_mut() {
@@ -179,6 +183,7 @@ impl Flow {
     }
 }
 
+/// Returns the error for an option of a node that is set before any node exists.
 fn no_node(argument: &str) -> EngineError {
     EngineError::invalid_input(format!("{argument}: add a node to the flow before setting this option"))
 }

@@ -1,4 +1,4 @@
-//! Cancels all work of a group.
+//! Cancels all work of a *group*, a name that submissions can carry and that their children inherit.
 
 use super::overload::ClockTimer;
 use super::target::Target;
@@ -8,7 +8,8 @@ use leasehold_contract::{CancelGroup, EngineResult};
 use leasehold_core::ids::Namespace;
 use std::sync::Arc;
 
-/// The cancel of a group that is not sent yet. Awaiting it gives the number of members that it has ended itself.
+/// The cancellation of a group, which is not sent yet. Awaiting it returns the number of members that it has cancelled
+/// directly.
 #[must_use = "nothing is cancelled until it is awaited"]
 #[derive(Clone, Debug)]
 pub struct CancelAll {

@@ -1,4 +1,7 @@
 //! Keeps one client's submissions of a key in order, because the order of arrival decides which one wins.
+//!
+//! The key is an idempotency key, or that of a singleton, a replacement or a debounce. Concurrent requests could
+//! overtake each other, so each key has a lock that its submissions take in turn.
 
 use super::draft::Draft;
 use std::collections::{BTreeSet, HashMap};
@@ -11,6 +14,7 @@ type Key = (Option<Arc<str>>, String);
 /// The fair lock of one key. It counts the calls that have taken it, so that a retry can notice a later call.
 type Queue = tokio::sync::Mutex<u64>;
 
+/// The locks of the keys that a client is submitting.
 #[derive(Default)]
 pub(super) struct KeyOrder(Mutex<HashMap<Key, Weak<Queue>>>);
 
@@ -67,6 +71,7 @@ impl Position {
     }
 }
 
+/// Returns the key by which a submission must be ordered, if it has one.
 fn key_of(draft: &Draft) -> Option<Key> {
     match &draft.keys.mode {
         Some(unique) => Some((Some(draft.args.execution_kind.clone()), unique.key.clone())),

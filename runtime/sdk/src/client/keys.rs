@@ -1,4 +1,6 @@
 //! Holds the keys of a submission, and turns them into its policy, its idempotency key and its lane.
+//!
+//! These are the keys of options such as `quota_key`, `singleton` and `debounce`, and not API keys.
 
 use crate::queueing::Queueing;
 use leasehold_contract::{CreateExecution, EngineError, EngineResult};
@@ -11,10 +13,13 @@ use std::time::Duration;
 /// The keys that the builder has collected.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Keys {
+    /// The key of `quota_key`.
     pub quota: Option<String>,
     pub mode: Option<UniqueKey>,
     pub debounce_max: Option<Duration>,
+    /// True if a debounced execution starts only after the previous one of its key has ended.
     pub debounce_waits: bool,
+    /// True if the idempotency key lasts for as long as the execution is stored.
     pub keep_key: bool,
     /// Identifies one call, so that the server recognises its repeat.
     pub token: Option<uuid::Uuid>,

@@ -1,4 +1,4 @@
-//! Sets the state of lanes.
+//! Lets a client pause, drain, disable or resume a lane.
 
 use leasehold_contract::{Controls, EngineResult, LaneChange, SetLaneState};
 use leasehold_core::ids::LaneId;

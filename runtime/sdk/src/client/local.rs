@@ -1,4 +1,5 @@
-//! The client of an engine in the same process.
+//! Defines the client of an engine in the same process. It generates the ids of executions itself, and retries the
+//! calls that a busy node refuses.
 
 use super::codec::encode_all;
 use super::draft::{Draft, FlowDraft};
@@ -55,9 +56,12 @@ pub struct Client {
 /// The [`Target`] of an embedded client.
 pub(super) struct Local {
     engine: EngineHandle,
+    /// The budgets and quotas that this client has already checked for existence.
     seen_limits: SeenLimits,
+    /// Keeps the sends to each mailbox in order.
     outboxes: Outboxes,
     codec: Codec,
+    /// Keeps the submissions of each key in order.
     order: KeyOrder,
 }
 
@@ -111,6 +115,7 @@ impl Local {
         results
     }
 
+    /// Sends one create. It returns a list, so that it can serve as the `send` of [`Self::create_all`].
     async fn create_one(&self, (args, is_new_id): Create) -> Results {
         vec![if is_new_id {
             self.engine.create_new_execution(args).await

@@ -30,12 +30,14 @@ fn is_kept(create: &CreateExecution, now: TimestampMs) -> bool {
         .is_ok_and(|first| Keep { max_age_ms: first.own_retention_ms(), max_count: None }.lasts(KEEP_MIN_MS))
 }
 
-/// Replaces each `outcome_unknown` in `results` once a resend succeeds. Other errors say nothing about the first try.
+/// Resends each submission whose result is `outcome_unknown`, and replaces that result once a resend succeeds. The
+/// error of a resend says nothing about the first try, so it replaces nothing.
 pub(super) async fn resolve(
     engine: &EngineHandle,
     creates: &[(CreateExecution, bool)],
     results: &mut [EngineResult<CreateOutcome>],
 ) {
+    // A response can be lost only between the nodes of a cluster.
     if results.iter().any(is_unknown) && engine.cluster_report().is_some() {
         tokio::select! {
             biased;
@@ -87,7 +89,8 @@ async fn resend(
     }
 }
 
-/// An execution with the generated id comes from the first try, so to the caller it is not a duplicate.
+/// Returns the outcome to report for a resend. A duplicate with the generated id was created by the first try, so to
+/// the caller it is new.
 fn original_outcome(create: &CreateExecution, outcome: CreateOutcome) -> CreateOutcome {
     match outcome {
         CreateOutcome::Duplicate { execution_id } if execution_id == create.execution_id => {

@@ -1,4 +1,4 @@
-//! Moves executions in time and replays flows.
+//! Gives clients an operator's calls: reading an execution's status, changing its start time, and replaying a flow.
 
 use super::overload::retrying;
 use super::target::Target;

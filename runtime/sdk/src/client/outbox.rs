@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 /// The bytes of payloads in one request. Its body stays below the 1 MiB that many proxies allow.
 const BYTES_MAX: usize = 256 << 10;
 
-/// A mailbox. Without a namespace, the server takes that of a confined key.
+/// The address of a mailbox. Without a namespace, the server uses the one to which the API key is confined.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Destination {
     pub namespace: Option<Namespace>,
@@ -23,8 +23,11 @@ pub(super) struct Destination {
 }
 
 struct Queued<T, R> {
+    /// One send that waits for its request.
     item: T,
+    /// The size of its payload.
     bytes: usize,
+    /// Returns the response to the caller.
     port: oneshot::Sender<EngineResult<R>>,
 }
 
@@ -88,6 +91,7 @@ struct Sender<T, R> {
 }
 
 impl<T, R> Sender<T, R> {
+    /// Sends one request after another, until the queue is empty or a send fails with a temporary error.
     async fn run(mut self, send: impl Fn(Vec<T>) -> BoxFuture<'static, Vec<EngineResult<R>>>) {
         while let Some(batch) = self.next_batch() {
             let (items, mut ports): (_, Vec<_>) = batch.into_iter().map(|one| (one.item, one.port)).unzip();

@@ -1,4 +1,4 @@
-//! The answers of submissions and waits.
+//! Defines what a client returns for a submission, for a flow, and for a wait until an execution ends.
 
 use bytes::Bytes;
 use leasehold_contract::CreateOutcome;
@@ -18,7 +18,7 @@ pub struct Submitted {
     pub duplicate: bool,
 }
 
-/// The answer of a target.
+/// The response to a create, from an embedded engine or a server.
 #[derive(Clone)]
 pub(super) struct Created {
     pub submitted: Submitted,

@@ -24,6 +24,7 @@ impl Timer for ClockTimer<'_> {
     }
 }
 
+/// Makes a call, and repeats it with a backoff while the engine refuses it for overload, up to the target's limit.
 pub(super) async fn retrying<T, F: Future<Output = EngineResult<T>>>(
     target: &dyn Target,
     call: impl Fn() -> F,

@@ -1,4 +1,7 @@
-//! Sets the limits of a quota policy, whether it exists or not.
+//! Implements `put_quota`, which gives a quota exactly the stated limits, whether or not it exists. The engine has only
+//! separate operations to create and to update one.
+//!
+//! A quota's limits apply to each quota key. Its *total* is an optional limit over all keys together.
 
 use leasehold_contract::{
     CreateQuotaPolicyWithWarnings, Engine, EngineResult, QuotaStatus, UpdateQuotaPolicyWithTotal,

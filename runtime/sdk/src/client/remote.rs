@@ -1,4 +1,4 @@
-//! The client of a server.
+//! Defines the client that reaches a server over HTTP.
 //!
 //! Only the server knows its partitions, so it chooses the ids of executions. Delays count from its clock.
 //!
@@ -100,8 +100,11 @@ pub(super) struct Remote {
     engine: HttpEngine,
     clock: SystemClock,
     entropy: SystemEntropy,
+    /// The budgets and quotas that this client has already checked for existence.
     seen_limits: SeenLimits,
+    /// Keeps the submissions of each key in order.
     order: KeyOrder,
+    /// Keeps the sends to each mailbox in order.
     outboxes: Outboxes,
     /// The monotonic second from which submissions carry a token again.
     tokens_from_s: AtomicU64,
@@ -166,6 +169,7 @@ impl RemoteClient {
     }
 
     fn of(addresses: Addresses, codec: Codec) -> Self {
+        // `merging` lets concurrent submissions share a request.
         let engine = addresses.engine().merging();
         Self {
             target: Arc::new(Remote {
@@ -323,6 +327,7 @@ impl Target for Remote {
         &self.outboxes
     }
 
+    /// Returns zero, because `HttpEngine` retries an overloaded server itself.
     fn overload_limit(&self) -> Duration {
         Duration::ZERO
     }

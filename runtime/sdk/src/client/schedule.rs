@@ -1,4 +1,6 @@
-//! Builds the definition of a schedule.
+//! Builds the definition of a schedule: when it is due, and which execution or flow it then submits.
+//!
+//! In this file a *run* is one execution or flow that the schedule creates.
 
 use crate::hook::Hook;
 use crate::queueing::Queueing;
@@ -35,6 +37,7 @@ pub struct Schedule {
     quota: Option<QuotaPolicyId>,
     quota_key: Option<String>,
     priority: Option<i32>,
+    /// The task whose defaults fill the options that the schedule does not set.
     task: Option<Definition>,
     queueing: Option<Queueing>,
     /// The cause of the first refused argument.
@@ -270,6 +273,8 @@ impl Schedule {
         }
     }
 
+    /// Returns the engine's arguments, with the limits and the queueing options merged into the policy. Fails with the
+    /// first invalid argument.
     pub(super) fn finish(mut self) -> EngineResult<PutSchedule> {
         if let Some(task) = self.task {
             self.apply_defaults(&task);
@@ -298,7 +303,8 @@ impl Schedule {
         }
     }
 
-    /// Returns the declaration of a set, in the namespace that its schedules name.
+    /// Returns the declaration of a *set*, which is all the schedules of one owner. They must all name the same
+    /// namespace.
     pub(crate) fn set(owner: String, schedules: Vec<Self>) -> EngineResult<DeclareSchedules> {
         let schedules = schedules.into_iter().map(Self::finish).collect::<EngineResult<_>>()?;
         let mut set = DeclareSchedules::new(owner, schedules);

@@ -1,4 +1,7 @@
 //! Stores, lists and controls schedules.
+//!
+//! A *run* is one execution or flow that a schedule creates. A *declared* schedule is defined in a program's code, and
+//! belongs to an *owner*. It is *retired* when its owner no longer declares it.
 
 use super::schedule::Schedule;
 use super::target::Target;
@@ -118,7 +121,7 @@ impl ScheduleHandle {
         args.idempotency_key = idempotency_key.map(str::to_owned);
         args.trace_context = self.trace.clone().or_else(leasehold_fleet::current_trace);
         match self.target.engine().trigger_schedule(args.clone()).await {
-            // An older server has started nothing.
+            // An older server has refused the field and started nothing, so it is safe to try again without it.
             Err(error) if error.is_unknown_field("trace_context") => {
                 args.trace_context = None;
                 self.target.engine().trigger_schedule(args).await
@@ -129,7 +132,7 @@ impl ScheduleHandle {
 
     /// Creates the missing runs of all past times in a range. After an error, the same call finishes the work.
     ///
-    /// Without `again` it refuses a time whose run retention may have removed.
+    /// Without `again`, it refuses a time that is so old that retention may have deleted its run.
     ///
     /// The runs start even while the schedule is paused. They ignore `overlap`, and do not block scheduled runs.
     pub async fn backfill(&self, range: std::ops::Range<TimestampMs>, again: bool) -> EngineResult<ScheduleBackfilled> {

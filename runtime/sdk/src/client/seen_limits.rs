@@ -1,4 +1,7 @@
 //! Remembers the quotas and budgets that a client has looked up, so that it warns of each once.
+//!
+//! A client warns if a submission names a quota or a budget that does not exist. That check costs a request, so it is
+//! made only for the first submission that names each.
 
 use leasehold_core::ids::{BudgetId, QuotaPolicyId};
 use std::collections::HashSet;
@@ -18,7 +21,7 @@ pub(super) enum Limit {
 pub(super) struct SeenLimits(Mutex<HashSet<Limit>>);
 
 impl SeenLimits {
-    /// Returns true if any of these is new.
+    /// Remembers these limits, and returns true if any of them is new. Once the set is full, none counts as new.
     pub fn add(&self, limits: Vec<Limit>) -> bool {
         let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let before = seen.len();

@@ -1,4 +1,7 @@
 //! Builds a client's message to a durable actor, and sends it until the outcome is known.
+//!
+//! Every message gets an idempotency key, so a request can be repeated without running the method twice. Messages pass
+//! through the client's *outbox*, a queue for each actor that keeps them in order and sends them in batches.
 
 use super::asked::{AskError, Asked, Sent};
 use super::codec::recheck_payload;
@@ -49,6 +52,7 @@ pub(super) struct Unsent {
     pub message: ActorMessage,
     /// The argument and the options, which are the same as those of a child task.
     pub child: Child,
+    /// True if a duplicate with other content is an error, and not only a warning.
     pub refuses_different: bool,
     pub timeout: Duration,
     /// The caller's source location, for the error if an actor's method misuses the client.
@@ -61,8 +65,11 @@ pub(super) struct Unsent {
 /// From its first poll on, dropping the future does not stop the message.
 #[must_use = "a message does nothing until it is awaited"]
 pub struct Sending<T> {
+    /// The message and its options, until the first poll takes them.
     unsent: Option<Unsent>,
+    /// Turns the message into the future that sends it.
     start: fn(Unsent) -> BoxFuture<'static, T>,
+    /// That future. Until the first poll it is a placeholder that never ends.
     running: BoxFuture<'static, T>,
 }
 
@@ -129,6 +136,7 @@ impl<T> std::fmt::Debug for Sending<T> {
 }
 
 impl Unsent {
+    /// Sends the message and waits for its result. The time for sending counts toward the timeout.
     pub async fn ask<O: DeserializeOwned>(self) -> Result<O, AskError> {
         let target = self.target.clone();
         let timeout = self.timeout;
@@ -141,8 +149,10 @@ impl Unsent {
         Ok(Asked::new(self.target.clone(), self.send().await?))
     }
 
+    /// Queues the message in the outbox, waits until it is stored, and checks whether a duplicate differs.
     async fn send(self) -> EngineResult<Sent> {
         let Self { target, to, verb, mut message, mut child, refuses_different, timeout, line } = self;
+        // This fails if an actor's method sends through a client, where it should use `Me::tell` or `Steps::ask`.
         check_send(line, (verb == Verb::Ask).then_some((to.namespace.as_ref(), &*to.name, &*to.key)))?;
 
         // Every message gets an idempotency key, so that `deliver` can safely retry it.
@@ -247,6 +257,7 @@ async fn deliver(
     }
 }
 
+/// Sends one request, and returns a result for each message.
 async fn send_once(target: &dyn Target, args: SendToActor) -> Vec<EngineResult<SentMessage>> {
     let count = args.items.len();
     target.engine().send_to_actor(args).await.map_or_else(|error| vec![Err(error); count], |sent| sent.items)

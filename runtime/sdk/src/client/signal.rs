@@ -1,4 +1,5 @@
-//! Builds a signal, and casts a vote.
+//! Sends signals to waiting executions. A *vote* is a signal named `approved` or `rejected`, which needs no waitpoint
+//! token.
 
 use super::CREATOR;
 use super::target::Target;
@@ -78,6 +79,7 @@ both_clients!(
     }
 );
 
+/// Delivers the vote `name` of the person `by` to the waitpoint with this key.
 async fn vote(target: &dyn Target, id: ExecutionId, key: &str, by: &str, name: &str) -> EngineResult<SignalOutcome> {
     let lane = target.engine().read_execution_info(id).await?.ok_or_else(EngineError::execution_not_found)?.lane_id;
     let waitpoint = WaitpointName::Key(key.to_owned());

@@ -30,7 +30,8 @@ both_clients!(
             Message { target: self.target.clone(), args: json.map(|json| SendMessage::new(id, topic).with_value(json)) }
         }
 
-        /// Returns an execution's whole journal, from its floor on. `list_steps` of the engine returns one page.
+        /// Returns an execution's whole journal, without the entries that a restart has deleted. `list_steps` of the
+        /// engine returns one page.
         ///
         /// The markers that workers store before a fallback are left out, so `seq` can have gaps.
         pub async fn steps(&self, id: ExecutionId) -> EngineResult<Vec<StepEntry>> {

@@ -1,4 +1,7 @@
 //! Builds the submission of a new execution.
+//!
+//! The builder's methods cannot fail. They collect the options in a `Draft`, which also remembers the first invalid
+//! argument, and awaiting the builder returns that error.
 
 use super::draft::Draft;
 use super::outbox::held_back;
@@ -51,6 +54,7 @@ impl Submission {
         Self { target, draft: Draft::new(execution_kind, input_payload), respond: |_, submitted| submitted }
     }
 
+    /// Applies the default options of a task's definition.
     pub(super) fn with_defaults(mut self, task: &Definition) -> Self {
         self.draft.args.policy_json = task.base_policy().map(|policy| policy.to_string().into());
         self.draft.quota = task.quota_id();
@@ -65,6 +69,7 @@ impl Submission {
 }
 
 impl<T> Submission<T> {
+    /// Changes the value that awaiting the submission returns.
     pub(super) fn returning<R>(self, respond: fn(Arc<dyn Target>, Submitted) -> R) -> Submission<R> {
         Submission { target: self.target, draft: self.draft, respond }
     }
@@ -74,11 +79,13 @@ impl<T> Submission<T> {
         self.returning(|_, submitted| submitted)
     }
 
+    /// Remembers an error for [`Self::send`], unless an earlier argument was invalid too.
     pub(super) fn refuse(mut self, error: EngineError) -> Self {
         self.draft.refused = self.draft.refused.or(Some(error));
         self
     }
 
+    /// Remembers the error of an invalid argument, under that argument's name.
     fn check<V>(self, argument: &str, checked: Result<V, InputError>) -> Self {
         match checked {
             Ok(_) => self,
@@ -279,6 +286,7 @@ impl<T: 'static> IntoFuture for Submission<T> {
 
 /// Sends one submission. One with an ordered key goes through the outbox of its mailbox, which keeps the order.
 async fn submit(target: &Arc<dyn Target>, draft: Draft) -> EngineResult<Submitted> {
+    // The review keeps what is needed to warn about mistakes once the response has arrived.
     let review = Review::of(&draft);
     let created = match draft.destination() {
         None => target.create(draft).await,

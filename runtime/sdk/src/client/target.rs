@@ -13,7 +13,7 @@ use leasehold_contract::{
 use leasehold_core::ids::ExecutionId;
 use std::time::Duration;
 
-/// The pause before a wait that was interrupted goes on.
+/// The shortest pause before a wait for a result is repeated after a retryable error.
 const WAIT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Keeps `Duration::MAX` within the range of a clock.
@@ -44,6 +44,7 @@ pub(super) trait Target: std::fmt::Debug + Send + Sync {
 
     fn entropy(&self) -> &dyn Entropy;
 
+    /// Returns the budgets and quotas that this client has already checked for existence.
     fn seen_limits(&self) -> &SeenLimits;
 
     fn outboxes(&self) -> &Outboxes;
@@ -57,6 +58,7 @@ pub(super) trait Target: std::fmt::Debug + Send + Sync {
     /// Returns how long the SDK retries a refusal for overload. It is zero if the engine does that itself.
     fn overload_limit(&self) -> Duration;
 
+    /// Encodes and sends one submission.
     async fn create(&self, submission: Draft) -> EngineResult<Created>;
 
     /// Returns the arguments with their id, for the store's inbox, and the store's number of flow partitions.
@@ -67,10 +69,10 @@ pub(super) trait Target: std::fmt::Debug + Send + Sync {
 
     async fn submit_flow(&self, flow: FlowDraft) -> EngineResult<SubmittedFlow>;
 
-    /// `is_new` promises that the signal's id was never sent.
+    /// Delivers a signal. `is_new` promises that the signal's id was never sent, so the engine need not look it up.
     async fn signal(&self, args: DeliverSignal, is_new: bool) -> EngineResult<SignalOutcome>;
 
-    /// Returns nothing if the execution has not ended within `max`.
+    /// Waits for an execution to end. Returns `None` if it has not ended within `max`.
     async fn outcome(&self, id: ExecutionId, max: Duration) -> EngineResult<Option<Outcome>>;
 }
 

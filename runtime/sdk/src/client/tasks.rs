@@ -93,6 +93,7 @@ impl<O> fmt::Debug for TaskHandle<O> {
     }
 }
 
+/// Waits for a task to end, and returns its result, or reads why it has failed or is still waiting.
 async fn wait_for_result(
     target: &dyn Target,
     execution_id: ExecutionId,
@@ -112,6 +113,7 @@ async fn wait_for_result(
     };
 
     let (reason, category) = describe_failure(target, state, read_failure(target, execution_id).await).await;
+    // An ordered task's permanent error is stored with this prefix, which only the engine needs.
     let category = category.trim_start_matches(REJECTED).to_owned();
     Err(TaskError::Failed { execution_id, state, reason, category })
 }

@@ -30,8 +30,10 @@ pub(super) fn replayed(answer: ReplayAnswer) -> Replayed {
 
 /// The parts of a submission that are kept while it is sent, to check the response for mistakes.
 pub(super) struct Review {
-    /// Absent if a duplicate is impossible, or is expected to differ.
+    /// A copy of the submission, to compare with a duplicate. It is absent if a duplicate is impossible, or is expected
+    /// to differ.
     compared: Option<Box<Draft>>,
+    /// The budgets and the quota that the submission names.
     limits: Vec<Limit>,
 }
 
@@ -134,6 +136,7 @@ pub(super) async fn compare(target: &dyn Target, id: ExecutionId, mut draft: Dra
     }
 }
 
+/// Warns of each budget or quota of an execution that does not exist.
 async fn warn_of_missing_limits(target: &dyn Target, execution: ExecutionId) {
     match target.engine().explain_execution(ExplainExecution::new(execution)).await {
         Ok(explained) => {

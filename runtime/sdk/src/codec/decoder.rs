@@ -2,6 +2,10 @@
 //!
 //! Each `open_*` method decodes the values in one kind of response. A value is *stale* if this codec would now write it
 //! with another layer or key.
+//!
+//! An *envelope* is the JSON object in which the codec wraps an encoded value, and a value is *marked* if it begins
+//! like one. A *layer* is one transformation, such as encryption. A large value is kept in object storage, so decoding
+//! it needs a download. A *composed* payload is one that the engine has built from several values.
 
 use super::encoder::{Object, PayloadFields, payload_of, set_payload, targets};
 use super::envelope::{Codec, STORED, TRANSFERS_MAX, is_marked, unreadable};
@@ -38,6 +42,7 @@ fn in_parallel<'a, T: Send + 'a>(
     futures::stream::iter(downloads).buffered(TRANSFERS_MAX).try_collect().boxed()
 }
 
+/// Returns true if the data may contain an envelope anywhere. This is a cheap check before parsing.
 pub(super) fn mentions_envelope(data: &[u8]) -> bool {
     std::str::from_utf8(data).is_ok_and(|text| text.contains("$leasehold"))
 }
@@ -70,6 +75,7 @@ impl Codec {
         }
     }
 
+    /// Decodes journal entries. Those that need a download are decoded in parallel.
     pub(crate) async fn open_entries(&self, entries: &mut [StepEntry]) -> EngineResult<()> {
         let mut downloads = Vec::new();
         for entry in entries {
@@ -92,14 +98,15 @@ impl Codec {
         }
         let opened = self.open_text(&mut entry.reason).await;
 
-        // Two reasons may be undecodable without harm: an older engine truncates that of a `kept` entry, and that of a
-        // cancel never passed through a codec.
+        // Two reasons may be undecodable without harm. An older engine truncates the reason of a `kept` entry, which
+        // records a failed undo, and the reason of a cancel never passed through a codec.
         if entry.kind != EntryKind::Kept && entry.outcome != Some(PublicState::Cancelled) {
             opened?;
         }
         Ok(())
     }
 
+    /// Decodes the payloads of the undos in journal entries.
     pub(crate) async fn open_undos(&self, entries: &mut [StepEntry]) -> EngineResult<()> {
         for entry in entries {
             let Some(undo) = entry.undo.as_deref_mut() else { continue };
@@ -171,7 +178,9 @@ impl Codec {
         Ok((actor, is_stale))
     }
 
+    /// Decodes a task's payload, and the signals of the suspension that it resumes from.
     pub(crate) async fn open_task(&self, task: &mut Task) -> EngineResult<()> {
+        // The engine composes the payload of a flow member with results, and that of an `after_failure` task.
         let is_composed = task.payload_encoding.as_deref() == Some("json+results") || task.tags.contains_key(HOOK_TAG);
         if is_marked(&task.payload) {
             task.payload = self.decode(task.payload.clone()).await?;
@@ -225,6 +234,7 @@ impl Codec {
         }
     }
 
+    /// Decodes a frame of output, or the result or failure at the end of a followed execution.
     async fn open_item(self, mut item: FollowItem) -> EngineResult<FollowItem> {
         let spelled = match &mut item {
             FollowItem::Frame(frame) => Some((&mut frame.payload, &mut frame.encoding)),

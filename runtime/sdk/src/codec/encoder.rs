@@ -2,6 +2,9 @@
 //!
 //! An [`Encoder`] serves one call to the engine, and has a method for each kind of argument that holds values. It
 //! derives each value's salt from the call's seed and a counter, so a retry of the call produces the same bytes.
+//!
+//! A *salt* makes the encoding of equal values differ. An *envelope* is the JSON object that wraps an encoded value. In
+//! this file, *the store* is the codec's object storage for large values, and not the engine's store.
 
 use super::envelope::{Codec, Large, TRANSFERS_MAX, UNDECODED, is_marked, refused};
 use super::notes;
@@ -28,7 +31,7 @@ const REASON_BYTES_MIN: usize = 64;
 
 pub(super) type Object = BTreeMap<String, Box<RawValue>>;
 
-/// The use of a value.
+/// The use of a value, which decides its salt and whether it may move to the store.
 #[derive(Clone, Copy, Debug)]
 pub enum Role<'a> {
     /// A payload with its salt. The engine compares it with earlier submits, so all SDKs must choose the same salt.
@@ -42,8 +45,10 @@ pub enum Role<'a> {
 /// One pass over the values of a call. Each gets a salt of its own.
 pub struct Encoder<'a> {
     codec: &'a Codec,
+    /// The engine that is recorded as the owner of uploaded objects, so that only its cleanup deletes them.
     owner: &'a dyn Engine,
     seed: String,
+    /// The number of salts derived so far.
     count: u32,
     /// The uploads that wait to be sent together. Without a queue, each is sent at once.
     queue: Option<Vec<Large<'a>>>,
@@ -113,12 +118,13 @@ impl Encoder<'_> {
         Ok(encoded)
     }
 
+    /// Returns the salt of the call's next value.
     fn salt(&mut self) -> Vec<u8> {
         self.count += 1;
         format!("{} {}", self.seed, self.count).into_bytes()
     }
 
-    /// Returns `None` for a value that stays as it is.
+    /// Encodes a value. Returns `None` if it stays as it is.
     pub async fn bytes(&mut self, data: Option<&Bytes>, role: Role<'_>) -> EngineResult<Option<Bytes>> {
         let codec = self.codec;
         let Some(data) = data.filter(|data| codec.changes(data)).cloned() else { return Ok(None) };
@@ -155,6 +161,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
+    /// Encodes a text that never moves to the store.
     pub(crate) fn text(&mut self, text: String) -> EngineResult<String> {
         let salt = self.salt();
         self.codec.inline(text.into(), &salt).map(|new| String::from_utf8_lossy(&new).into_owned())
@@ -164,6 +171,7 @@ impl Encoder<'_> {
     /// third at a time until the envelope fits.
     pub(crate) fn reason(&mut self, reason: &mut String) -> EngineResult<()> {
         let mut most = REASON_BYTES_MAX;
+        // A reason that looks like an envelope must be escaped. One that reports a failure to decode stays readable.
         if !(self.codec.0.reasons || is_marked(reason.as_bytes())) || reason.starts_with(UNDECODED) {
             return Ok(());
         }
@@ -177,6 +185,7 @@ impl Encoder<'_> {
         }
     }
 
+    /// Encodes the payload of a child, an undo or a message.
     async fn child(&mut self, child: Option<&mut ChildRequest>, role: Role<'_>) -> EngineResult<()> {
         let Some(child) = child else { return Ok(()) };
         self.json(&mut child.payload, role).await?;
@@ -206,6 +215,7 @@ impl Encoder<'_> {
         Ok(entries)
     }
 
+    /// Encodes frames of output. Summary frames stay readable, because the engine merges them.
     pub(crate) fn frames(mut self, frames: &mut [Frame]) -> EngineResult<()> {
         for frame in frames.iter_mut().filter(|frame| frame.mode != StreamMode::Summary) {
             let data = frame.encoding.bytes(&frame.payload)?;
@@ -217,6 +227,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
+    /// Encodes an actor's new state, and the results, tells, reminders and rejections of its messages.
     pub(crate) async fn finish(mut self, actor: &str, mut finish: FinishMessages) -> EngineResult<FinishMessages> {
         self = self.parallel();
         if let Some(plain) = finish.state.take() {
@@ -255,6 +266,7 @@ fn with_public_fields(envelope: &[u8], state: &[u8], public: &[String]) -> Vec<u
 pub(super) type PayloadFields<'a> = (&'a mut Option<Box<RawValue>>, &'a mut Option<String>);
 
 impl Codec {
+    /// Encodes the payloads of schedules. The salt is empty, so declaring a schedule again gives the same bytes.
     pub(crate) async fn encode_schedules(&self, owner: &dyn Engine, schedules: &mut [PutSchedule]) -> EngineResult<()> {
         for schedule in schedules {
             for (json, binary) in targets(schedule.execution.as_mut(), schedule.flow.as_mut()) {
@@ -266,6 +278,7 @@ impl Codec {
     }
 }
 
+/// Replaces a payload in whichever of the two fields holds it.
 pub(super) fn set_payload((json, binary): PayloadFields<'_>, data: &[u8]) -> EngineResult<()> {
     if let Some(json) = json {
         *json = serde_json::from_slice(data).map_err(malformed)?;
@@ -275,6 +288,7 @@ pub(super) fn set_payload((json, binary): PayloadFields<'_>, data: &[u8]) -> Eng
     Ok(())
 }
 
+/// Returns the bytes of a payload, from whichever of the two fields holds it.
 pub(super) fn payload_of(json: Option<&RawValue>, binary: Option<&str>) -> EngineResult<Bytes> {
     match json {
         Some(json) => Ok(json.get().to_owned().into()),
@@ -282,6 +296,7 @@ pub(super) fn payload_of(json: Option<&RawValue>, binary: Option<&str>) -> Engin
     }
 }
 
+/// Returns the payload fields of the execution, or of each flow member, that a schedule submits.
 pub(super) fn targets<'a>(
     execution: Option<&'a mut ScheduledExecution>,
     flow: Option<&'a mut ScheduledFlow>,

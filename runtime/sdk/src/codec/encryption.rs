@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 /// The layer that encrypts.
 #[derive(Clone, Debug)]
 pub struct Encryption {
+    /// The name of the key that encrypts new values.
     current: String,
     keys: BTreeMap<String, Key>,
 }
@@ -20,11 +21,14 @@ pub struct Encryption {
 #[derive(Clone, Debug)]
 struct Key {
     cipher: LessSafeKey,
+    /// Derives the nonce of each value.
     nonces: hmac::Key,
+    /// Computes the digests by which the engine recognises a duplicate payload.
     digests: hmac::Key,
 }
 
 impl Key {
+    /// Derives the keys from a secret of 64 hex digits.
     fn parse(hex: &str) -> Option<Self> {
         let digits: Vec<u32> = hex.trim().chars().map(|digit| digit.to_digit(16)).collect::<Option<_>>()?;
         let digits = <[u32; 64]>::try_from(digits).ok()?;
@@ -35,6 +39,7 @@ impl Key {
         Some(Self { cipher, nonces: signer(b"nonce"), digests: signer(b"digest") })
     }
 
+    /// Decrypts the base64 of a nonce, a ciphertext and its tag.
     fn open(&self, text: &str) -> Option<Vec<u8>> {
         let mut sealed = STANDARD.decode(text).ok()?;
         let nonce = Nonce::assume_unique_for_key(*sealed.first_chunk()?);

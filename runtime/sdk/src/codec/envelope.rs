@@ -103,6 +103,7 @@ type Digest = fn(&[u8]) -> String;
 #[derive(Clone, Default)]
 pub(super) struct Settings {
     layers: Vec<Arc<dyn Layer>>,
+    /// The object storage for large values, with the function that names its objects.
     pub store: Option<(Arc<dyn Store>, Digest)>,
     /// True if the reasons of failures are encoded too.
     pub reasons: bool,
@@ -110,7 +111,7 @@ pub(super) struct Settings {
     pub public: BTreeMap<String, Vec<String>>,
 }
 
-/// A layer that a value has passed.
+/// A layer whose envelope was found around a value, with the name of the key that it used.
 pub(super) struct Passed {
     name: String,
     pub key: Option<String>,
@@ -160,6 +161,7 @@ fn escaped(data: Bytes) -> Bytes {
     if is_marked(&data) { envelope("plain", [("data".to_owned(), STANDARD.encode(&data))]) } else { data }
 }
 
+/// Returns the retryable error for a failed upload.
 pub(super) fn refused(cause: &BoxError) -> EngineError {
     outage("store failed to write a value", cause)
 }
@@ -169,6 +171,7 @@ pub(super) fn is_marked(data: &[u8]) -> bool {
     data.starts_with(MARK)
 }
 
+/// Returns true if these bytes have the form of an object's name. See [`NAME_BYTES`].
 pub(super) fn is_name(name: &[u8]) -> bool {
     let is_hex = |digit: &u8| matches!(digit, b'0'..=b'9' | b'a'..=b'f');
     name.len() == NAME_BYTES && name[64] == b'-' && name[..64].iter().chain(&name[65..]).all(is_hex)
@@ -180,10 +183,12 @@ pub(crate) fn undecoded(error: &EngineError) -> Option<&str> {
     detail.starts_with(UNDECODED).then_some(detail)
 }
 
+/// Returns the error for a value that cannot be decoded.
 pub(crate) fn unreadable(cause: impl std::fmt::Display) -> EngineError {
     EngineError::invalid_input(format!("{UNDECODED}{cause}"))
 }
 
+/// Returns a retryable error for a failure of a layer or of the object storage.
 pub(super) fn outage(fault: &str, cause: &BoxError) -> EngineError {
     let message = format!("the codec's {fault}: {cause}");
     EngineError::Transport { backend: "codec", kind: BackendErrorKind::Transport, message }
@@ -260,6 +265,7 @@ impl Codec {
         if digests.is_empty() {
             return encoded;
         }
+        // The digests go before the outer closing brace, beside `$leasehold`.
         let member = format!(r#","digests":{}}}"#, serde_json::Value::from(digests));
         [&encoded[..encoded.len() - 1], member.as_bytes()].concat().into()
     }
@@ -286,7 +292,7 @@ impl Codec {
         Box::pin(self.open(data, &mut Vec::new())).await.map_err(unreadable)
     }
 
-    /// Also returns true for a *stale* value: this codec would write it with another layer or another key.
+    /// Decodes a value, and also returns true if it is *stale*: this codec would write it with another layer or key.
     pub(super) async fn decode_stored(&self, data: Bytes) -> EngineResult<(Bytes, bool)> {
         let mut passed = Vec::new();
         let data =
@@ -347,12 +353,14 @@ impl Codec {
         self.0.store.is_some()
     }
 
+    /// Returns true if the codec has a layer or a store.
     pub(crate) fn is_set(&self) -> bool {
         self.has_layers() || self.has_store()
     }
 
     /// Returns false if encoding leaves this value as it is.
     pub(crate) fn changes(&self, data: &[u8]) -> bool {
+        // An absent value stays absent. An empty codec changes only a value that would pass for an envelope.
         if self.is_set() { !matches!(data, b"" | b"null") } else { parse(data).is_some() }
     }
 

@@ -1,4 +1,4 @@
-//! Keeps large values in a folder.
+//! Keeps the values that are too large for the engine as files in a folder, one file for each.
 
 use super::envelope::{BoxError, Store};
 use bytes::Bytes;
@@ -20,6 +20,7 @@ impl Folder {
         Self(path.into())
     }
 
+    /// Runs file I/O on a blocking thread, and adds the folder to its error.
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
@@ -29,6 +30,7 @@ impl Folder {
     }
 }
 
+/// Turns the error for a missing file into `None`.
 fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -48,6 +50,7 @@ impl Store for Folder {
             let mut file = File::create_new(&draft)?;
             let written = file.write_all(&data).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&draft, path));
             written.and(if_present(fs::remove_file(draft)))?;
+            // The rename is durable only once the folder is synced.
             if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) }
         })
         .await

@@ -1,4 +1,5 @@
-//! Repeats a transfer that gets no response, so that one lost request cannot hold a task for ever.
+//! Repeats a *transfer*, an upload to or a download from the codec's object storage, if it gets no response. One lost
+//! request could otherwise hold a task for ever.
 //!
 //! A hung transfer looks the same as a slow one. So the earlier requests keep running, and the first success wins.
 
@@ -61,6 +62,7 @@ impl Codec {
     }
 }
 
+/// Wraps a store so that its uploads and downloads are repeated.
 struct Hedged(Arc<dyn Store>);
 
 #[async_impl]
@@ -114,6 +116,7 @@ async fn transfer<T: Send + 'static>(
     }
     let Ok(task) = TRANSFERRING.try_with(Coded::clone) else { return race(open, patience, request, None).await };
 
+    // A task that is close to its timeout repeats sooner.
     let patience = patience.min(task.patience().unwrap_or(Duration::MAX));
     task.losing_time(race(open, patience, request, Some(&task))).await
 }
@@ -136,7 +139,9 @@ async fn race<T: Send + 'static>(
 
         let reason = format!("the codec's store has not responded for {} s", patience.as_secs());
         match task {
+            // Without a lease, give up, but only after one repeat.
             Some(task) if task.is_lease_lost() && has_stalled => return Err(reason.into()),
+            // This stores the reason as the task's progress, where `explain` shows it. An empty note clears it.
             Some(task) => task.show(&reason).await,
             None => tracing::warn!(reason, "retrying a slow request to the codec's store"),
         }
@@ -151,6 +156,7 @@ async fn race<T: Send + 'static>(
     result
 }
 
+/// Waits for the next request whose result counts.
 async fn next_result<T>(open: &mut Requests<T>) -> Option<Result<T, BoxError>> {
     loop {
         if let Some(result) = open.next().await? {

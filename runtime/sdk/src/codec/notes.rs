@@ -2,6 +2,9 @@
 //!
 //! A *note* is the small object `NAME.STORE_ID` next to the object `NAME`. It contains `used`, or `unused` once a
 //! [sweep](super::unused) has *marked* the object. The note's modification time is then the time of the mark.
+//!
+//! An *object* holds one large value. A *sweep* deletes the objects that an engine no longer refers to, and must not
+//! delete those of another engine. `STORE_ID` identifies the engine's own store.
 
 use super::envelope::{BoxError, Store, is_name, outage};
 use bytes::Bytes;
@@ -53,10 +56,12 @@ pub(super) async fn put(store: &dyn Store, owner: &dyn Engine, name: &str, data:
 }
 
 impl Notes<'_> {
+    /// Returns the name of this engine's note for an object.
     fn name(self, object: &str) -> String {
         format!("{object}.{}", self.store_id)
     }
 
+    /// Lists the storage, and groups each object with its notes. Files with other names are ignored.
     pub async fn list(self) -> EngineResult<BTreeMap<String, Listed>> {
         let mut found = BTreeMap::<String, Listed>::new();
         for (whole, time) in
@@ -76,15 +81,18 @@ impl Notes<'_> {
         Ok(found)
     }
 
+    /// Returns true if this engine's note says that the object is unused.
     pub async fn is_marked(self, object: &str) -> EngineResult<bool> {
         let note = self.store.get(&self.name(object)).await;
         Ok(note.map_err(|cause| outage("store failed to read an owner note", &cause))? == UNUSED)
     }
 
+    /// Records that this engine uses the object.
     pub async fn claim(self, object: &str) -> EngineResult<()> {
         self.write(object, USED).await
     }
 
+    /// Records that this engine no longer refers to the object.
     pub async fn mark(self, object: &str) -> EngineResult<()> {
         self.write(object, UNUSED).await
     }

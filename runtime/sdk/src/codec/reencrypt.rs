@@ -1,4 +1,5 @@
-//! Rewrites actor states and schedules with the current key. Unlike executions, they never expire.
+//! Rewrites actor states and schedules with the current encryption key, so that an old key can be retired. Executions
+//! need no rewrite because they expire, but these two never do.
 
 use super::encoder::targets;
 use super::envelope::Codec;
@@ -21,7 +22,8 @@ pub struct Reencrypted {
     pub skipped: Vec<String>,
 }
 
-/// Returns 1 for a value that was written. Notes the place of one that was refused.
+/// Returns 1 for a value that was written, and 0 otherwise. If the value was refused, adds its *place*, such as
+/// `schedule default/nightly`, to `skipped`.
 fn tally(written: EngineResult<bool>, place: String, skipped: &mut Vec<String>) -> EngineResult<u64> {
     match written {
         Err(error) if error.code() == "invalid_input" => {
@@ -49,6 +51,8 @@ impl Codec {
         Ok(done)
     }
 
+    /// Stores a state again if it was encoded with another key or layer, and returns true if it did. The write is
+    /// conditional on the state's version, so it cannot undo a concurrent message.
     async fn rewrite_state(
         &self,
         engine: &dyn Engine,
@@ -67,6 +71,8 @@ impl Codec {
         engine.put_actor(put).await.map(|_| true)
     }
 
+    /// Stores a schedule again if one of its payloads was encoded with another key or layer, and returns true if it
+    /// did.
     async fn rewrite_schedule(&self, engine: &dyn Engine, answer: ScheduleAnswer) -> EngineResult<bool> {
         let ScheduleAnswer { schedule: Some(view), mut execution, mut flow, .. } = answer else { return Ok(false) };
         if !self.open_targets(targets(execution.as_mut(), flow.as_mut())).await? {

@@ -49,6 +49,7 @@ impl S3 {
         (self.credentials.read().unwrap_or_else(PoisonError::into_inner).clone(), format!("{}{name}", self.prefix))
     }
 
+    /// Sends a request to a signed URL, and returns the body of the response.
     async fn send(&self, method: Method, url: &str, body: Option<Bytes>) -> Result<Vec<u8>, BoxError> {
         let request = Request::new(
             method,

@@ -3,6 +3,9 @@
 //! A *sweep* reads all the engine's values to find the names in use. It then *marks* each old unused object, by
 //! changing its [note](super::notes). Only a later sweep deletes the object, so a backup that is younger than the mark
 //! still has all its values.
+//!
+//! An *object* holds one large value in the codec's object storage. Its *note* is a small companion object, which says
+//! that this engine owns it.
 
 use super::envelope::{Codec, NAME_BYTES, Store, is_name, outage};
 use super::notes::{Listed, Notes};
@@ -15,12 +18,13 @@ use std::collections::BTreeSet;
 
 const NO_IDENTITY: &str = "the server does not report its store id; upgrade it to 0.4.0 or later";
 
-/// The names that the engine holds.
+/// Collects the names of the objects to which the engine's values refer.
 struct Used(BTreeSet<String>);
 
 #[async_impl]
 impl Visitor for Used {
     async fn value(&mut self, _: &str, data: Bytes) {
+        // A name may be nested anywhere in a value, so take every run of bytes that has the form of one.
         let names = data.windows(NAME_BYTES).filter(|name| is_name(name));
         self.0.extend(names.map(|name| String::from_utf8_lossy(name).into_owned()));
     }
@@ -34,6 +38,7 @@ pub(crate) enum Sweep {
 }
 
 impl Codec {
+    /// Returns the codec's object storage, or an error if it has none.
     fn objects(&self) -> EngineResult<&dyn Store> {
         let store = self.0.store.as_ref().map(|(store, _)| &**store);
         store.ok_or_else(|| {
@@ -85,8 +90,10 @@ impl Codec {
     }
 }
 
+/// The two phases of a sweep, which run once the names in use are known.
 struct Sweeper<'a> {
     notes: Notes<'a>,
+    /// Objects and marks from after this time are left alone.
     before: TimestampMs,
     mode: Sweep,
 }

@@ -1,4 +1,7 @@
-//! Counts the stored values of each key, so that a key can be retired.
+//! Counts how many stored values each encryption key protects, so that an operator knows when a key can be retired.
+//!
+//! An *envelope* is the JSON object that wraps an encoded value, and a *place* says where a value is stored. An
+//! *object* holds a large value in the codec's object storage.
 
 use super::decoder::{mentions_envelope, unindented};
 use super::encoder::Object;
@@ -14,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Stands for a key that cannot be found out.
 const UNKNOWN: &str = "?";
 
+/// The most places that are listed for one key.
 const PLACES_MAX: usize = 10;
 
 /// The depth to which the engine nests values in a payload. The deepest are the results of upstreams, at
@@ -60,10 +64,11 @@ fn envelopes(data: &[u8], levels: u8, found: &mut Vec<Bytes>) {
     }
 }
 
+/// Adds each value that the walk visits to the counts.
 struct Counter {
     codec: Codec,
     usage: Usage,
-    /// False for a server before 0.4.0.
+    /// True if the server reports the key of each reminder's argument, which it does from 0.4.0 on.
     tells_keys_of_reminders: bool,
     /// The objects that could not be read, each with a place that names it.
     unread: Vec<(String, String)>,
@@ -84,6 +89,7 @@ impl Visitor for Counter {
             if is_read || !keys.is_empty() {
                 continue;
             }
+            // The key is unknown. If the envelope names an object, the listing later shows whether that is missing.
             match parse(&envelope).filter(|(codec, _)| codec == "stored").and_then(|(_, mut rest)| rest.remove("name"))
             {
                 Some(name) => self.unread.push((name, place.to_owned())),

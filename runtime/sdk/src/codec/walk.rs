@@ -12,6 +12,7 @@ use leasehold_core::ids::{AttemptIndex, ExecutionId};
 use leasehold_core::partition::Partition;
 use leasehold_core::stream::StreamCursor;
 
+/// The page size for executions and frames.
 const PAGE: u32 = 1000;
 const ATTEMPTS_PAGE: usize = 100;
 
@@ -40,6 +41,7 @@ pub(super) async fn walk(engine: &dyn Engine, visitor: &mut dyn Visitor) -> Engi
     walk.executions().await
 }
 
+/// Lists the actors of all pages.
 pub(super) fn actors(engine: &dyn Engine) -> BoxStream<'_, EngineResult<MailboxView>> {
     let next = move |list: Option<ListActors>| async move {
         let Some(mut list) = list else { return Ok(None) };
@@ -50,6 +52,7 @@ pub(super) fn actors(engine: &dyn Engine) -> BoxStream<'_, EngineResult<MailboxV
     stream::try_unfold(Some(ListActors::default()), next).try_flatten().boxed()
 }
 
+/// Lists the schedules of all pages.
 pub(super) fn schedules(engine: &dyn Engine) -> BoxStream<'_, EngineResult<ScheduleView>> {
     let next = move |list: Option<ListSchedules>| async move {
         let Some(mut list) = list else { return Ok(None) };
@@ -75,13 +78,16 @@ pub(super) async fn definition(engine: &dyn Engine, listed: ScheduleView) -> Eng
     Ok((place, engine.get_schedule(get).await?))
 }
 
+/// One pass over an engine's values.
 struct Walk<'a> {
     engine: &'a dyn Engine,
     visitor: &'a mut dyn Visitor,
+    /// Describes where the current values are stored.
     place: String,
 }
 
 impl Walk<'_> {
+    /// Passes a value to the visitor, if there is one.
     async fn see(&mut self, data: Option<Bytes>) {
         if let Some(data) = data {
             self.visitor.value(&self.place, data).await;
@@ -117,6 +123,7 @@ impl Walk<'_> {
         Ok(())
     }
 
+    /// Visits all executions. The engine lists them one partition at a time.
     async fn executions(&mut self) -> EngineResult<()> {
         let partitions = self.engine.read_stats(ReadStats::default()).await?.partitions;
         for index in 0..partitions {

@@ -1,4 +1,7 @@
 //! Gathers the changes of [several messages](super::serve) into one commit.
+//!
+//! A worker can run several queued messages of one actor in a row, and store their results and the final state with one
+//! call. The engine limits the size of that call, so each message is checked before it joins.
 
 use super::me::Changes;
 use crate::codec::Codec;
@@ -13,11 +16,12 @@ pub(super) struct Batch {
     pub finish: FinishMessages,
     /// The state after its messages.
     pub stored: ActorSnapshot,
-    /// True after a tell to the actor itself, which must run before the other messages.
+    /// True if no further message may join. That is so after a tell to the actor itself, which must run before the
+    /// other queued messages.
     pub is_closed: bool,
     /// The number of reminder changes so far.
     reminders: usize,
-    /// The bytes without the state.
+    /// The bytes of the results, tells and reminders so far.
     bytes: usize,
 }
 

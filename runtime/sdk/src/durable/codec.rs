@@ -3,6 +3,8 @@
 //! [`Baseline::open`] reads the state before a method, and [`Baseline::close`] decides afterwards whether to store it.
 //! During a deploy, the stored JSON may have fields that this worker's type lacks. Top-level ones are kept and written
 //! back. A nested one would be lost, so the worker refuses to run the method.
+//!
+//! A *member* is a field of a JSON object. A default is *drawn* if it differs each time, such as a random id.
 
 use super::defaults::Drawn;
 use super::definition::DurableActor;
@@ -16,7 +18,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Applies the engine's limit before sending. A server may hang up on a large body instead of refusing it.
+/// Checks JSON against the engine's limit of `most` bytes before it is sent, because a server may hang up on a large
+/// body instead of refusing it. `subject` and `remedy` go into the error.
 pub(super) fn fit(subject: &str, json: Vec<u8>, most: usize, codec: &Codec, remedy: &str) -> Result<JsonText, String> {
     let size = codec.size(json.len());
     if size > most {
@@ -56,6 +59,7 @@ pub(super) struct Baseline {
     must_write: bool,
     /// True if a top-level member is not stored, and has its default.
     has_defaults: bool,
+    /// True if the method has called `Me::delete`.
     is_deleted: bool,
     /// The top-level members that this code lacks.
     pub unknown: Members,
@@ -92,6 +96,7 @@ impl Baseline {
         Ok((state, baseline))
     }
 
+    /// Returns the baseline of a state that serialises as `written`.
     const fn of(written: Vec<u8>) -> Self {
         Self { written, must_write: false, has_defaults: true, is_deleted: false, unknown: Members::new() }
     }
@@ -151,6 +156,7 @@ fn unknown(json: &[u8], written: &[u8], rewrite: fn(&[u8]) -> Option<Vec<u8>>) -
         // If a nonsense value in its place changes nothing, the type ignores the member.
         let mut probe = stored.clone();
         *probe.pointer_mut(&pointer).expect("it was found there") = json!([{ "": [] }]);
+        // Lengths are compared instead of bytes, because a hash map may be written in another order.
         if rewrite(probe.to_string().as_bytes()).is_none_or(|again| again.len() != written.len()) {
             continue;
         }

@@ -2,6 +2,8 @@
 //!
 //! A default is *drawn* if it differs each time that the state is read. A step may pass such a value on long before the
 //! state is stored, so the journal records it before the first step.
+//!
+//! A *member* is a top-level field of the state's JSON.
 
 use super::members::{Members, encode, members};
 use leasehold_core::mailbox::ActorSnapshot;

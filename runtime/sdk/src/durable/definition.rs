@@ -91,6 +91,7 @@ pub struct Method<A, I = (), O = ()> {
     options: fn(Child) -> Child,
     pub(super) task_options: fn() -> TaskOptions,
     pub(super) holds_key: bool,
+    /// True if an option was set that only a durable actor's method supports.
     has_options: bool,
     types: PhantomData<fn(A, I) -> O>,
 }
@@ -198,6 +199,7 @@ impl<A: DurableActor> Address<A> {
         self.child(&method, &argument)
     }
 
+    /// Builds a message to this actor, with the options of the actor and then those of the method.
     pub(crate) fn child<I, O>(&self, method: &Method<A, I, O>, argument: &impl Serialize) -> Child {
         let mut child = Child::json(format!("{}.{}", self.name, method.name), argument);
         child.queueing.mailbox = Some(MailboxPolicy::actor(&self.name, &self.key));

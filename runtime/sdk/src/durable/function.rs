@@ -106,11 +106,13 @@ pub(crate) struct Registered {
     pub actor: &'static str,
     pub schema: u32,
     pub kind: Arc<str>,
-    /// Its lane, or the refusal of its definition.
+    /// The method's lane, or the error if its definition is invalid.
     pub lane: EngineResult<LaneId>,
     pub options: TaskOptions,
+    /// True if the method touches nothing but its actor, so that its messages can be batched.
     pub is_pure: bool,
     pub takes_steps: bool,
+    /// True if the method may block its mailbox while it waits for a signal or a message.
     pub(super) holds_key: bool,
     pub(super) open: Arc<Open>,
 }

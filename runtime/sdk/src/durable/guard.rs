@@ -1,4 +1,5 @@
-//! Notices the calls in a method whose effect would not commit with its state.
+//! Detects the mistakes in an actor's method whose effect would not commit with its state: changing the actor inside
+//! the body of a step, and sending through a client outside a step.
 
 use crate::steps::{Shared, is_in_body, misused};
 use leasehold_contract::{EngineError, EngineResult};
@@ -18,11 +19,14 @@ pub(super) struct Guard {
     pub namespace: Namespace,
     pub name: String,
     pub key: String,
+    /// The run with steps, which a mistake stops at once.
     pub run: Option<Arc<Shared>>,
+    /// The first mistake.
     pub failure: OnceLock<HandlerOutcome>,
 }
 
 impl Guard {
+    /// Records a mistake, and fails the run with the first one.
     pub fn fail(&self, outcome: HandlerOutcome) {
         let first = self.failure.get_or_init(|| outcome);
         if let Some(run) = &self.run {

@@ -1,4 +1,7 @@
 //! Defines the argument through which a method changes its actor.
+//!
+//! Nothing that a method does through it takes effect at once. The new state, the sent messages (*tells*) and the
+//! reminders are collected, and stored in one commit when the method succeeds.
 
 use super::codec::{Baseline, fit};
 use super::definition::{Address, DurableActor, Method};
@@ -46,6 +49,7 @@ pub(super) struct Changes {
     pub message: FinishedMessage,
     /// The new state, or `None` if it is unchanged.
     pub stored: Option<ActorSnapshot>,
+    /// True if the method has sent a message to its own actor, which ends the batch.
     pub tells_itself: bool,
 }
 
@@ -79,6 +83,7 @@ pub(super) fn unstorable(reason: String) -> HandlerOutcome {
 /// ```
 pub struct Me<A> {
     state: A,
+    /// The state as it was before the method, to find out whether it has changed.
     baseline: Baseline,
     invocation: Invocation,
     changes: Changes,
@@ -199,7 +204,8 @@ impl<A: DurableActor> Me<A> {
         self.changes.message.reminders.clear();
     }
 
-    /// Fails the method if a change is misplaced or refused.
+    /// Fails the method if a change is made inside the body of a step, or if `value` is an error. `call` names the
+    /// change in the message.
     #[track_caller]
     fn checked<T>(&self, call: &str, value: Result<T, impl std::fmt::Display>) -> Option<T> {
         self.invocation.guard.check_change();

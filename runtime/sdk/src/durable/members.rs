@@ -5,16 +5,19 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
+/// The fields (*members*) of a JSON object, with their values as raw text.
 pub(super) type Members = BTreeMap<String, Box<RawValue>>;
 
 /// Decodes JSON. The error names the field.
 pub(super) fn decode<T: DeserializeOwned>(json: &[u8]) -> Result<T, String> {
     serde_json::from_slice(json).map_err(|plain| {
+        // Tracking the path is slower, so it is done only in a second pass after a failure.
         let traced = serde_path_to_error::deserialize::<_, T>(&mut serde_json::Deserializer::from_slice(json));
         traced.err().map_or_else(|| plain.to_string(), |traced| traced.to_string())
     })
 }
 
+/// Serialises a value. `subject` names it in the error.
 pub(super) fn encode(subject: &str, value: &impl Serialize) -> Result<Vec<u8>, String> {
     crate::json::to_vec(value).map_err(|error| format!("the {subject} cannot be serialized as JSON: {error}"))
 }

@@ -14,6 +14,7 @@ pub(super) async fn wrap(
     method: impl FnOnce(Arc<Call>) -> BoxFuture<'static, Result<Changes, HandlerOutcome>> + Send + 'static,
 ) -> Result<Changes, HandlerOutcome> {
     let id = call.task.claimed.execution_id;
+    // The changes bypass the middleware through this channel.
     let (sender, mut receiver) = tokio::sync::oneshot::channel();
     let into_outcome = |ended: Result<Changes, HandlerOutcome>| match ended {
         Ok(changes) => {

@@ -5,6 +5,9 @@
 //!
 //! A finish names the version of the state that it started from. If the stored state has changed since, the engine
 //! returns the newer state, and the front runs again.
+//!
+//! A method is *pure* if it touches nothing but its own actor. A *rejection* is a permanent error with which a method
+//! refuses one message, and after which the next message runs.
 
 use super::batch::{Batch, size};
 use super::defaults::Drawn;
@@ -43,14 +46,16 @@ struct Message {
     sent_at: Option<TimestampMs>,
 }
 
-/// One claimed message, with all that its worker has for it.
+/// One claimed message, with everything that its worker needs to run it.
 pub(crate) struct Serving<'a> {
     pub context: &'a Coded,
     pub actor: &'a ActorTask,
     /// True if the actor's state is unencrypted or uses an old key, so that it should be stored again.
     pub is_stale: bool,
     pub call: Arc<Call>,
+    /// The method of the front.
     pub method: &'a Registered,
+    /// All methods of the worker by kind, for the followers.
     pub methods: &'a BTreeMap<Arc<str>, Registered>,
     pub middleware: &'a Middleware,
     pub journals: &'a Arc<Cache>,
@@ -139,7 +144,7 @@ impl Serving<'_> {
         }
     }
 
-    /// Returns true if the content of a finish has caused an error.
+    /// Returns true if the engine has refused what a finish contains, as opposed to an outage or a lost lease.
     fn is_refusal(&self, error: &EngineError) -> bool {
         matches!(self.context.engine().fault(error), Fault::Content | Fault::State)
             && !(self.context.is_lease_lost() || is_breakdown(error) || error.code() == "unavailable")
@@ -226,6 +231,7 @@ impl Serving<'_> {
         let message =
             Message { execution_id: id, payload: follower.payload.bytes().clone(), sent_at: follower.sent_at };
         let called = self.call_method((method.open)(&batch.stored, None).ok()?, message);
+        // A pure method never waits, so one poll finishes it. A panic leaves the follower out of the batch.
         let ended = AssertUnwindSafe(called).catch_unwind().now_or_never()?.ok()?;
         batch.add(or_rejected(id, ended).ok()?, &self.context.codec).ok()
     }

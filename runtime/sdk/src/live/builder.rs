@@ -13,8 +13,10 @@ use std::borrow::Cow;
 use std::fmt::{self, Debug, Formatter};
 use std::sync::Arc;
 
+/// A method without its types. It takes the argument that `convert` has prepared.
 type Function<A> = Box<dyn for<'a> Fn(&'a mut Live<A>, Payload) -> BoxFuture<'a, Reply> + Send + Sync>;
 
+/// One method of the actor.
 struct Registered<A> {
     name: Cow<'static, str>,
     /// Turns an argument into the method's type, which for one from another node means decoding it.
@@ -66,6 +68,7 @@ impl<A: LiveActor> LiveActorBuilder<A> {
         self
     }
 
+    /// Remembers the first invalid method, which [`Self::start`] reports.
     fn check(&mut self, name: &str, has_durable_options: bool) {
         let mistake = if has_durable_options {
             "has `options`, `task_options` or `holds_key`, which only durable actors support"
@@ -125,6 +128,7 @@ struct Code<A> {
 }
 
 impl<A: LiveActor> Definition for Code<A> {
+    /// Finds the method of a call and decodes its argument, before the call reaches the instance.
     fn prepare(&self, message: &mut Message) -> EngineResult<()> {
         message.decode_call()?;
         let Message::Call { method, index, argument } = message else { return Ok(()) };
@@ -142,6 +146,7 @@ impl<A: LiveActor> Definition for Code<A> {
         .boxed()
     }
 
+    /// Returns true, which tells a live actor from one of the deprecated keyed actors.
     fn is_live(&self) -> bool {
         true
     }

@@ -16,8 +16,10 @@ use std::time::Duration;
 
 /// The surroundings of a [`LiveActor`] that is starting. It has the same methods as [`Live`], but no state yet.
 pub struct LiveContext<A> {
+    /// The instance's link to the engine, which holds its timers, streams and topics.
     pub(super) inputs: Inputs,
     data: Arc<DataMap>,
+    /// Created on first use.
     client: OnceLock<Client>,
     actor: PhantomData<fn() -> A>,
 }
@@ -127,6 +129,7 @@ macro_rules! context_methods {
             /// Sends an item to the current subscribers of a topic, on all nodes. It never waits, and stores nothing.
             pub fn publish<T: LiveValue + Clone + Sync>(&self, topic: Topic<A, T>, item: T) {
                 let inputs = &self$(.$context)?.inputs;
+                // On a `TestNode`, this warns about an item that could not be sent to another node.
                 check_encoding(inputs.engine(), A::NAME, &item, wire::decode_answer);
                 inputs.publish(topic.name(), Arc::new(item));
             }

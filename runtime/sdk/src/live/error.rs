@@ -29,6 +29,7 @@ impl LiveError {
         !matches!(self, Self::NotRun(_))
     }
 
+    /// Classifies the engine's error by whether the method can have run. Anything unfamiliar counts as unknown.
     pub(super) fn of(error: EngineError) -> Self {
         match error {
             EngineError::Transport { backend: METHOD_FAILED, message, .. } => Self::Failed(message),

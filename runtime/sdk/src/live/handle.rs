@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+/// The default time that an ask waits for its result.
 const ASK_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Client {
@@ -91,11 +92,13 @@ impl<A: LiveActor> LiveHandle<A> {
     #[inline]
     fn message<I: LiveValue, O>(&self, method: Method<A, I, O>, argument: I) -> Result<Message, LiveError> {
         self.check_name()?;
+        // On a `TestNode`, this warns about an argument that could not be sent to another node.
         check_encoding(self.route.engine(), A::NAME, &argument, wire::decode_message);
         Ok(Message::call(method.into_name(), Box::new(argument)))
     }
 
-    /// An address that was deserialised or built with `Address::named` can have any name.
+    /// Rejects the address of another kind of actor. One that was deserialised or built with `Address::named` can have
+    /// any name.
     fn check_name(&self) -> Result<(), LiveError> {
         if self.route.kind() == A::NAME {
             return Ok(());
@@ -120,6 +123,7 @@ impl<A> Debug for LiveHandle<A> {
 /// A call to a live actor that waits for the method's result. Dropping it cancels the call, unless that has started.
 #[must_use = "a call does nothing until it is awaited"]
 pub struct LiveAsk<O> {
+    /// The call, or the error from building it, until the first poll takes it.
     unsent: Option<Result<(Arc<Route>, Message), LiveError>>,
     timeout: Duration,
     running: Option<BoxFuture<'static, Result<O, LiveError>>>,

@@ -1,4 +1,5 @@
-//! Turns the functions of a live actor's methods into one type.
+//! Erases the types of a live actor's methods, so that the engine can call them all alike, and defines [`Later`] for a
+//! method that replies after it has returned.
 
 use super::{Live, LiveValue};
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};

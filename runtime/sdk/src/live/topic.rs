@@ -89,6 +89,7 @@ impl<T: LiveValue + Clone> Stream for Subscriber<T> {
                 Gap
             })
         };
+        // The receiver yields `None` as an event where items may have been lost.
         Poll::Ready(ready!(self.receiver.poll_next(context)).map(|event| event.ok_or(Gap).and_then(read)))
     }
 }

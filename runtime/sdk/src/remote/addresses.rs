@@ -1,16 +1,17 @@
-//! Collects the addresses of a cluster, which share one token and one set of authorities.
+//! Collects the addresses of a cluster's nodes, between which a client or a worker fails over. They share one token and
+//! one set of trusted certificate authorities.
 
 use super::RemoteError;
 use leasehold_client::{Authority, Client, Error, HttpEngine};
 use std::path::Path;
 
-/// Names the authorities of a program that names none itself.
+/// The environment variable with the path of the trusted authorities, for a program that does not call `ca_file`.
 const CA_FILE: &str = "LEASEHOLD_CA_FILE";
 
 /// The servers of a remote worker or client.
 #[derive(Clone)]
 pub(crate) struct Addresses {
-    /// At least one.
+    /// One HTTP client for each address. There is at least one.
     clients: Vec<Client>,
     token: Option<String>,
     authority: Option<Authority>,
@@ -21,6 +22,7 @@ impl Addresses {
         Self { clients: Vec::new(), token: token.map(str::to_owned), authority: None }.or(url)
     }
 
+    /// Adds an address. The first `https` address loads the authorities from the environment, unless they are set.
     pub fn or(mut self, url: &str) -> Result<Self, RemoteError> {
         let is_https = url.trim_start().get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case("https:"));
         if is_https
@@ -37,6 +39,7 @@ impl Addresses {
         Ok(self)
     }
 
+    /// Makes all addresses, including later ones, trust the authorities in this file.
     pub fn ca_file(mut self, path: &Path) -> Result<Self, RemoteError> {
         let authority = Authority::from_file(path).map_err(unusable)?;
         for client in &mut self.clients {
@@ -52,11 +55,13 @@ impl Addresses {
         self
     }
 
+    /// Returns an engine that tries the addresses in order.
     pub fn engine(&self) -> HttpEngine {
         self.clients[1..].iter().cloned().fold(HttpEngine::new(self.clients[0].clone()), HttpEngine::or)
     }
 }
 
+/// Converts the error for an invalid address, token or certificate file.
 fn unusable(error: Error) -> RemoteError {
     RemoteError::unanswered(&error)
 }

@@ -53,7 +53,8 @@ impl RemoteError {
         }
     }
 
-    /// Converts a failed poll. Once the address is `proven`, a wrong certificate or a proxy's 404 is an outage.
+    /// Converts a failed poll. `proven` means that an earlier poll has succeeded. The address is then known to be
+    /// right, so a wrong certificate or a proxy's 404 counts as an outage.
     pub(super) fn of_poll(cause: Cause<'_>, proven: bool) -> Self {
         match cause {
             Cause::Unanswered(error @ Error::Tls { .. }) if proven => Self::Unreachable(error.to_string()),
@@ -74,7 +75,7 @@ impl RemoteError {
         }
     }
 
-    /// Refuses an option as the server would.
+    /// Reports an invalid option of the worker in the form in which the server would refuse it.
     pub(super) fn invalid(error: EngineError) -> Self {
         Self::Refused { status: 400, code: error.code().to_owned(), message: error.to_string() }
     }

@@ -1,6 +1,6 @@
 //! Workers in other processes than the engine's: the same handlers, over HTTP.
 //!
-//! The worker is the same fleet as in the engine's process. It polls with one credit for each free slot.
+//! The worker is the same fleet as in the engine's process. Each poll asks for one task for each free slot.
 //! Completions, failures, renewals and the next poll share a request when they are pending together.
 
 mod addresses;
@@ -200,6 +200,8 @@ impl RemoteWorker {
             return Ok(());
         }
 
+        // Requests are sent from a thread of their own, so that a handler which blocks the application's runtime cannot
+        // stop the renewal of leases.
         let runtime = BackgroundRuntime::start("leasehold-worker", 1)
             .await
             .map_err(|error| RemoteError::Unreachable(format!("the worker's thread cannot be started: {error}")))
@@ -228,6 +230,7 @@ impl RemoteWorker {
         refused.map_or(Ok(()), Err)
     }
 
+    /// Validates the options, declares the schedules, and starts the fleets.
     async fn start(self, server: Server) -> EngineResult<(Vec<FleetHandle>, Declaring)> {
         let instance = self.instance_id.unwrap_or_else(|| format!("{}-{}", self.worker_id, server.entropy().uuid()));
         let options = FleetOptions {

@@ -1,4 +1,6 @@
 //! Logs an outage of the server once when it begins and once when it ends.
+//!
+//! A worker retries many calls during an outage, and a line for each would flood the log.
 
 use std::fmt::Display;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,6 +16,7 @@ struct Outage {
     last: Duration,
 }
 
+/// The current outage, if there is one.
 #[derive(Default)]
 pub(super) struct OutageLog(Mutex<Option<Outage>>);
 
@@ -22,10 +25,12 @@ impl OutageLog {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns true during an outage.
     pub fn is_open(&self) -> bool {
         self.lock().is_some()
     }
 
+    /// Notes a failed call. Only the first failure of an outage is logged as a warning.
     pub fn failed(&self, now: Duration, error: &dyn Display) {
         let mut current = self.lock();
         if let Some(outage) = &mut *current {
@@ -37,6 +42,7 @@ impl OutageLog {
         }
     }
 
+    /// Notes a successful call, which ends the outage if no call has failed for [`QUIET`].
     pub fn succeeded(&self, now: Duration) {
         if let Some(outage) = self.lock().take_if(|outage| now >= outage.last + QUIET) {
             let outage_ms = outage.last.saturating_sub(outage.first).as_millis() as u64;

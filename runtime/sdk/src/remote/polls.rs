@@ -2,6 +2,9 @@
 //!
 //! A *credit* asks for one task. Most credits stand for a free slot. A fleet with short handlers also *earns* prefetch
 //! credits ([`Ahead`]), which a poll uses only during a backlog.
+//!
+//! A *poll* is one HTTP request for tasks. A *prefetched* task waits in the worker until a slot is free. A *backlog*
+//! means that the server has more tasks ready than the last poll asked for.
 
 use leasehold_contract::CREDITS_MAX;
 use leasehold_fleet::{Ahead, Intake};
@@ -50,17 +53,21 @@ impl Asked {
 /// The credits that no open poll carries.
 #[derive(Default)]
 struct Credits {
+    /// All credits, including those for prefetching.
     count: u32,
+    /// The number of prefetch credits, and whether the fleet wants them used now.
     ahead: Ahead,
     /// The highest count so far without prefetch credits, which estimates the worker's size.
     size: u32,
 }
 
 impl Credits {
+    /// Returns the number of credits that stand for a free slot.
     const fn for_slots(&self) -> u32 {
         self.count.saturating_sub(self.ahead.count)
     }
 
+    /// Returns the number of credits that a poll with this expectation may carry.
     const fn usable(&self, expected: Expected) -> u32 {
         match expected {
             Expected::Backlog if self.ahead.is_wanted => self.count,
@@ -76,14 +83,17 @@ impl Credits {
     }
 }
 
-/// The credits of one intake.
+/// The credits of one *intake*, the background task that polls for a fleet.
 #[derive(Default)]
 pub(super) struct Polls {
     credits: Mutex<Credits>,
+    /// Wakes the polls that wait for credits.
     granted: Notify,
     /// Wakes the second loop of polls.
     pub backlog: Notify,
+    /// Cancelled when no further poll may be sent.
     pub closed: CancellationToken,
+    /// Cancelled when the last poll has ended.
     pub ended: CancellationToken,
 }
 
@@ -120,6 +130,7 @@ impl Polls {
         }
     }
 
+    /// Adds credits, and wakes the polls that wait for them.
     fn add(&self, count: u32, ahead: Option<Ahead>) {
         let mut credits = self.credits();
         credits.count += count;

@@ -68,14 +68,17 @@ pub(super) struct Server {
     pub shared: Arc<Shared>,
 }
 
+/// The state that all clones of a [`Server`] share.
 #[derive(Default)]
 pub(super) struct Shared {
+    /// The runtime of the worker's own thread, which sends its requests.
     background: Background,
     clock: SystemClock,
     entropy: SystemEntropy,
     /// True once a poll has succeeded, which proves that the address is right.
     proven: AtomicBool,
-    /// The server is before 0.4.0, and would look up each poll that has an id.
+    /// True if the server is older than 0.4.0. It would search for the tasks of each poll that has an id, so polls then
+    /// carry none.
     is_before_0_4: AtomicBool,
     /// True if the server is 0.4.0 or later, and so fills prefetch credits only with tasks that may wait for a slot.
     fills_prefetch: AtomicBool,
@@ -97,6 +100,7 @@ impl Shared {
             *self.poll_failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(failure);
         }
         let Cause::Refused(status, _) = cause else { return error };
+        // These five statuses concern the credentials, the route, the time or the load, and not the body.
         let is_about_content = status.is_client_error() && !matches!(status.as_u16(), 401 | 404 | 407 | 408 | 429);
         if is_about_content && matches!(error.code(), "transport" | "unauthorized") {
             return EngineError::invalid_input(format!("the server returned {status}: {error}"));
@@ -139,7 +143,8 @@ impl Server {
             (None, EngineError::Transport { backend: "http", kind: BackendErrorKind::Protocol, message }) => {
                 RemoteError::Garbled(message)
             }
-            // It failed inside a batch. The next poll goes alone and shows if that is final.
+            // The poll failed inside a batched request, whose HTTP cause is not known. The next poll is sent alone, and
+            // shows whether the failure is permanent.
             (None, error) => RemoteError::Unreachable(error.to_string()),
         });
         answer.map_err(|failure| (failure, Duration::from_millis(advice).clamp(RETRY_PAUSE, RETRY_AFTER_MAX)))
@@ -166,6 +171,7 @@ impl Server {
                 Ok(mut tasks) => {
                     let now = self.clock().monotonic();
                     self.shared.outage.succeeded(now);
+                    // The server has answered by `due` at the latest, so any time since then was spent in transit.
                     for task in &mut tasks {
                         task.transit = now.saturating_sub(due);
                     }
@@ -328,11 +334,13 @@ impl Host for Server {
         TimestampMs(self.clock().monotonic().as_millis() as i64)
     }
 
+    /// Returns `None`, because a time on the server's clock cannot be converted to this worker's monotonic clock.
     fn steady(&self, _: TimestampMs) -> Option<TimestampMs> {
         None
     }
 
-    /// Many rounds let a lease survive an outage that ends just before it would lapse.
+    /// Returns a high number, because frequent tries let a lease survive an outage that ends just before it would
+    /// expire.
     fn renewal_rounds(&self) -> u64 {
         20
     }
@@ -345,6 +353,7 @@ impl Host for Server {
         claimed.handle(BackendTag::parse(self.engine.backend_label()).expect("the task has named its store"))
     }
 
+    /// Classifies an error for the fleet, which retries an outage but not a refusal.
     fn fault(&self, error: &EngineError) -> Fault {
         match error.root() {
             EngineError::Validation { kind: ValidationKind::Unauthorized, .. } => Fault::Caller,
@@ -359,6 +368,7 @@ impl Host for Server {
         self.shared.background.clone()
     }
 
+    /// Returns true while an outage is already being logged here, so that the fleet need not log each failure.
     fn logs_outage(&self) -> bool {
         self.shared.outage.is_open()
     }

@@ -1,7 +1,8 @@
 //! Tracks the steps that the handler has stopped waiting for, such as the loser of a `select!`.
 //!
-//! The journal records each with a `gave_up` entry. The step then stays pending in later runs, even if its outcome
-//! arrives, so they take the same path. A `forget` entry can *lift* a `gave_up`, after which the step returns as usual.
+//! The journal records each such step with a `gave_up` entry. The step then stays pending in later runs, even if its
+//! outcome arrives, so those runs take the same path as this one. A `forget` entry can *lift* (cancel) a `gave_up`,
+//! after which the step returns as usual. A `seq` is the position of an entry in the journal.
 
 use super::Name;
 use super::journal::Journal;
@@ -39,6 +40,7 @@ impl Abandoned {
         Some(name)
     }
 
+    /// Remembers the `gave_up` entries that this run is about to lift, in place of any earlier ones.
     pub fn note_lifted(&mut self, seqs: Vec<u64>) {
         self.lifted = seqs;
     }

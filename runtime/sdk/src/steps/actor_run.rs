@@ -1,4 +1,8 @@
 //! Holds what a run must know if it is the method of a durable actor, or sends messages to actors.
+//!
+//! To *tell* an actor is to send it a message without waiting for the result. The state here lets a method see the same
+//! generated defaults in every run, and lets the SDK detect two mistakes: an ask that overtakes an earlier tell, and a
+//! wait that blocks the actor's mailbox.
 
 use super::entries::DEFAULTS;
 use bytes::Bytes;
@@ -13,7 +17,9 @@ pub(super) struct ActorRun {
     unstored_defaults: Option<NewEntry>,
     /// The name and the key of each actor that this run has told.
     told: HashSet<(String, String)>,
+    /// True if the task or one of its children is a message in a mailbox.
     uses_mailboxes: bool,
+    /// True if the method was declared with `holds_key`, which allows it to block its mailbox while it waits.
     holds_key: bool,
 }
 
@@ -23,6 +29,7 @@ impl ActorRun {
         self.unstored_defaults = Some(NewEntry::named(EntryKind::Result, DEFAULTS).with_value(Bytes::from(json)));
     }
 
+    /// Returns the journal entry with the generated defaults once, so that the first step can store it.
     pub const fn take_defaults(&mut self) -> Option<NewEntry> {
         self.unstored_defaults.take()
     }
@@ -40,7 +47,8 @@ impl ActorRun {
         self.uses_mailboxes = true;
     }
 
-    /// Returns true if a failure's category can mark a rejection. Outside mailboxes, the mark is ordinary text.
+    /// Returns true if a prefix on a failure's category can mark a *rejection*: an error with which an actor refuses
+    /// one message and continues with the next. Outside mailboxes, that prefix is ordinary text.
     pub const fn can_see_rejections(&self) -> bool {
         self.uses_mailboxes
     }

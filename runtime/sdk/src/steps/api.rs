@@ -1,4 +1,5 @@
-//! Defines the argument through which a handler calls steps.
+//! Defines [`Steps`], the argument through which a handler calls steps, and the size check for the values that steps
+//! store. Other modules add the methods for each kind of step.
 
 use super::failed::StepFailed;
 use super::names::StepName;
@@ -36,6 +37,7 @@ use std::sync::atomic::Ordering;
 /// ```
 #[derive(Clone)]
 pub struct Steps {
+    /// The state of the current run, which all clones and scopes share.
     pub(super) run: Arc<Shared>,
     /// The scopes, each followed by a slash.
     pub(super) prefix: String,
@@ -93,6 +95,7 @@ impl Steps {
             }
         };
         async move {
+            // `until` checks that the call comes from the handler's own task, and that the run is not already ending.
             if site.until(|_| Ok(())).await.is_ok() {
                 site.run.state().stop(stop);
             }
@@ -101,7 +104,7 @@ impl Steps {
         .boxed()
     }
 
-    /// Begins the call of a step.
+    /// Begins the call of a step: prefixes its name with the scopes, and reserves that name for this run.
     #[track_caller]
     pub(super) fn site(&self, name: StepName) -> Site {
         let mut name = name.0;
@@ -111,7 +114,7 @@ impl Steps {
         site
     }
 
-    /// Begins a call that stores nothing under a name. `label` stands in its messages.
+    /// Begins a call that stores nothing under a name. Its warnings and errors show `label` as the step's name.
     #[track_caller]
     pub(super) fn unnamed(&self, label: &str) -> Site {
         Site { run: self.run.clone(), name: label.into(), line: Location::caller() }
@@ -120,6 +123,7 @@ impl Steps {
 
 /// Encodes a value for an entry, or returns the reason why it cannot be stored.
 pub(super) fn encode(value: &impl Serialize, codec: &Codec) -> Result<Bytes, String> {
+    // This inner function is not generic, so it is compiled once and not for each type of value.
     fn checked(json: serde_json::Result<Vec<u8>>, codec: &Codec) -> Result<Bytes, String> {
         let json = json.map_err(|error| format!("the value cannot be serialized as JSON: {error}"))?;
         check_size("the value", codec.size(json.len())).map(|()| json.into())

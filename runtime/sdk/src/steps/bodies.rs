@@ -1,7 +1,8 @@
 //! Tracks the bodies of a run, and finds those that the handler keeps without polling them.
 //!
-//! Such a *stalled* body, as in a `FuturesUnordered` whose first result was taken, cannot end. A run that waited
-//! for it would neither park nor raise an error.
+//! A future that is not polled cannot end. Such a body is *stalled*, as in a `FuturesUnordered` whose first result was
+//! taken. A run waits for its bodies before it parks or raises an error, so it would wait for ever unless it noticed
+//! the stall. To find out, the run *probes* a body: it wakes the body and checks whether the handler then polls it.
 
 use std::collections::{BTreeMap, HashSet};
 use std::task::Waker;
@@ -21,7 +22,9 @@ pub(super) enum BodyKind {
 #[derive(Default)]
 pub(super) struct Bodies {
     last_number: u64,
+    /// The bodies that can still make progress, each with the waker of its last poll.
     running: BTreeMap<u64, Waker>,
+    /// The bodies that a probe has woken and that the handler has not polled since.
     stalled: HashSet<u64>,
     /// The body that was woken to see whether it is polled.
     probed: Option<u64>,
@@ -57,7 +60,8 @@ impl Bodies {
         !self.stalled.is_empty()
     }
 
-    /// Looks for a stalled body. Call it when the handler is quiet. Returns false if there is nothing to do.
+    /// Looks for a stalled body. Call it when no branch of the handler can move. Returns false if there is nothing to
+    /// do.
     ///
     /// One call wakes a body. If the body has not been polled by the next call, it is stalled.
     pub fn probe(&mut self) -> bool {
@@ -73,6 +77,7 @@ impl Bodies {
         true
     }
 
+    /// Notes that the handler polls a body, which proves that the body is not stalled.
     pub fn polled(&mut self, body: u64, waker: &Waker) {
         if self.probed.take_if(|probed| *probed == body).is_some() {
             self.may_have_stalled = false;

@@ -1,4 +1,7 @@
-//! Polls one body, and logs a shielded one that is dropped.
+//! Polls the body of a step, and counts it as running so that the run does not park in the middle of it.
+//!
+//! A *shielded* body is one whose result must be stored, because the step has an undo or a transaction, or reverses
+//! another step. If such a body is dropped before it returns, its effect may never be undone, so the drop is logged.
 
 use super::bodies::BodyKind;
 use super::poller::WakeFlag;
@@ -9,6 +12,7 @@ use std::task::Poll;
 /// Counts a body as running until it is dropped.
 struct Running<'a> {
     site: &'a Site,
+    /// Identifies the body among the running bodies of the run.
     number: u64,
     /// The body's own waker. If the body left a copy of the handler's waker behind, say in a pooled connection, the
     /// driver would think that the handler still awaits something.

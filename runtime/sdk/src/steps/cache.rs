@@ -1,4 +1,7 @@
 //! Keeps journals between the runs of their executions, so that a worker reads each entry once.
+//!
+//! A workflow runs again after every wait, and each run needs the whole journal. Without this cache, every run would
+//! read all earlier entries again.
 
 use super::journal::Journal;
 use leasehold_core::ids::ExecutionId;
@@ -13,23 +16,29 @@ pub(super) type Key = (ExecutionId, TimestampMs);
 
 /// The journals of one worker. A run takes its journal out and puts it back. The oldest one is dropped first.
 pub(crate) struct Cache {
+    /// The memory that all cached journals may take together.
     bytes_max: usize,
     shelf: Mutex<Shelf>,
 }
 
+/// The contents of the cache, behind its lock.
 #[derive(Default)]
 struct Shelf {
+    /// Each journal with its key in `by_age`.
     journals: HashMap<Key, (u64, Journal)>,
+    /// The journals in the order in which they were put back.
     by_age: BTreeMap<u64, Key>,
+    /// Counts the calls of `put`, and so supplies the keys of `by_age`.
     puts: u64,
     bytes: usize,
     /// The runs that are parking. Each token is cancelled when the journal is back.
     parking: HashMap<Key, CancellationToken>,
-    /// The calls for which the worker has logged a branch that a park cuts off.
+    /// The source lines for which the worker has already warned that a park dropped a future that is not a step.
     warned: HashSet<&'static Location<'static>>,
 }
 
-/// Makes the next run wait for a journal until this is dropped. The next claim may overtake the answer to a park.
+/// Makes the next run wait for a journal until this is dropped. The worker may claim the execution again before the
+/// parking run has received the response to its last write and put its journal back.
 pub(super) struct Handover<'a> {
     cache: &'a Cache,
     key: Key,
@@ -63,6 +72,7 @@ impl Cache {
         }
     }
 
+    /// Announces that a run is about to park, so that the next run waits for its journal instead of reading it again.
     pub(super) fn announce(&self, key: Key) -> Handover<'_> {
         let token = CancellationToken::new();
         self.lock().parking.insert(key, token.clone());
@@ -74,7 +84,7 @@ impl Cache {
         self.lock().parking.get(&key).cloned()
     }
 
-    /// Returns true the first time for each line.
+    /// Returns true the first time for each source line, so that the warning about that line is logged only once.
     pub(super) fn is_new(&self, line: &'static Location<'static>) -> bool {
         self.lock().warned.insert(line)
     }
@@ -102,6 +112,7 @@ impl Shelf {
 impl Drop for Handover<'_> {
     fn drop(&mut self) {
         let mut shelf = self.cache.lock();
+        // A later run may have announced the same execution meanwhile. Its token must stay.
         if shelf.parking.get(&self.key) == Some(&self.done) {
             shelf.parking.remove(&self.key);
         }

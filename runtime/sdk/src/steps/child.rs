@@ -1,4 +1,7 @@
-//! Builds the request for a child or an undo.
+//! Builds the request for a child or an undo, which a step stores in the journal and the engine then creates.
+//!
+//! The builder's methods cannot fail. The first invalid argument is remembered, and later becomes the error of the
+//! step.
 
 use super::api::check_size;
 use crate::codec::Codec;
@@ -43,10 +46,11 @@ pub struct Child {
     budgets: Vec<BudgetId>,
     quota: Option<QuotaPolicyId>,
     delay: Option<Duration>,
+    /// The options that decide how the child is queued, such as its mailbox and its `after_failure` task.
     pub(crate) queueing: Queueing,
-    /// Further members of the policy.
+    /// Further JSON fields of the policy. They replace the fields of the same name in `policy`.
     members: Map<String, Value>,
-    /// The first refused argument.
+    /// The error about the first invalid argument.
     refused: Option<String>,
 }
 
@@ -173,6 +177,7 @@ impl Child {
         self
     }
 
+    /// Applies the lane, priority, policy, quota and `after_failure` task of a task's definition.
     pub(crate) fn with_defaults(mut self, task: &Definition) -> Self {
         self.request.priority = task.priority;
         self.policy = task.base_policy();
@@ -184,15 +189,18 @@ impl Child {
         }
     }
 
-    /// Takes out its delay in milliseconds. Only a spawn can turn that into a date.
+    /// Removes the delay, and returns it in milliseconds. Only a spawn can turn a delay into a time on the engine's
+    /// clock, so `into_request` rejects a child that still has one.
     pub(super) fn take_delay(&mut self) -> Option<u64> {
         self.delay.take().map(ceil_ms)
     }
 
+    /// Gives the methods of `queueing_options!` access to the options.
     const fn queueing(&mut self) -> &mut Queueing {
         &mut self.queueing
     }
 
+    /// Sets one JSON field of the policy.
     pub(crate) fn with_member(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.members.insert(name.to_owned(), value.into());
         self
@@ -220,6 +228,7 @@ impl Child {
         self
     }
 
+    /// Remembers an invalid argument, unless an earlier one was invalid too.
     fn refuse(mut self, reason: String) -> Self {
         self.refused.get_or_insert(reason);
         self

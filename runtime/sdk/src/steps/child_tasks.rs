@@ -1,4 +1,5 @@
-//! Runs typed tasks as children.
+//! Runs a `TaskDef` as a child. These methods wrap `spawn`, `call` and `all`, so that the compiler checks the types of
+//! the child's input and output.
 
 use super::{Branch, Child, Spawned, StepFailed, StepFuture, StepName, Steps};
 use crate::TaskDef;

@@ -1,4 +1,7 @@
 //! Spawns children and waits for their results.
+//!
+//! A step creates a child by writing a `spawn` entry to the journal, so later runs find that entry and create no second
+//! child. When the child finishes, the engine appends an `ended` entry with its outcome.
 
 use super::StepFuture;
 use super::api::Steps;
@@ -60,6 +63,7 @@ impl Steps {
     ) -> StepFuture<Vec<T>> {
         let site = self.unnamed("all");
         let children: Vec<_> = children.into_iter().collect();
+        // The whole call counts as one wait for the first child. If the handler drops it, that name is recorded.
         let wait = children.first().map(Spawned::next_wait);
         async move {
             let Some(wait) = wait else { return Ok(Vec::new()) };
@@ -75,6 +79,8 @@ impl Steps {
 }
 
 impl Spawned {
+    /// Queues the `spawn` entry of a child, unless an earlier run has stored it. An invalid child is stored as the
+    /// step's final error instead.
     pub(super) fn new(site: Site, mut child: Child, undo: Option<Child>) -> Self {
         if child.is_tell() {
             site.forbid_in_method("Steps::tell would send the message even if the method fails; use Me::tell");
@@ -106,6 +112,7 @@ impl Spawned {
                 }
                 Err(reason) => refusal_entry(&site.name, &reason),
             }),
+            // Either the run is ending and must start nothing new, or an earlier run has spawned the child.
             None | Some(Stored::Child { .. }) => {}
             Some(other) => {
                 if let Blocked::Misuse(reason) = Blocked::other(&site.name, other) {
@@ -150,11 +157,13 @@ impl Spawned {
             .boxed()
     }
 
-    /// Names one wait for the child. A handler may give that wait up, and wait for the child again.
+    /// Returns the name under which the next wait for the child is recorded if the handler drops it. A handler may drop
+    /// one wait and later wait for the child again, so the second wait is `NAME#2`, and so on.
     fn next_wait(&self) -> Site {
         let mut site = self.site.clone();
         let count = self.waits.fetch_add(1, Ordering::Relaxed) + 1;
         if count > 1 {
+            // The 11 bytes leave room for `#` and the ten digits of a `u32`.
             site.name = format!("{}#{count}", fitted(&site.name, NAME_BYTES_MAX - 11)).into();
         }
         site
@@ -176,7 +185,7 @@ impl std::fmt::Debug for Spawned {
     }
 }
 
-/// Returns the result of a child that has completed.
+/// Returns the result of a child that has completed. Otherwise returns its failure, or that the step must wait.
 pub(super) fn outcome(journal: &Journal, name: &super::Name) -> Result<Option<Bytes>, Blocked> {
     match journal.stored(name) {
         None | Some(Stored::Child { end: None, .. }) => Err(Blocked::Need(Need::One((EntryKind::Spawn, name.clone())))),
@@ -187,9 +196,11 @@ pub(super) fn outcome(journal: &Journal, name: &super::Name) -> Result<Option<By
     }
 }
 
-/// Waits for all children. The outcome takes the turn of the child that ended last.
+/// Waits for all children. Outcomes reach the handler in the journal's order, and this one has the position of the
+/// child that ended last.
 async fn all(site: &Site, children: &[Spawned]) -> Result<Vec<Option<Bytes>>, StepFailed> {
     let sources: Arc<[Source]> = children.iter().map(|child| (EntryKind::Spawn, child.site.name.clone())).collect();
+    // The index of the first child that has not ended. It only grows, so each check skips the earlier children.
     let mut open = 0;
     let values = site
         .until(|state| {

@@ -1,4 +1,11 @@
 //! Waits for a time, for a message, or for the first of several branches.
+//!
+//! A *choice* is a step that waits for the first of several branches, as `first` and `receive` do. It stores the label
+//! of the winner as its result, so that every later run takes the same branch. If the winner is a message, the entry's
+//! `of` field holds the message's `seq` (its position in the journal), which marks the message as taken.
+//!
+//! Steps return one at a time, in the order of their outcomes in the journal. A step's *place* is its position in that
+//! order, and its *turn* is the permission to go on.
 
 use super::api::Steps;
 use super::children::{Spawned, outcome};
@@ -23,7 +30,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The branches of `receive`.
+/// The labels of the two branches of `receive` and `receive_within`.
 const MESSAGE: &str = "message";
 const TIMEOUT: &str = "timeout";
 
@@ -34,16 +41,17 @@ pub(super) const REMEDY: &str = "keep the type compatible with the messages that
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum Chosen {
+    /// The label of the branch that won.
     Branch(String),
-    /// It has taken a message that does not decode. Storing that verdict tells a bad message from a bad deployment.
-    Unreadable {
-        unreadable: String,
-    },
+    /// The choice has taken a message that does not decode. A later run can thus tell a message that was always bad,
+    /// which fails the step, from new code that cannot read an old message, which parks the execution.
+    Unreadable { unreadable: String },
 }
 
 /// Returns the reason why a message does not decode.
 pub(super) type Check = fn(Option<Bytes>) -> Option<String>;
 
+/// Returns the reason why a message does not decode as a `T`, or `None` if it does.
 pub(super) fn misfit<T: DeserializeOwned>(message: Option<Bytes>) -> Option<String> {
     let error = serde_json::from_slice::<T>(message.as_deref().unwrap_or(b"null")).err()?;
     Some(fitted(&format!("the message is not a {}: {error}", std::any::type_name::<T>()), REASON_BYTES_MAX))
@@ -72,6 +80,7 @@ impl From<TimestampMs> for When {
 }
 
 impl When {
+    /// Returns the `sleep` entry for this time, or the step's final error if the time is invalid.
     fn entry(self, name: &str) -> NewEntry {
         let mut entry = NewEntry::named(EntryKind::Sleep, name);
         match self {
@@ -92,6 +101,7 @@ impl When {
 #[must_use = "a branch does nothing until it is given to Steps::first"]
 pub struct Branch(Cause);
 
+/// The event that ends a branch: a message of a topic, a time, or the end of the child with this step name.
 #[derive(Clone, Debug)]
 enum Cause {
     Message(Name),
@@ -208,6 +218,7 @@ impl Steps {
     }
 }
 
+/// Stores a `sleep` entry unless an earlier run has, and waits until the journal shows that its time has passed.
 async fn sleep(site: Site, when: When) -> Result<(), StepFailed> {
     let awaiting = site.awaiting().await?;
     // The check repeats, but must queue the sleep only once.
@@ -221,12 +232,14 @@ async fn sleep(site: Site, when: When) -> Result<(), StepFailed> {
     awaiting.end(slept.await)
 }
 
+/// Stops the run as a misuse if a topic is empty or too long.
 pub(super) fn check_topic(site: &Site, topic: &str) {
     if topic.is_empty() || topic.len() > NAME_BYTES_MAX {
         site.misuse(&mut site.run.state(), &format!("the topic must be 1 to {NAME_BYTES_MAX} bytes long"));
     }
 }
 
+/// Succeeds if the sleep with this name is over.
 fn slept(journal: &Journal, name: &Name) -> Result<(), Blocked> {
     match journal.stored(name) {
         Some(Stored::Sleep(timer)) if timer.ended_by.is_some() => Ok(()),
@@ -238,9 +251,13 @@ fn slept(journal: &Journal, name: &Name) -> Result<(), Blocked> {
 /// One call of `first`. A timer sleeps under the name of the choice, a slash and its label.
 struct Choice {
     site: Site,
+    /// The label of each branch, in the same order as `sources`.
     labels: Vec<String>,
+    /// The kind of journal entry that ends each branch, with its step name or topic.
     sources: Arc<[Source]>,
+    /// The `sleep` entries to store if no branch has ended yet.
     timers: Vec<(Name, When)>,
+    /// Checks that a winning message decodes.
     check: Check,
 }
 
@@ -275,10 +292,12 @@ impl Choice {
         Self { site, labels, sources: sources.into(), timers, check }
     }
 
+    /// Waits for the outcome. If the handler drops this future first, the journal records that it gave the step up.
     async fn make(&self) -> Result<Won, StepFailed> {
         self.site.awaiting().await?.end(self.outcome().await)
     }
 
+    /// Waits for a branch to end, stores the choice unless an earlier run has, and returns the stored choice.
     async fn outcome(&self) -> Result<Won, StepFailed> {
         let site = &self.site;
         let name = &site.name;
@@ -315,7 +334,8 @@ impl Choice {
         won
     }
 
-    /// Returns the branch that has ended first, or none if the choice is stored.
+    /// Returns the place and the index of the branch that has ended first, or none if the choice is already stored. If
+    /// no branch has ended, it queues the timers, once, and blocks.
     fn candidate(
         &self,
         state: &mut RunState,
@@ -346,7 +366,8 @@ impl Choice {
         state.writes.push(entry);
     }
 
-    /// Reads a stored choice. Its entries are forgotten with a failure that has decided it.
+    /// Reads a stored choice. If the winner has failed, the error also lists the choice and its timers, so that a retry
+    /// or a replay forgets them with the failure and chooses again.
     fn won(&self, journal: &Journal, chosen: Option<&Bytes>, of: Option<u64>) -> Result<Won, Blocked> {
         let won = match chosen.and_then(|chosen| serde_json::from_slice(chosen).ok()) {
             Some(Chosen::Unreadable { unreadable }) if of.is_some() => {
@@ -364,6 +385,7 @@ impl Choice {
         })
     }
 
+    /// Returns the value of the branch with the stored label. It is a misuse if the code no longer has such a branch.
     fn branch(&self, journal: &Journal, label: Option<&String>, of: Option<u64>) -> Result<Won, Blocked> {
         let branch = self.labels.iter().zip(self.sources.iter()).find(|(known, _)| Some(*known) == label);
         let (label, value) = match (branch, of) {

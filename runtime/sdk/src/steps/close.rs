@@ -1,4 +1,6 @@
-//! Closes a topic, and takes the messages that are left.
+//! Implements `Steps::close`, which closes a topic and takes the messages that are left.
+//!
+//! Without it, a message that arrives just before the handler returns would be accepted and never read.
 
 use super::api::Steps;
 use super::choice::{Check, REMEDY, check_topic, misfit};
@@ -41,6 +43,8 @@ impl Steps {
     }
 }
 
+/// Stores the `close` entry, takes each remaining message of the topic, and returns their values. `misfit` returns the
+/// reason why a message does not decode.
 async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<Bytes>>, StepFailed> {
     let name = &site.name;
     site.run.state().note_start(name);
@@ -64,7 +68,8 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
     });
     closed.await?;
 
-    // Each message is taken by a result of its own. They are stored in order, so only the last must be awaited.
+    // A message is taken by a `result` entry whose `of` field holds the message's position in the journal (`seq`). Each
+    // message gets its own result, the *taker*. They are stored in order, so only the last must be awaited.
     let taker = |seq: u64| format!("{name}/{seq}");
     let entries = site.until(|state| takes(site, &state.journal, topic, misfit)).await?;
     let last = entries.last().and_then(|entry| entry.name.as_deref()).map(Name::from);
@@ -79,6 +84,7 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
             }
         }
 
+        // The takers' names count as used by this run, like the names of the handler's own steps.
         let takers = journal.messages_of(topic).map(taker).filter(|name| journal.stored(name).is_some());
         for taker in takers {
             state.names.reserve(taker.into());

@@ -1,4 +1,5 @@
-//! Gives a library the steps of the handler that has called it.
+//! Gives a library the steps of the handler that has called it, through task-local variables, so that they need not be
+//! passed as arguments.
 
 use super::site::Shared;
 use super::{Step, Steps, is_in_body};

@@ -1,4 +1,13 @@
 //! Drives one run of a handler with steps: sends its writes one at a time, parks it, and reports its outcome.
+//!
+//! A step never calls the engine to store its outcome. It queues a journal entry and blocks. The driver polls the
+//! handler, sends the queued entries, and wakes the steps when the journal has them.
+//!
+//! A *branch* is one of the futures that the handler awaits at the same time. A run is *idle* if it can only wait, and
+//! *quiet* if further polls move no branch either. *News* are the entries that others add, such as messages and the
+//! ends of children. To *leave* is to end the run without reporting an outcome. A lease *lingers* after a cancellation
+//! or a timeout, so that running bodies can still store their results. A *misuse* is a mistake in the handler's use of
+//! steps, and parks the execution until a fix is deployed.
 
 use super::cache::{Cache, Handover, Key};
 use super::current::RUN;
@@ -26,7 +35,7 @@ use std::time::Duration;
 /// The pause before a write is sent again to a full or broken store.
 const STORE_PAUSE: Duration = Duration::from_secs(1);
 
-/// The time without a body and a wait after which a run is logged.
+/// A warning is logged if a run spends this long neither in a body nor in a wait, because it may be deadlocked.
 const SILENCE: Duration = Duration::from_mins(1);
 
 /// Runs a handler that takes steps, once its journal is known.
@@ -62,6 +71,7 @@ pub(crate) async fn drive(
     match stop {
         Stop::Report(outcome) => outcome,
         Stop::Panic(panic) => std::panic::resume_unwind(panic),
+        // The run has parked, restarted or lost its lease, so there is no outcome to report. `leave` never returns.
         Stop::Leave | Stop::Misuse(_) | Stop::StepBug { .. } | Stop::Restart(_) => match context.leave().await {},
     }
 }
@@ -82,7 +92,8 @@ pub(crate) async fn give_back_if_begun(context: &Coded, task: &Task, cache: &Cac
     }
 }
 
-/// Leaves a task without a handler to other workers. Returns only if the engine has not taken it back.
+/// Leaves a task for which this worker has no handler to other workers. Returns only if the engine has not taken the
+/// task back.
 pub(crate) async fn decline(context: &Coded, patience: Option<Duration>) {
     let execution = context.execution_id();
     match context.decline(patience).await {
@@ -97,6 +108,7 @@ pub(crate) async fn decline(context: &Coded, patience: Option<Duration>) {
     }
 }
 
+/// The state of the loop that drives one run.
 struct Driver<'a> {
     run: Arc<Shared>,
     poller: Poller,
@@ -104,9 +116,12 @@ struct Driver<'a> {
     key: Key,
     /// Set during a write that may end the lease, so that the next run waits for this run's journal.
     handover: Option<Handover<'a>>,
-    /// Lets stalled bodies outlast a short wait, after which the handler may poll them again.
+    /// Delays the park briefly while a body is *stalled*, which means that the handler keeps it without polling it.
+    /// After a short wait, the handler may poll that body again.
     stalled: Option<Hold>,
+    /// True once the cancellation has woken `rest`. The token stays cancelled, and must not wake it again and again.
     was_cancelled: bool,
+    /// True once the warning about [`SILENCE`] has been logged.
     was_silent: bool,
 }
 
@@ -153,12 +168,14 @@ impl Driver<'_> {
     async fn advance(&mut self) -> Stop {
         let run = self.run.clone();
         let context = run.context.clone();
-        // The pending read for news. It outlives each round, or a body that wakes often would postpone it for ever.
+        // The pending read for news. It outlives each round of the loop, because a body that wakes often would
+        // otherwise restart its pause, and so postpone it for ever.
         let mut event: Option<BoxFuture<'_, EngineResult<Event>>> = None;
         let mut silent_until = None;
         let mut has_read_wait = false;
 
         loop {
+            // This polls the handler once.
             self.poller.beside(std::future::ready(())).await;
             if context.is_lingering() && (!run.state().bodies.is_empty() || run.state().is_waiting()) {
                 return Stop::Leave;
@@ -167,10 +184,13 @@ impl Driver<'_> {
             // A park drops the handler, so first give its branches the chance to move, and then check again.
             let is_idle = self.is_idle();
             let is_quiet = is_idle && self.poller.settle().await && self.is_idle() && !self.poller.is_woken();
+            // A step that an earlier run dropped stays pending. If no timer of the handler can drop it again, let it go
+            // on.
             if is_quiet && run.has_given_up && (self.poller.other_awaits() == OtherAwaits::No || !run.expects_timer()) {
                 run.state().lift_unreplaced();
             }
-            // Once a step is forgotten, the engine may no longer return the wait.
+            // The handler has failed, so its failed steps are about to be forgotten. After that the engine may no
+            // longer return the last suspension, so read its outcome first and save it with the same write.
             if !has_read_wait && run.state().failures.must_forget() {
                 has_read_wait = true;
                 let entry = self.poller.beside(unread_wait(&run).boxed()).await;
@@ -228,7 +248,7 @@ impl Driver<'_> {
         None
     }
 
-    /// Returns true if the run can only wait, and nothing holds its park off.
+    /// Returns true if the run can only wait, and nothing delays its park, such as `Steps::busy` or a short backoff.
     fn is_idle(&mut self) -> bool {
         if !self.run.state().is_idle() {
             self.stalled = None;
@@ -239,6 +259,7 @@ impl Driver<'_> {
         !self.run.is_held(self.stalled, self.poller.other_awaits())
     }
 
+    /// Warns, once for each source line, that the park drops a future that is not a step.
     fn warn_of_cut_branch(&self) {
         let line = self.run.state().waiters.last_line();
         if let Some(line) = line.filter(|line| self.cache.is_new(line)) {
@@ -253,9 +274,12 @@ impl Driver<'_> {
         }
     }
 
+    /// Applies the result of a read for news. If a sleep is due, it queues a `woke` entry that proves this to later
+    /// runs.
     fn apply_news(&self, event: EngineResult<Event>) -> ControlFlow<Stop> {
         match event {
-            // A read is not fenced. A step that this run has not written shows that another worker has the lease.
+            // A read does not check the lease. A step that this run has not written shows that another worker has the
+            // lease.
             Ok(Event::Entries(entries)) if entries.iter().any(|entry| !entry.kind.is_news()) => {
                 return Break(Stop::Leave);
             }
@@ -274,7 +298,8 @@ impl Driver<'_> {
             self.handover = Some(self.cache.announce(self.key));
             let awaits_more = run.state().is_waiting() && self.poller.other_awaits() == OtherAwaits::Yes;
             let answer = send(&run, &write).await;
-            // Another thread may have held the waker of a finished wait for a moment, so a second look decides.
+            // `other_awaits` counts copies of the handler's waker. Another thread may have held the copy of a finished
+            // wait for a moment, so warn only if a second look agrees.
             if awaits_more && (self.poller.is_woken() || self.poller.other_awaits() == OtherAwaits::Yes) {
                 self.warn_of_cut_branch();
             }
@@ -292,6 +317,7 @@ impl Driver<'_> {
         };
         reads::restore_values(&mut answer.items, write.entries);
         self.learn_own(&answer.items);
+        // The write has parked or restarted the execution, so the lease has ended.
         if answer.outcome != WriteOutcome::Written {
             return Break(Stop::Leave);
         }
@@ -329,10 +355,12 @@ impl Driver<'_> {
     /// Decides how the run goes on after a write has failed.
     fn refused(&self, write: Write, error: &EngineError) -> ControlFlow<Stop> {
         let context = &self.run.context;
+        // The attempt was cancelled or has timed out. `linger` sends the results among these entries again.
         if context.is_lingering() {
             self.run.state().writes.requeue(write.entries);
             return Break(Stop::Leave);
         }
+        // These errors say nothing about the entries, so they must fail neither a step nor the execution.
         if context.is_lease_lost()
             || is_breakdown(error)
             || matches!(context.engine().fault(error), Fault::Outage | Fault::Caller)
@@ -352,6 +380,7 @@ impl Driver<'_> {
         Break(Stop::Report(failure.with_category(category::STEP_REFUSED).into_outcome()))
     }
 
+    /// Ends the run without an outcome after an error, which is logged unless the lease was lost anyway.
     fn leave(&self, error: &EngineError) -> Stop {
         if !self.run.context.is_lease_lost() {
             tracing::warn!(execution = %self.key.0, %error, "could not access the journal; the task will be requeued");
@@ -360,6 +389,7 @@ impl Driver<'_> {
     }
 }
 
+// However the run ends, no step may go on, and the next run on this worker gets the journal.
 impl Drop for Driver<'_> {
     fn drop(&mut self) {
         let mut state = self.run.state();

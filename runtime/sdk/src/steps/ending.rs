@@ -1,4 +1,7 @@
 //! Turns the end of a handler into the end of its run, and logs what a completion leaves behind.
+//!
+//! Usually the run reports what the handler has returned. But if the failure is a programming error, the run can park
+//! instead, so that a deployment can fix the execution. `Stop::Misuse` and `Stop::StepBug` both park.
 
 use super::options::OnBug;
 use super::reaction::note_delay;
@@ -17,10 +20,12 @@ pub(crate) type Start = Box<dyn FnOnce(Arc<Shared>) -> BoxFuture<'static, Handle
 
 /// Awaits the handler, and makes its end the end of the run.
 pub(super) async fn handle(run: Arc<Shared>, start: Start) {
-    // A first wait is not in the journal until it is read. Ask now: the handler's end must stop the run at once.
+    // A bug parks only a workflow that has begun, with a step or a wait. A first wait leaves no journal entry until its
+    // outcome is read, so ask the engine. Ask before the handler runs, because its end must stop the run at once.
     let is_begun = run.state().journal.is_begun;
     let has_waited = run.on_bug == OnBug::Park && !is_begun && may_have_waited(&run).boxed().await;
 
+    // `raised` tells where the handler's error came from: an uncaught step, or a conversion by `?`.
     let (ended, raised) = with_raised(AssertUnwindSafe(async { start(run.clone()).await }).catch_unwind()).await;
     run.context.note_return();
     let mut state = run.state();
@@ -60,13 +65,15 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
             let unseen: Vec<_> = state.choices.steps().collect();
             state.failures.note_handler_failed(raised.steps.into_iter().chain(unseen));
         }
-        // After a step's bug, the next run awaits the dropped steps again.
+        // A dropped choice (`receive` or `first`) must be recorded, to free the message that it took. After a step's
+        // bug that is not needed, because the next run awaits the dropped steps again.
         _ if state.choices.is_empty() || matches!(stop, Stop::StepBug { .. }) => {}
         _ => state.record_abandoned(),
     }
     state.stop(stop);
 }
 
+/// Returns the stop that parks the execution for a failure outside any step.
 fn bug(reason: &str) -> Stop {
     Stop::Misuse(format!("the handler failed outside a step: {reason}; deploy a fix, or cancel the execution"))
 }
@@ -76,7 +83,8 @@ fn is_retried(run: &Shared, category: &str) -> bool {
     run.context.terms().is_some_and(|terms| terms.allow_retry(run.task.retry_count, FailureClass::Transient, category))
 }
 
-/// Returns true if an extractor refuses a task on which an earlier run has worked.
+/// Returns true if the handler's arguments could not be built, although an earlier run has stored steps. That run
+/// accepted the same task, so the new code is at fault.
 fn is_bad_deployment(state: &RunState, failure: &str) -> bool {
     let rejections = [category::EXTRACTOR_PAYLOAD_DECODE, category::EXTRACTOR_MISSING_STATE];
     state.journal.is_begun && state.names.is_empty() && rejections.contains(&failure)

@@ -1,4 +1,7 @@
 //! Builds the journal entries that several modules write, and names those that the SDK stores for itself.
+//!
+//! A `forget` entry cancels the stored outcomes of the steps that it names, so that they run again. A `gave_up` entry
+//! records that the handler dropped a step. A *fallback* is the first step after a failed or dropped step.
 
 use crate::worker::category;
 use leasehold_core::command::{KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};
@@ -14,7 +17,7 @@ pub(super) const SAVED_WAIT: &str = "leasehold.wait/";
 /// Begins the name of a [fallback's marker](super::fallbacks). Released SDKs ignore results under `leasehold.wait/`.
 pub(super) const FALLBACK: &str = "leasehold.wait/fallback/";
 
-/// Returns true if an entry with this name is the marker of a fallback.
+/// Returns true if an entry with this name is a fallback's marker, which records that the fallback has started.
 pub(crate) fn is_fallback_marker(name: &str) -> bool {
     name.starts_with(FALLBACK)
 }
@@ -52,6 +55,7 @@ pub(super) fn lift_entry(seq: u64) -> NewEntry {
     entry
 }
 
+/// Returns one entry that makes these steps run again. It may name at most `FORGET_NAMES_MAX` steps.
 pub(super) fn forget_entry(names: Vec<String>) -> NewEntry {
     let mut entry = NewEntry::new(EntryKind::Forget);
     entry.names = Some(names);

@@ -1,4 +1,4 @@
-//! Defines the final error of a step.
+//! Defines the error that a handler receives when a step has failed and will not be tried again.
 
 use crate::worker::HandlerError;
 use leasehold_core::mailbox::{REJECTED, is_rejection};
@@ -23,10 +23,12 @@ pub struct StepFailed {
     pub category: String,
     /// The further failures of [`Steps::all`](super::Steps::all), in the order of its children.
     pub others: Vec<StepFailed>,
-    /// The entries of the choice that this failure has decided. They are forgotten with it.
+    /// The names of the entries of a `first` step, if this failure won that race. A retry or a replay discards them
+    /// together with the failure, and so runs the race again.
     pub(super) choice: Box<[String]>,
     /// The number of tries of a body, or 0.
     pub(super) tries: u32,
+    /// True if the failure only refuses one message, and need not stop the mailbox.
     pub(super) is_rejection: bool,
 }
 
@@ -45,7 +47,8 @@ impl StepFailed {
         self.is_rejection && self.others.iter().all(Self::is_rejection)
     }
 
-    /// Takes the mark of a rejection out of the stored category.
+    /// Moves the `REJECTED` prefix of the stored category into `is_rejection`, so that the handler sees the plain
+    /// category.
     pub(super) fn read_rejection(&mut self) {
         self.is_rejection |= is_rejection(&self.category);
         self.category = self.category.trim_start_matches(REJECTED).to_owned();

@@ -1,4 +1,8 @@
-//! Follows the final errors of steps: from the body to the journal, to the handler, and to being forgotten.
+//! Tracks the *final errors* of steps, which no further try follows.
+//!
+//! Such an error is first held back, then stored in the journal, and then returned to the handler. If the handler fails
+//! because of it, the error is *forgotten*: a journal entry cancels it, so that a retry or a replay runs the step
+//! again.
 
 use leasehold_core::steps::NewEntry;
 
@@ -54,6 +58,7 @@ impl Failures {
         self.to_forget = Some(self.seen.drain(..).chain(others).collect());
     }
 
+    /// Returns true if the handler has failed, and the entries that forget its failed steps are not queued yet.
     pub const fn must_forget(&self) -> bool {
         self.to_forget.is_some()
     }

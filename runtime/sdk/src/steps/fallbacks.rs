@@ -1,7 +1,10 @@
-//! Keeps a step failed or given up once its fallback has started. Repeating the step could then run both paths.
+//! Keeps a failed or dropped step from running again once its fallback has started. A retry or a replay that repeated
+//! the step could otherwise run both paths, such as a payment by card and one by invoice.
 //!
 //! A fallback is the first step after the handler has received a failure or dropped a step. A body or a wait is only
 //! stored when it ends, so a marker is stored before it starts: a result whose value is the fallback's name.
+//!
+//! A `seq` is a position in the journal, and a `gave_up` is the entry that records a dropped step.
 
 use super::Name;
 use super::entries::{DEFAULTS, FALLBACK, SAVED_WAIT, is_fallback_marker};
@@ -14,6 +17,7 @@ use std::collections::{BTreeSet, HashSet};
 /// A fallback that the handler has started, and whose marker may still be missing.
 struct Fallback {
     name: Name,
+    /// The name of the marker's entry.
     marker: String,
     /// The `seq` of the failure that it follows, or the lowest one that the `gave_up` can have.
     after: u64,
@@ -73,7 +77,8 @@ impl Fallbacks {
     }
 }
 
-/// Removes the failures after which an earlier run has started a step that this run has not started.
+/// Removes the failures after which an earlier run has started a step that this run has not started. That step was a
+/// fallback, so those failures must stay stored.
 pub(super) fn without_handled(journal: &Journal, names: &Names, mut failed: BTreeSet<String>) -> BTreeSet<String> {
     let fallback = last_unstarted_step(journal, names);
     failed.retain(|name| failed_at(journal, name).is_none_or(|seq| seq >= fallback));
@@ -102,6 +107,7 @@ fn marked_step(journal: &Journal, name: &str) -> Option<String> {
     }
 }
 
+/// Returns the position in the journal at which a step or its child has failed.
 fn failed_at(journal: &Journal, name: &str) -> Option<u64> {
     journal.ended_by(name).or_else(|| Some(journal.record(name)?.seq))
 }

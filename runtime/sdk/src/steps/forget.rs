@@ -2,6 +2,9 @@
 //!
 //! A stored failure would fail every retry and replay in the same way. So the run's last write *forgets* the failures
 //! that ended the handler. A failure stays if the workflow has already acted on it, with a fallback or a reversal.
+//!
+//! A *fallback* is a step that the handler started after it caught the failure, and a *reversal* is a step that was
+//! declared with `undoes`.
 
 use super::abandoned::AbandonedStep;
 use super::entries::{forget_entries, lift_entry};
@@ -17,8 +20,9 @@ impl RunState {
         let forgettable = |names| without_compensated(journal, without_handled(journal, &self.names, names));
         let mut names = forgettable(BTreeSet::from_iter(names));
 
-        // An abandoned step goes on if nothing was stored after it, or if one of these failures made the handler drop
-        // it. Otherwise a fallback has acted, and the step must stay given up.
+        // An abandoned step is one that the handler has dropped, which a `gave_up` entry records. The step goes on (its
+        // `gave_up` is *lifted*) if nothing was stored after it, or if one of these failures made the handler drop it.
+        // Otherwise a fallback has acted, and the step must stay given up.
         let mut lifted = BTreeSet::new();
         for AbandonedStep { name, cause } in self.abandoned.steps() {
             let seq = journal.given_up.get(name).map(|given_up| given_up.seq);
@@ -38,8 +42,9 @@ impl RunState {
             !matches!(journal.stored(name), Some(Stored::Result { .. }))
         });
 
-        // A forgotten step that others have followed may come before the wait. Its next outcome may change what the
-        // wait asks for, so the old votes must not count.
+        // If the handler failed before it reached a finished wait, that wait's outcome is saved for the next run. The
+        // exception is a forgotten step that others have followed, because it may come before the wait. Its next
+        // outcome may change what the wait asks for, so the old votes (signals) must not count.
         if !names.iter().any(|name| self.fallbacks.was_followed(journal, name)) {
             self.writes.extend(self.saved_waits.take_unread());
         }

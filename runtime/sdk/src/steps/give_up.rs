@@ -1,4 +1,8 @@
 //! Stores that the handler has dropped a step, so that later runs and replays take the same path.
+//!
+//! A handler drops a step when the step loses a `select!` or a timeout. The run then *gives the step up* with a
+//! `gave_up` entry, and the step stays pending in later runs. A `forget` entry can *lift* the `gave_up`, after which
+//! the step goes on. A *fallback* is the step that the handler starts in place of a dropped one.
 
 use super::abandoned::AbandonedStep;
 use super::entries::{forget_entry, lift_entry};
@@ -18,6 +22,7 @@ use std::time::Duration;
 pub(super) struct Awaiting<'a>(Option<&'a Site>);
 
 impl Awaiting<'_> {
+    /// Disarms the guard, because the handler receives this outcome.
     pub fn end<T>(mut self, outcome: T) -> T {
         self.0 = None;
         outcome
@@ -28,6 +33,7 @@ impl Drop for Awaiting<'_> {
     fn drop(&mut self) {
         let Some(site) = self.0 else { return };
         let mut state = site.run.state();
+        // A run that is ending drops all its steps. That is no decision of the handler.
         if !state.is_stopping() {
             let cause = state.failures.seen().last().cloned();
             state.failures.discard(&site.name);
@@ -53,13 +59,14 @@ impl Site {
         Ok(awaiting)
     }
 
-    /// Waits until the `gave_up` is lifted.
+    /// Waits until the `gave_up` is lifted. If the handler had seen the step time out, returns that error again.
     async fn stay_given_up(&self, given_up: GivenUp) -> Result<(), StepFailed> {
         if let Some((seq, failure)) = given_up.failure {
             let failed = StepFailed::new(&self.name, &failure.reason, &failure.category);
             return self.deliver(OutcomePosition::of(seq), Err(failed)).await;
         }
-        // No timer that gave the step up is longer than the execution's age at that moment.
+        // The handler may race this step against a timer that is not a step, so delay the park until that timer can
+        // fire again. Such a timer cannot be longer than the execution's age when the step was given up.
         let longest = Duration::from_millis(given_up.at.since(self.run.task.created_at)) + PATIENCE;
         let _holding = self.run.hold(Hold::Timer(self.run.now() + longest));
         let pending = || Blocked::Need(Need::GivenUp(self.name.clone(), self.line));

@@ -1,4 +1,7 @@
 //! Tracks the reasons why a run must not park yet.
+//!
+//! A park drops the handler's future, and the next run starts from the first line. A *hold* delays that while the
+//! handler awaits something that would be lost, or while the wait is too short to be worth a park.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,6 +20,7 @@ pub(super) enum Hold {
 /// The holds of a run.
 #[derive(Default)]
 pub(super) struct Holds {
+    /// The current holds, by the number that `add` has returned.
     open: BTreeMap<u64, Hold>,
     last_number: u64,
 }

@@ -1,4 +1,7 @@
 //! Derives the idempotency key that a step passes to outside services. All SDKs must get the same results.
+//!
+//! A body can run more than once, so the service needs a key to recognise the repeat. The key must be the same in every
+//! try, and differ when the step is meant to take effect again.
 
 use super::Name;
 use super::journal::Generation;
@@ -14,18 +17,22 @@ use uuid::Uuid;
 
 /// The part of an execution's idempotency keys that is the same for all steps.
 pub(super) struct KeySeed {
+    /// A value that the engine derives for the execution, and sends with each claim.
     seed: Uuid,
     /// The decoded payload, if a codec has hidden it from the engine.
     payload: Option<Bytes>,
+    /// The digest of `payload`, computed on first use. It is empty if the seed already covers the payload.
     digest: OnceLock<String>,
 }
 
 impl KeySeed {
+    /// Returns `None` if the claim has no seed, as with an older server.
     pub fn of(steps: &TaskSteps, payload: &Bytes) -> Option<Arc<Self>> {
         let payload = steps.seed_lacks_payload.then(|| payload.clone());
         Some(Arc::new(Self { seed: steps.seed?, payload, digest: OnceLock::new() }))
     }
 
+    /// Returns the key of a step. `forgotten_results` counts the results of this step that replays have discarded.
     fn key(&self, name: &str, forgotten_results: u64) -> String {
         let digest = self.digest.get_or_init(|| self.payload.as_deref().map(unkeyed_digest).unwrap_or_default());
         uuid_of(&format!("{}\n{digest}\n{forgotten_results}\n{name}", self.seed))
@@ -51,7 +58,9 @@ pub struct Step {
     pub(super) execution_id: ExecutionId,
     pub(super) created_at: TimestampMs,
     pub(super) name: Name,
+    /// Without a seed, the key derives from the id and the creation time of the execution.
     pub(super) seed: Option<Arc<KeySeed>>,
+    /// Changes when a restart or a replay makes the step take effect again.
     pub(super) generation: Generation,
     pub(super) retry_count: u32,
 }

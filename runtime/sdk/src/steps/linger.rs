@@ -1,4 +1,7 @@
 //! Finishes the bodies of a cancelled or timed-out attempt, and stores their results before its undos or its retry.
+//!
+//! A body that has taken effect needs a stored result, or its undo would never run. So the worker *lingers*: it keeps
+//! the lease for a grace period (`cancel_grace`), in which it starts no step and stores only results.
 
 use super::poller::Poller;
 use super::site::Shared;
@@ -30,6 +33,7 @@ pub(super) async fn linger(run: &Shared, poller: &mut Poller) {
 
         // Every write extends the lease, so an empty one serves as a renewal.
         if !entries.is_empty() || is_running && run.now() >= renew_at {
+            // Renew every third of the lease's length, until one more lease reaches the end of the grace period.
             renew_at = if run.now() + ttl < end { run.now() + ttl / 3 } else { end };
             let mut storing = pin!(store(run, entries.clone()));
             // The write outlasts any outage, but no body may go on after the end.
@@ -53,6 +57,7 @@ pub(super) async fn linger(run: &Shared, poller: &mut Poller) {
     }
 }
 
+/// Writes late results to the journal. Without entries, it only extends the lease.
 async fn store(run: &Shared, mut entries: Vec<NewEntry>) -> EngineResult<()> {
     if !run.state().has_version_2() {
         return Err(EngineError::Unavailable { op: "write_steps after the end" });
@@ -69,6 +74,7 @@ async fn store(run: &Shared, mut entries: Vec<NewEntry>) -> EngineResult<()> {
     run.context.linger(seen, entries).await
 }
 
+/// Logs each step whose undo will not run because its result could not be stored.
 fn warn_of_lost_undos(run: &Shared, entries: &[NewEntry], error: &EngineError) {
     let execution = run.context.execution_id();
     tracing::debug!(%execution, %error, "could not write to the journal of a finished execution");

@@ -1,4 +1,7 @@
-//! Connects an actor's method to its run, and fails it if it misuses steps. A park would block its mailbox.
+//! Connects a durable actor's method to its run.
+//!
+//! Some uses of steps are mistakes in a method, such as a restart. These fail the message, whereas a mistake in a
+//! workflow parks it, because a parked method would block its mailbox.
 
 use super::entries::DEFAULTS;
 use super::journal::Stored;
@@ -26,6 +29,7 @@ impl Shared {
         self.state().stop(Stop::Report(outcome));
     }
 
+    /// Sets whether the method may block its mailbox while it waits for a signal or a message.
     pub fn set_holds_key(&self, holds_key: bool) {
         self.state().actor.set_holds_key(holds_key);
     }
@@ -44,19 +48,21 @@ impl Shared {
         self.state().actor.keep_defaults(json);
     }
 
+    /// Notes that the method has sent a message with `Me::tell`, for `check_order`.
     pub fn note_tell(&self, to: &MailboxPolicy) {
         self.state().actor.note_tell(to);
     }
 }
 
 impl Site {
+    /// Fails the run if it is an actor's method. An ordered task also has a mailbox, but may make such calls.
     pub fn forbid_in_method(&self, mistake: &str) {
         if self.run.context.actor().is_some_and(|actor| !actor.ordered) {
             self.run.fail(misused(self.line, mistake));
         }
     }
 
-    /// Warns of an ask that passes a tell of the same method, which leaves only when the method ends.
+    /// Warns if an ask will overtake an earlier tell to the same actor. A tell is sent only when the method returns.
     pub fn check_order(&self, to: &MailboxPolicy) {
         let warning = "this ask will arrive before an earlier tell to the same actor, \
                        because tell only sends when the method returns; use ask for both to keep their order";

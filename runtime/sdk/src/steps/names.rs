@@ -1,4 +1,6 @@
 //! Names steps, and tracks which names a run has used.
+//!
+//! A step finds its stored outcome by its name, so two steps with one name would get the same outcome.
 
 use super::Name;
 use std::collections::{BTreeSet, HashSet};

@@ -1,4 +1,12 @@
 //! Runs one try of a body within its time limit, and queues its `result` or its `error`.
+//!
+//! A try can end in three ways. Usually its outcome is stored, and an `error` carries a backoff while the step has
+//! retries left. A spent budget or `on_error` delays the whole execution instead. If the run is being cancelled, the
+//! try is discarded. Only a stored error uses one of the step's retries.
+//!
+//! A `Site` is one call of a step in the handler. `Stop::Leave` ends the run without reporting an outcome. A *shielded*
+//! body is one whose result must be stored, because the step has an undo or a transaction, or reverses another step. A
+//! *misuse* is a mistake in the handler's use of steps, which ends the run.
 
 use super::bodies::BodyKind;
 use super::entries::{error_entry, is_final_error};
@@ -25,10 +33,12 @@ const ENDLESS: Duration = Duration::from_hours(100 * 365 * 24);
 /// Describes the entry that a try has queued.
 #[derive(Clone, Copy)]
 pub(super) struct Queued {
-    /// The `seq` of the step's previous entry. Once the journal has another, the queued entry is stored.
+    /// The journal position (`seq`) of the step's previous entry. Once the journal has a later entry of the step, the
+    /// queued entry is stored.
     pub after: Option<u64>,
     /// The pause before the next try, if one follows.
     pub backoff: Option<Duration>,
+    /// The time for which the body ran.
     pub took: Duration,
 }
 
@@ -47,7 +57,7 @@ struct FailedTry {
     reason: String,
     category: String,
     class: FailureClass,
-    /// The least pause before the next try.
+    /// The shortest pause before the next try, if the error asks for one.
     least_ms: u64,
     is_panic: bool,
 }
@@ -67,7 +77,10 @@ impl Site {
         body: BoxFuture<'_, Result<NewEntry, HandlerError>>,
     ) -> Result<Queued, StepFailed> {
         let context = &self.run.context;
+        // If the handler has dropped a `Steps::wait` with several waitpoints while it was notifying them, the execution
+        // must still suspend. This call then ends the run instead of starting more work.
         context.leave_after_dropped_wait().await;
+        // No new body starts while the run is being cancelled or the worker shuts down.
         if !context.may_begin_step() {
             return self.end(Stop::Leave).await;
         }
@@ -78,6 +91,8 @@ impl Site {
             Some(react) => body.or_else(move |error| self.react(react, error).map(Err)).boxed(),
             None => body,
         };
+        // Track the frames that the body writes to the execution's output stream. If another try follows, `withdraw`
+        // appends a marker that tells readers to discard them.
         let (output, body) = TryOutput::observe(self, body);
         let body = super::current::STEP.scope(step.clone(), body);
         let tried = tokio::select! {
@@ -97,12 +112,15 @@ impl Site {
         let took = self.run.now().saturating_sub(begun);
         let backoff = entry.sleep_ms.map(Duration::from_millis);
         entry.took_ms = u64::try_from(took.as_millis()).ok();
-        // This comes before the entry is queued, because the write of a backoff may park and so end the lease.
+        // Withdraw before the entry is queued. The write that stores a backoff may also park the execution until the
+        // next try, which ends the lease, and the marker needs the lease.
         if backoff.is_some() {
             Box::pin(output.withdraw(self)).await;
         }
 
         let mut state = self.run.state();
+        // An error that no try follows is stored only once all other bodies have ended. The handler receives it only
+        // then, and the journal must have the outcomes in the order in which the handler receives them.
         if is_final_error(&entry) {
             state.failures.hold_back(entry);
         } else {
@@ -127,8 +145,8 @@ impl Site {
         let is_panic = tried.as_ref().is_err_and(HandlerError::is_panic);
 
         match tried.map_err(IntoOutcome::into_outcome) {
-            // A body that watches the token may have returned with half of its work done.
-            // The result of a shielded body still counts, or nothing would undo its effect.
+            // A body that watches the cancellation token may have returned with half of its work done. The result of a
+            // shielded body still counts, or nothing would undo its effect.
             Ok(_) if kind == BodyKind::Plain && context.may_have_stopped_early() => Verdict::Discard,
             Ok(entry) => Verdict::Store(Box::new(entry)),
             Err(HandlerOutcome::Fail { reason, category, class }) if counts => {
@@ -150,7 +168,7 @@ impl Site {
         }
     }
 
-    /// Waits until a try has used its time, and returns its error.
+    /// Waits until a try has used its time, and returns its error. A shielded body also gets `cancel_grace`.
     async fn time_out(&self, timeout: Option<Duration>, kind: BodyKind) -> HandlerError {
         let Some(timeout) = timeout.filter(|timeout| *timeout < ENDLESS) else { return std::future::pending().await };
         let grace = if kind == BodyKind::Shielded { self.run.context.cancel_grace() } else { Duration::ZERO };
@@ -158,15 +176,21 @@ impl Site {
         HandlerError::transient(format!("the step timed out after {timeout:?}")).with_category(category::STEP_TIMEOUT)
     }
 
-    /// Returns the `error` of a try: with a backoff while retries are left, and else final or marked as a bug.
+    /// Returns the `error` entry of a failed try. It has a backoff while retries are left, and is final otherwise.
+    ///
+    /// Under `OnBug::Park`, a panic that the policy would retry is a *bug*. Its final error is marked with
+    /// `BUG_PREFIX`. If the handler does not catch that error, the execution parks, and tries the step again each time
+    /// it wakes up, until a deployment fixes the code.
     fn failure_entry(&self, step: &Step, policy: &RetryPolicy, failure: &FailedTry) -> NewEntry {
         let FailedTry { reason, category, class, least_ms, is_panic } = failure;
         let allows_retry = |retries_used| should_retry(Some(policy), retries_used, Some(*class), category);
+        // This is set only if a bug in this step has already parked the execution. It counts the tries before that.
         let earlier_tries = self.run.state().journal.bugs.tries_before_park(&self.name);
-        // Code that has fixed a bug gets all retries again.
+        // Those tries do not count, so if the fixed code fails with an ordinary error, it has all its retries again.
         let retries_used = step.retry_count.saturating_sub(earlier_tries.unwrap_or(0));
 
         let is_bug = self.run.on_bug == OnBug::Park && *is_panic && allows_retry(0);
+        // A step that panics again after such a park is not fixed yet, so it parks again without further retries.
         if is_bug && (earlier_tries.is_some() || !allows_retry(retries_used)) {
             return error_entry(Some(step.name()), &format!("{BUG_PREFIX}{reason}"), category);
         }

@@ -1,4 +1,5 @@
-//! Defines the defaults of steps, and the reaction to a bug.
+//! Defines the options that a worker or a task sets for all its steps: retries, timeouts, and the reaction to an error
+//! or a bug.
 
 use crate::worker::HandlerError;
 use leasehold_core::policy::{Backoff, RetryPolicy};
@@ -22,6 +23,7 @@ pub enum OnError {
 pub struct StepDefaults {
     pub(super) retries: Option<u32>,
     pub(super) backoff: Option<Backoff>,
+    /// The categories of errors that are retried.
     categories: Option<Vec<String>>,
     pub(super) timeout: Option<Duration>,
     pub(super) on_error: Option<fn(&HandlerError) -> OnError>,
@@ -63,7 +65,8 @@ impl StepDefaults {
         self
     }
 
-    /// Returns the defaults in a message whose failure pauses its mailbox. They last about a day, as its own retries.
+    /// Returns the defaults for the steps of a message whose failure would pause its mailbox. The retries last about a
+    /// day, like those of the message itself.
     pub(crate) fn patient() -> Self {
         let backoff =
             Backoff::Exponential { initial_delay_ms: 1000, max_delay_ms: 600_000, multiplier: 2.0, jitter: false };
@@ -81,6 +84,7 @@ impl StepDefaults {
         }
     }
 
+    /// Returns the retry policy, with the engine's defaults for the options that are not set.
     pub(super) fn into_policy(self) -> RetryPolicy {
         let usual = RetryPolicy::default();
         RetryPolicy {

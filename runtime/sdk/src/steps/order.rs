@@ -11,7 +11,8 @@
 use std::collections::BTreeMap;
 use std::task::Waker;
 
-/// The position of an outcome: the `seq` that decides it, and then the time of a timer. Timers thus win a tie.
+/// The position of an outcome: the position in the journal (`seq`) of the entry that decides it, and then the time of a
+/// timer. Other outcomes have the greatest time, so timers win a tie.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct OutcomePosition(pub u64, pub i64);
 
@@ -19,6 +20,7 @@ impl OutcomePosition {
     /// The start of a body, which follows all stored outcomes.
     pub const START: Self = Self::of(u64::MAX);
 
+    /// Returns the position of an outcome that is not a timer.
     pub const fn of(seq: u64) -> Self {
         Self(seq, i64::MAX)
     }
@@ -31,7 +33,8 @@ pub(super) enum TurnKind {
     Normal,
     /// The step returns its final error.
     Failure,
-    /// The step starts a [shielded](super::bodies::BodyKind::Shielded) body.
+    /// The step starts a [shielded](super::bodies::BodyKind::Shielded) body, whose result must be stored even after a
+    /// cancellation.
     ShieldedStart,
 }
 
@@ -48,6 +51,7 @@ pub(super) struct Turn {
 #[derive(Default)]
 pub(super) struct Order {
     queue: BTreeMap<Turn, Waker>,
+    /// The turn whose step has been woken, and has not taken it yet.
     granted: Option<Turn>,
     last_number: u64,
     /// True once a step has had its turn while the handler awaited anything else.
@@ -78,6 +82,7 @@ impl Order {
         has_come
     }
 
+    /// Withdraws the turn of a step that was dropped.
     pub fn leave(&mut self, turn: Turn) {
         self.queue.remove(&turn);
     }

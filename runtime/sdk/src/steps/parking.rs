@@ -1,4 +1,9 @@
 //! Keeps a run from parking while one of its branches can still go on.
+//!
+//! A park drops the handler's future with all its branches. A *hold* delays the park: while the handler is inside
+//! `Steps::busy`, during a short backoff, or while a timer of the handler may still drop a step that an earlier run has
+//! dropped. Timed holds end at `half_time`, when half of the attempt's timeout is used, so that they cannot make the
+//! attempt time out.
 
 use super::api::Steps;
 use super::holds::Hold;
@@ -6,7 +11,7 @@ use super::poller::OtherAwaits;
 use super::site::Shared;
 use std::time::Duration;
 
-/// The longest time for which a run waits on its own, where it could park.
+/// The longest time for which a run keeps its lease and waits, although it could park.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Ends its hold when it is dropped.
@@ -33,16 +38,18 @@ impl Steps {
 }
 
 impl Shared {
+    /// Delays the park until the returned guard is dropped, or the hold's time has passed.
     pub(super) fn hold(&self, hold: Hold) -> Holding<'_> {
         let number = self.state().holds.add(hold);
         Holding(self, number)
     }
 
+    /// Returns the time on the worker's monotonic clock.
     pub(super) fn now(&self) -> Duration {
         self.context.engine().clock().monotonic()
     }
 
-    /// Returns the time until which a run may wait without parking, if the wait begins now.
+    /// Returns the time until which a run may wait without parking, if the wait begins now. Zero means not at all.
     pub(super) fn patience(&self) -> Duration {
         // A test's clock skips time only while no handler runs, so it needs the park. An older server does not send
         // the attempt timeout, so waiting here could exceed it.
@@ -67,6 +74,7 @@ impl Shared {
     /// Returns true if the run must not park now. `further` is a hold of the driver's own.
     pub(super) fn is_held(&self, further: Option<Hold>, other_awaits: OtherAwaits) -> bool {
         let lasts = |until| self.now() < until && self.context.may_begin_step();
+        // `is_calling` means that a call on the handler's context, such as a report of progress, is in flight.
         self.context.is_calling()
             || self.state().holds.all().chain(&further).any(|hold| match *hold {
                 Hold::Busy => true,

@@ -1,4 +1,6 @@
 //! Tracks the choices of `receive` and `first` that are on their way to the handler.
+//!
+//! A *choice* is the journal entry that records which branch of such a step has won.
 
 use super::Name;
 use std::collections::HashSet;

@@ -1,4 +1,8 @@
 //! Decides the next move of a run: a write, a park, a suspension or its end.
+//!
+//! The driver asks after each poll of the handler, and carries the move out. Nothing here does I/O. A *branch* is one
+//! of the futures that the handler awaits at the same time, and its `Need` says why it is blocked. A *misuse* is a
+//! mistake in the handler's use of steps. It parks the execution for a growing time, so that a deployment can fix it.
 
 use super::entries::{error_entry, is_final_error, refusal_entry};
 use super::state::{RunState, Stop};
@@ -25,12 +29,14 @@ pub(super) struct Write {
 pub(super) enum Activity {
     /// Every branch that can run has run, and nothing holds the park off.
     Quiet,
+    /// A branch may still move, so the run must not park.
     Busy,
 }
 
+/// The next action of the driver.
 pub(super) enum Move {
     Write(Write),
-    /// Waits for a branch to move, or for news.
+    /// Waits for a branch to move, or for entries that others add to the journal.
     Rest,
     End(Stop),
 }
@@ -41,10 +47,11 @@ impl Write {
         self.park.is_some() || self.entries.iter().any(|entry| entry.floor.is_some())
     }
 
-    /// Returns the write that records a misuse. Only its time ends the park.
+    /// Returns the write that records a misuse and parks. `earlier` counts the misuses in a row before this one.
     pub fn misuse(reason: &str, earlier: usize) -> Self {
         let mut entry = error_entry(None, reason, category::STEP_MISUSED);
         entry.sleep_ms = Some((MISUSE_PAUSE_MIN_MS << earlier.min(16)).min(MISUSE_PAUSE_MAX_MS));
+        // The journal never reaches this length, so only the end of the pause wakes the execution.
         let mut park = StepPark::new(u64::MAX);
         park.waits_for.push(Awaited::new(EntryKind::Error, ""));
         Self { entries: vec![entry], park: Some(park) }
@@ -99,7 +106,8 @@ impl RunState {
         timers.filter_map(|(_, name)| self.journal.wake_at(name)).min()
     }
 
-    /// Narrows a refused write down to one entry, and fails the step of that entry. Returns false if it has no step.
+    /// Handles a write that the engine has refused. Several entries are sent again one by one, and a single entry fails
+    /// its step. Returns false if that entry belongs to no step that could fail.
     pub fn refuse(&mut self, mut entries: Vec<NewEntry>, reason: &str) -> bool {
         if entries.len() > 1 {
             self.writes.retry_one_by_one(entries);
@@ -109,6 +117,7 @@ impl RunState {
         else {
             return false;
         };
+        // The refused entry is already the error that reports a refusal, so nothing can be stored for this step.
         if category.as_deref() == Some(category::STEP_REFUSED) {
             self.stop(Stop::Misuse(format!("step {name:?} cannot be stored in the journal: {reason}")));
         } else {
@@ -117,13 +126,14 @@ impl RunState {
         true
     }
 
+    /// Returns the write of `Steps::restart`. Its floor tells the engine to delete the entries before that position.
     pub fn restart_write(&self, carried: bytes::Bytes) -> Write {
         let mut entry = NewEntry::new(EntryKind::Forget).with_value(carried);
         entry.floor = Some(self.journal.next_floor());
         Write { entries: vec![entry], park: None }
     }
 
-    /// Returns the cause and the remedy if nothing can meet a need.
+    /// Returns the cause and the remedy if a branch would wait for ever.
     pub fn dead_end(&self, need: &Need) -> Option<String> {
         let is_closed = |(kind, topic): &Source| *kind == EntryKind::Message && self.journal.closed.contains_key(topic);
         match need {
@@ -157,6 +167,7 @@ impl RunState {
                 return None;
             }
             if waits.len() == 1 {
+                // A suspension ends the lease, so all queued entries must be stored first.
                 if written == 0 {
                     self.waiters.allow_suspension();
                 }

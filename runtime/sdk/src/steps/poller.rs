@@ -1,4 +1,8 @@
 //! Polls a handler beside the work of its driver, and notices when all its branches are blocked.
+//!
+//! A run may park only when its handler is *quiet*, which means that none of the futures that it awaits (its
+//! *branches*) can move. Rust has no way to ask a future that, so the handler gets a waker of its own, which records
+//! whether anything has woken it.
 
 use super::site::Shared;
 use futures::future::BoxFuture;
@@ -17,6 +21,7 @@ const RESTLESS_MAX: usize = 64;
 /// Records that one future of a task was woken.
 pub(super) struct WakeFlag {
     is_set: AtomicBool,
+    /// The waker of the surrounding Tokio task.
     task: AtomicWaker,
 }
 
@@ -64,6 +69,7 @@ pub(super) struct Poller {
     handler: Option<BoxFuture<'static, ()>>,
     run: Arc<Shared>,
     flag: Arc<WakeFlag>,
+    /// The waker with which the handler is polled. It sets `flag`.
     waker: Waker,
     /// The number of polls since the handler was last quiet.
     restless: usize,
@@ -93,6 +99,7 @@ impl Poller {
                 if self.flag.is_set.load(Ordering::Acquire) || !tokio::task::coop::has_budget_remaining() {
                     self.restless = (self.restless + 1) % RESTLESS_MAX;
                     if self.restless == 0 {
+                        // The handler never becomes quiet, so let the next step go on regardless.
                         self.run.state().advance();
                     }
                     self.waker.wake_by_ref();

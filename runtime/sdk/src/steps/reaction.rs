@@ -1,4 +1,5 @@
-//! Lets one function decide what the errors of bodies mean, and notices a delay that can never end.
+//! Applies `on_error`, the function with which an application decides what the errors of bodies mean. Also warns about
+//! a handler that delays itself again and again for a step that will never be retried.
 
 use super::options::OnError;
 use super::site::{Shared, Site};
@@ -9,6 +10,7 @@ use leasehold_core::backoff::FailureClass;
 impl Site {
     /// Applies `on_error` to a body's error, and returns the error that counts.
     pub async fn react(&self, on_error: fn(&HandlerError) -> OnError, error: HandlerError) -> HandlerError {
+        // A delay, or an error that the SDK has made itself, does not reach `on_error`.
         if !error.is_of_handler() {
             return error;
         }

@@ -1,4 +1,7 @@
 //! Reads journals and times from the engine. Of a journal it reads only the entries that the worker lacks.
+//!
+//! *News* are the entries that others add while a run is going on: messages, and the ends of children. A `seq` is the
+//! position of an entry, and the *floor* is the first position that a restart has not deleted.
 
 use super::cache::{Cache, Key};
 use super::journal::Journal;
@@ -12,7 +15,7 @@ use std::time::Duration;
 /// The time between two looks for news while a body runs.
 const NEWS_PAUSE_MAX: Duration = Duration::from_millis(500);
 
-/// The same time when a sleep seems to be over.
+/// The shortest time between two looks. It applies when the worker's clock says that a sleep is over.
 const NEWS_PAUSE_MIN: Duration = Duration::from_millis(50);
 
 /// The longest wait for the journal of a run that is still parking.
@@ -57,16 +60,18 @@ pub(super) async fn load(context: &Coded, cache: &Cache, key: Key) -> EngineResu
     Ok(journal)
 }
 
-/// Decodes only the needed entries of a claim, because each may be a large value.
+/// Returns the entries of a claim from `seq` on. Only those pass through the codec, because each may be a large value.
 async fn since(context: &Coded, items: &[StepEntry], seq: u64) -> EngineResult<Vec<StepEntry>> {
     let mut items = items[items.partition_point(|entry| entry.seq < seq)..].to_vec();
     context.while_leased(|| context.codec.open_entries(&mut items)).await?;
     Ok(items)
 }
 
+/// Reads one page of the entries that follow the position `after`.
 async fn read_entries(context: &Coded, after: u64) -> EngineResult<Vec<StepEntry>> {
     let items = context.list_steps(after).await?.items;
-    // A restart after the claim is another worker's. The steps behind it need a seed that this lease does not have.
+    // A restart after the claim was written by another worker. The steps after it derive their idempotency keys from a
+    // seed that this lease does not have, so stop there.
     let claimed = context.steps().map_or(0, |steps| steps.length);
     Ok(items.into_iter().take_while(|entry| entry.seq <= claimed || entry.floor.is_none()).collect())
 }
@@ -81,7 +86,7 @@ pub(super) async fn next_page(context: &Coded, after: u64) -> EngineResult<Vec<S
     Ok(items)
 }
 
-/// Turns the delays of children into dates of the engine's clock. A queued spawn has its delay in `sleep_ms`.
+/// Turns the delays of children into times on the engine's clock. A queued spawn has its delay in `sleep_ms`.
 pub(super) async fn date_delays(context: &Coded, entries: &mut Cow<'_, [NewEntry]>) -> EngineResult<()> {
     if !entries.iter().any(|entry| entry.child.is_some() && entry.sleep_ms.is_some()) {
         return Ok(());
@@ -105,9 +110,11 @@ pub(super) fn restore_values(items: &mut [StepEntry], written: Vec<NewEntry>) {
     }
 }
 
+/// The result of one look for news.
 pub(super) enum Event {
     Entries(Vec<StepEntry>),
-    /// The engine's clock has reached a sleep's time. An entry must prove that.
+    /// The engine's clock has reached a sleep's time. The run must now store an entry, because later runs know that a
+    /// sleep is over only from the time of a later entry.
     Due,
 }
 

@@ -13,7 +13,7 @@ impl Shared {
 }
 
 impl Site {
-    /// Returns the task to the queue if the worker reruns. That uses no retry.
+    /// Ends the run and returns the task to the queue, if the worker is in this test mode. That uses no retry.
     pub async fn rerun_if_enabled(&self) -> Result<(), StepFailed> {
         let reruns = {
             let state = self.run.state();

@@ -1,5 +1,8 @@
-//! Labels each frame with its step, and writes the `step_retry` frames (marks) that withdraw the output of a failed
-//! try.
+//! Lets the readers of an output stream discard the output of a failed try.
+//!
+//! A body can append *frames* (pieces of output) to its execution's stream, and a retry appends them again. So each
+//! frame is labelled with its step. Before a retry, a *mark* (a frame of the type `step_retry`) *withdraws* the earlier
+//! frames with that label.
 //!
 //! In a durable actor or an ordered task, the payload of a mark is always `{"step":"NAME"}`. Elsewhere, readers may not
 //! know about marks. So a mark is empty after text, which readers concatenate, and repeats the last value after JSON,
@@ -16,6 +19,7 @@ use serde::de::IgnoredAny;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+/// The engine's limits on the frames and the bytes of one append.
 const APPEND_FRAMES_MAX: usize = 256;
 const APPEND_BYTES_MAX: usize = 128 << 10;
 
@@ -23,15 +27,18 @@ const APPEND_BYTES_MAX: usize = 128 << 10;
 const MAILBOX_MARK: &str = r#"{"step":""#;
 
 tokio::task_local! {
+    /// Set while a body is polled, so that `append_marked` knows which try is writing.
     static TRY: Arc<TryOutput>;
 }
 
 /// The frames that one try of a body has written.
 pub(super) struct TryOutput {
+    /// The step's label, which becomes the `correlation_id` of its frames.
     label: String,
     /// True if a mark must precede its first frame. That holds in a later attempt of a message, whose readers may rely
     /// on marks alone. It also holds after a park for this step's bug, because a final try withdraws nothing.
     owes_mark: bool,
+    /// True once the try has appended a frame.
     has_emitted: AtomicBool,
     /// The payload of its mark outside a mailbox. It stays empty once a frame was not JSON.
     mark_payload: Mutex<Option<String>>,
@@ -52,6 +59,7 @@ impl TryOutput {
         self.mark_payload.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Remembers the payload that a mark would repeat after these frames.
     fn note(&self, frames: &[Frame]) {
         let mut payload = self.mark_payload();
         for frame in frames.iter().filter(|frame| frame.mode != StreamMode::Summary) {
@@ -81,9 +89,11 @@ fn is_json(frame: &Frame) -> bool {
     frame.encoding == FrameEncoding::Utf8 && serde_json::from_str::<IgnoredAny>(&frame.payload).is_ok()
 }
 
+/// Returns the mark that withdraws the frames with this label. `last_json` is the value to repeat, or empty.
 fn mark(context: &Coded, label: &str, last_json: &str) -> Frame {
     let payload = match context.actor() {
         Some(_) => serde_json::json!({ "step": label }).to_string(),
+        // A leading space keeps the JSON valid, and keeps readers from taking it for a mailbox's mark.
         None if last_json.starts_with(MAILBOX_MARK) => format!(" {last_json}"),
         None => last_json.to_owned(),
     };
@@ -128,8 +138,9 @@ fn fitting(frames: &[Frame]) -> EngineResult<usize> {
     Ok(frames.len())
 }
 
-/// Appends frames. The first of an attempt also withdraw the forgotten steps, which may never run again.
-/// Those marks have no value to repeat, so they wait for a frame that is not JSON.
+/// Appends frames. The first append of an attempt also withdraws the output of the *forgotten* steps, whose outcomes a
+/// retry or a replay has discarded, because they may never run again. Those marks have no value to repeat, so outside a
+/// mailbox they wait for a frame that is not JSON.
 fn append(context: &Coded, frames: Vec<Frame>) -> BoxFuture<'_, EngineResult<AppendFrameOutcome>> {
     Box::pin(async move {
         let count = frames.len() as u64;
@@ -137,6 +148,7 @@ fn append(context: &Coded, frames: Vec<Frame>) -> BoxFuture<'_, EngineResult<App
         let may_mark = has_stale && (context.actor().is_some() || !frames.iter().all(is_json));
 
         let outcome = context.append_frames(frames).await?;
+        // The stream holds only these frames, so they are the first of this attempt.
         if outcome.frame_count == count {
             RUN.try_with(|run| run.state().stale_output.note_stream_opened()).unwrap_or_default();
         }
@@ -149,6 +161,7 @@ fn append(context: &Coded, frames: Vec<Frame>) -> BoxFuture<'_, EngineResult<App
     })
 }
 
+/// Takes the labels of as many forgotten steps as one append can withdraw.
 fn take_stale_labels() -> Option<Vec<String>> {
     RUN.try_with(|run| run.state().stale_output.take_labels(APPEND_FRAMES_MAX)).ok()?
 }

@@ -13,7 +13,8 @@ use std::collections::HashMap;
 pub(super) struct SavedWaits {
     /// The name under which this run stores or has found each outcome, by the key of the wait's step.
     names: HashMap<String, Name>,
-    /// The outcome of a wait that a failed handler has not reached. It is stored together with the `forget`.
+    /// The outcome of a wait that a failed handler has not reached. It is stored together with the `forget` entry that
+    /// makes the failed steps run again.
     unread: Option<NewEntry>,
 }
 
@@ -26,6 +27,7 @@ impl SavedWaits {
         self.names.contains_key(key)
     }
 
+    /// Keeps only the waits whose outcome the journal really has.
     pub fn keep_only_stored(&mut self, journal: &Journal) {
         self.names.retain(|_, name| journal.stored(name).is_some());
     }

@@ -1,4 +1,8 @@
 //! Connects one call of a step to the state of its run.
+//!
+//! All kinds of steps work alike. A step reserves its name, checks the journal, and blocks with a `Need` until the
+//! driver has changed the journal. It then waits for its *turn*, because steps return one at a time in the order of
+//! their outcomes (their *places*). A *misuse* is a mistake in the handler's use of steps, and parks the execution.
 
 use super::Name;
 use super::failed::StepFailed;
@@ -31,14 +35,15 @@ tokio::task_local! {
 pub(crate) struct Shared {
     pub(super) context: Coded,
     pub(super) task: Task,
+    /// The input of the steps' idempotency keys. An older server sends none.
     pub(super) key_seed: Option<Arc<KeySeed>>,
     pub(super) defaults: StepDefaults,
     pub(super) on_bug: OnBug,
     /// The monotonic time at which half of the attempt timeout is used.
     pub(super) half_time: Duration,
-    /// True if an earlier run has given up a step.
+    /// True if an earlier run has dropped a step, as the loser of a `select!` is dropped.
     pub(super) has_given_up: bool,
-    /// True if the handler takes `Steps`. A method has a run without them too.
+    /// True if the handler takes `Steps` as an argument. An actor's method has a run even if it does not.
     pub(super) is_taken: AtomicBool,
     /// True if a test wants the handler to start again after each step.
     pub(super) reruns: AtomicBool,
@@ -54,6 +59,7 @@ impl Shared {
         if context.actor().is_some() {
             state.actor.note_mailbox();
         }
+        // An earlier attempt may have left output of forgotten steps, and may have died in the middle of a body.
         if task.claimed.attempt_index.0 > 0 {
             state.stale_output = StaleOutput::new(state.journal.void_labels());
             state.order = Order::inheriting(context.steps().map_or(0, |steps| steps.length));
@@ -86,7 +92,9 @@ impl Shared {
 
 /// The reason why a step does not return a value now.
 pub(super) enum Blocked {
+    /// The step must wait.
     Need(Need),
+    /// The step has a final error.
     Failed(Box<StepFailed>),
     /// The cause and the remedy.
     Misuse(String),
@@ -144,7 +152,8 @@ impl Drop for Queueing<'_> {
 }
 
 impl Site {
-    /// Reserves a name for this call.
+    /// Reserves a name for this call. The handler has evidently moved on, so this also records the steps that it has
+    /// dropped, and stores an actor's generated defaults before the first step.
     pub fn claim(&self, name: &Name) {
         let mut state = self.run.state();
         self.check_caller(&mut state);
@@ -163,6 +172,7 @@ impl Site {
         }
     }
 
+    /// Stops the run for a mistake in this call, and adds the step's name and source line to the reason.
     pub fn misuse(&self, state: &mut RunState, reason: &str) {
         let name = fitted(&self.name, NAME_BYTES_MAX);
         state.stop(Stop::Misuse(format!("step {name:?} at {}: {reason}", self.line)));
@@ -192,7 +202,7 @@ impl Site {
         self.run.state().journal.place(&self.name).unwrap_or(OutcomePosition::START)
     }
 
-    /// Returns an outcome in its turn.
+    /// Returns an outcome in its turn. A failure is also noted as seen by the handler.
     pub async fn deliver<T>(&self, place: OutcomePosition, outcome: Result<T, StepFailed>) -> Result<T, StepFailed> {
         self.turn(place, if outcome.is_ok() { TurnKind::Normal } else { TurnKind::Failure }).await?;
         outcome.map_err(|mut failed| {
@@ -217,6 +227,7 @@ impl Site {
             }
 
             queueing.1 = None;
+            // The handler goes on now, and may stop polling a body that is still running.
             state.bodies.suspect_stall();
             Poll::Ready(Ok(()))
         })
@@ -227,7 +238,7 @@ impl Site {
         tracing::warn!(%execution, step = &*self.name, line = %self.line, "{message}");
     }
 
-    /// Ends the run. Only a call from a spawned task returns.
+    /// Ends the run, and blocks until the handler is dropped. It returns only if it is called from a spawned task.
     pub async fn end<T>(&self, stop: Stop) -> Result<T, StepFailed> {
         self.run.state().stop(stop);
         self.until(|_| Err(Blocked::Need(Need::Write(self.name.clone())))).await
@@ -260,6 +271,7 @@ impl Site {
         Err(self.misfit(format!("the stored value is not a {}: {error}; {remedy}", std::any::type_name::<T>())).await)
     }
 
+    /// Stops the run for a stored value that does not decode. It returns only if it is called from a spawned task.
     async fn misfit(&self, reason: String) -> StepFailed {
         let Err(failed) = self.until::<std::convert::Infallible>(|_| Err(Blocked::Misuse(reason.clone()))).await;
         failed

@@ -1,5 +1,8 @@
 //! Tracks the frames of forgotten steps, which a later attempt must [withdraw](super::retry_mark).
 //!
+//! *Frames* are the pieces of an output stream, each labelled with the step that wrote it. When a retry or a replay
+//! forgets a step's outcome, a marker frame (a *mark*) tells readers to discard that step's frames.
+//!
 //! The other SDKs keep this in the worker's frame writer.
 
 /// The steps whose frames from an earlier attempt no longer count.
@@ -25,6 +28,7 @@ impl StaleOutput {
         self.labels.retain(|stale| stale != label);
     }
 
+    /// Notes that this run has written the first frames of its attempt.
     pub const fn note_stream_opened(&mut self) {
         self.has_opened_stream = true;
     }

@@ -1,4 +1,7 @@
 //! Holds the state of one run. Each part guards its own fields, and the rules here connect several parts.
+//!
+//! A *branch* is one of the futures that the handler awaits at the same time. Steps go on one at a time, each in its
+//! *turn*, which is granted when the handler is *quiet*, meaning that no branch can move.
 
 use super::Name;
 use super::abandoned::Abandoned;
@@ -21,15 +24,15 @@ use std::any::Any;
 
 /// The way in which a run ends, once its bodies have ended and its entries are stored.
 pub(super) enum Stop {
+    /// Reports the handler's outcome to the engine.
     Report(HandlerOutcome),
+    /// Resumes the handler's panic.
     Panic(Box<dyn Any + Send>),
     /// Parks for a mistake in the handler's code.
     Misuse(String),
     /// Parks for the uncaught bug of a step. `failed` has the failed steps that the handler has just seen.
-    StepBug {
-        reason: String,
-        failed: Vec<String>,
-    },
+    StepBug { reason: String, failed: Vec<String> },
+    /// Starts the handler again with an empty journal, and carries this value over.
     Restart(bytes::Bytes),
     /// Ends without a report. If the run still has its lease, the task returns to the queue.
     Leave,
@@ -39,18 +42,30 @@ pub(super) enum Stop {
 #[derive(Default)]
 pub(super) struct RunState {
     pub journal: Journal,
+    /// The step names that this run has used.
     pub names: Names,
+    /// The entries that are not stored yet.
     pub writes: Writes,
+    /// The branches that are blocked in a step.
     pub waiters: Waiters,
+    /// The steps that wait for their turn.
     pub order: Order,
+    /// The bodies that are running.
     pub bodies: Bodies,
+    /// The reasons not to park yet.
     pub holds: Holds,
+    /// The results of `receive` and `first` that the handler has not received yet.
     pub choices: PendingChoices,
+    /// The final errors of steps.
     pub failures: Failures,
+    /// The steps that were started in place of a failed or dropped step.
     pub fallbacks: Fallbacks,
+    /// The steps that the handler has dropped.
     pub abandoned: Abandoned,
     pub actor: ActorRun,
+    /// The waits whose outcome this run stores.
     pub saved_waits: SavedWaits,
+    /// The output of earlier attempts that readers must discard.
     pub stale_output: StaleOutput,
     has_version_2: bool,
     /// Once this is set, no step returns or begins.
@@ -123,7 +138,9 @@ impl RunState {
         self.record_abandoned();
 
         let is_granted = self.order.grant(|turn| match turn.place {
+            // A choice has had its turn already, so no other step may overtake it while it is stored.
             _ if self.waiters.is_storing_choice() => false,
+            // A body starts only once the entries that must precede it are stored.
             OutcomePosition::START => !self.writes.blocks_bodies() && !self.failures.is_holding_back(),
             // Raising a failure beside a body could cut that body short.
             _ => turn.kind != TurnKind::Failure || self.bodies.is_empty(),

@@ -1,4 +1,8 @@
 //! Stores the outcome of a [`Wait`] as a step.
+//!
+//! The engine keeps only the last suspension of an execution, so a later run needs the outcome from the journal. A
+//! suspension has a *pointer*, a text that the worker chooses, which here identifies the step. *Votes* are the signals
+//! that an approval has received.
 
 use super::api::Steps;
 use super::bodies::BodyKind;
@@ -19,7 +23,8 @@ use leasehold_core::ids::SuspensionId;
 use leasehold_core::steps::{EntryKind, NewEntry};
 use uuid::Uuid;
 
-/// Suspends with a pointer, and continues the given suspension of an interrupted run. Returns only if signals came first.
+/// Suspends the execution with this pointer. If an earlier run was interrupted while it suspended, the last argument is
+/// its suspension, which is continued. Returns only if the signals arrived before the execution was suspended.
 type Begin<'a> = Box<
     dyn FnOnce(WaitCalls, String, Option<SuspensionId>) -> BoxFuture<'a, Result<Option<SuspensionView>, Halt>>
         + Send
@@ -88,6 +93,7 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
             }
             (_, last) => last.err().map(Err),
         };
+        // A suspension ends the lease, so wait until the driver has seen that nothing else is running or waiting.
         if known.is_none() {
             let alone = || Blocked::Need(Need::Suspension(site.name.clone()));
             site.until(|state| state.waiters.take_suspension().then_some(()).ok_or_else(alone)).await?;
@@ -158,12 +164,14 @@ fn saved_name(key: &str) -> String {
     format!("{SAVED_WAIT}{key}")
 }
 
-/// Returns the outcome of a suspension whose step this run has not reached. The next one or a replay would drop it.
+/// Returns the entry that saves the outcome of a suspension whose step this run has not reached. The next suspension or
+/// a replay would otherwise discard that outcome.
 fn saved_outcome(run: &Shared, last: &SuspensionView) -> Option<NewEntry> {
     // The pointer of a wait that is not a step holds something else.
     let key = last.continuation_metadata_pointer.as_ref().filter(|key| Uuid::try_parse(key).is_ok())?;
     let mut state = run.state();
     let name = saved_name(key);
+    // An outcome from before the last restart, or the last replay from a step, no longer counts.
     let is_unread = state.journal.reset_at < Some(last.closed?.at)
         && state.journal.stored(&name).is_none()
         && !state.saved_waits.contains(key);

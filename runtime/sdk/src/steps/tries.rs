@@ -2,6 +2,9 @@
 //!
 //! Each round asks the journal what to do ([`Site::next_try`]), and then runs [one try](super::one_try). A try only
 //! queues its entry. The handler gets the outcome from the journal, so the first run sees the same as all later runs.
+//!
+//! Steps go on one at a time, each in its *turn*. A *shielded* body is one whose result must be stored even after a
+//! cancellation. A *sequential result* is one that the handler took before it first awaited two things at once.
 
 use super::api::{Steps, encode};
 use super::bodies::BodyKind;
@@ -58,6 +61,7 @@ pub struct Run<'a, T> {
     scope: String,
     options: RunOptions,
     undo: Option<Undo<'a, T>>,
+    /// The future of the step. Until the first poll it is a placeholder that never ends.
     running: BoxFuture<'a, Result<T, StepFailed>>,
 }
 
@@ -173,6 +177,7 @@ impl<'a, T: Serialize + DeserializeOwned + Send + 'a> Future for Run<'a, T> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         if let Some((site, body)) = self.call.take() {
+            // A value that does not decode takes the slow path below, which reports the misuse.
             if let Some(Ok(value)) = site.result_without_turn().map(|json| serde_json::from_slice(&json)) {
                 return Poll::Ready(Ok(value));
             }
@@ -203,6 +208,7 @@ async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
     loop {
         let step = match site.next_try(queued, *kind).await? {
             Next::Return(value) => {
+                // The body has run in this run, so a test may want the handler to start again now.
                 if queued.is_some() {
                     site.rerun_if_enabled().await?;
                 }
@@ -251,13 +257,16 @@ pub(super) fn storable<T: Serialize + DeserializeOwned>(value: &T, codec: &Codec
     }
 }
 
+/// Returns the final error for a value or an undo that cannot be stored.
 fn unstorable(reason: String) -> HandlerError {
     HandlerError::permanent(reason).with_category(category::STEP_REFUSED)
 }
 
 /// The next thing to do for a step with a body.
 pub(super) enum Next {
+    /// Return this stored result.
     Return(Option<Bytes>),
+    /// Run the body.
     Try(Step),
 }
 
@@ -286,7 +295,8 @@ impl Site {
         }
     }
 
-    /// Ends the run before a body reverses a step whose undo could not be dropped.
+    /// Stops the run as a misuse unless each step in `undoes` has a result, and the server can drop their undos. The
+    /// body would otherwise reverse work that was never done, or that the engine would reverse again.
     async fn check_undoes(&self, undoes: &[String]) -> Result<(), StepFailed> {
         let is_served = self.run.context.steps().is_some_and(|steps| steps.version >= Some(3));
         self.until(|state| {
@@ -312,6 +322,7 @@ impl Site {
         let name = &self.name;
         let mut place = OutcomePosition::START;
         let backoff = || Blocked::Need(Need::One((EntryKind::Error, name.clone())));
+        // Wait out a short backoff in this run instead of parking.
         let _holding = queued.and_then(|queued| self.run.wait_out(queued.backoff?, queued.took));
 
         let next = self.until(|state| {
@@ -348,6 +359,7 @@ impl Site {
                 state.writes.require_journal();
             }
             state.fallbacks.mark(&state.journal, &mut state.writes);
+            // The tries before a park for a bug were forgotten with its error, but the body still sees them counted.
             let earlier_tries = state.journal.bugs.tries_before_park(name).unwrap_or(0);
             Ok(Next::Try(self.step(&state.journal, earlier_tries + retry_count)))
         });

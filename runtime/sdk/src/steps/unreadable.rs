@@ -1,4 +1,7 @@
 //! Postpones a task that this worker cannot run, or whose journal or values it cannot read.
+//!
+//! Another worker, or this one after a deployment, may be able to run the task, so it must not fail. The *codec*
+//! encrypts values or stores them elsewhere, and cannot decode one if, for example, it lacks the key.
 
 use super::plan::Write;
 use super::reads::engine_time;
@@ -8,7 +11,7 @@ use leasehold_contract::{EngineError, EngineResult, EntryKind, Task};
 use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{HandlerContext, HandlerOutcome};
 
-/// The parks in a row after which their time has reached an hour.
+/// The number of doublings after which a pause of one second has reached its maximum of an hour.
 const DOUBLINGS_MAX: u64 = 12;
 
 /// The time for which a task is given back if this worker cannot run its steps.
@@ -46,6 +49,7 @@ pub(crate) async fn unreadable(
     handler: HandlerKind,
 ) -> HandlerOutcome {
     if let Some(reason) = undecoded(error) {
+        // Make the reason visible to operators.
         context.show(reason).await;
     }
     let reason = match (undecoded(error), context.steps()) {
@@ -71,6 +75,8 @@ pub(crate) async fn unreadable(
     HandlerOutcome::Delay(engine_time(context, task).plus(wait_ms))
 }
 
+/// Parks the execution as a misuse does. The pause doubles for each such park since the last stored step. Those parks
+/// are counted from the end of the journal, where they are `error` entries without a name.
 async fn park(context: &HandlerContext, length: u64, reason: &str) -> EngineResult<()> {
     let last = context.list_steps(length.saturating_sub(DOUBLINGS_MAX)).await?.items;
     let newest = last.rsplit(|entry| entry.name.is_some()).next().unwrap_or_default();

@@ -1,4 +1,7 @@
 //! Tracks the branches of a handler that are blocked in a step, and what each of them needs.
+//!
+//! A *branch* is one of the futures that a handler awaits at the same time. The driver uses the needs to wake only the
+//! branches that a new journal entry concerns, and to decide whether and until when the run can park.
 
 use super::Name;
 use leasehold_core::steps::EntryKind;
@@ -16,7 +19,8 @@ pub(super) type Source = (EntryKind, Name);
 pub(super) enum Need {
     /// The run's own entry of this name must become durable.
     Write(Name),
-    /// The choice of this name must become durable. It has had its turn, so no later outcome may overtake it.
+    /// The choice (the result of `receive` or `first`) of this name must become durable. Its position among the
+    /// outcomes is already fixed, so no later outcome may overtake it.
     Choice(Name),
     /// One source must end.
     One(Source),
@@ -26,11 +30,13 @@ pub(super) enum Need {
     All { children: Arc<[Source]>, first_open: usize },
     /// The step wants to suspend the execution, and must be the only wait.
     Suspension(Name),
-    /// An earlier run has given the step up, so it stays pending.
+    /// An earlier run has dropped the step, so it stays pending. The source line is for the error if nothing else can
+    /// move.
     GivenUp(Name, &'static Location<'static>),
 }
 
 impl Need {
+    /// Returns the sources that the branch still waits for.
     pub fn sources(&self) -> &[Source] {
         match self {
             Self::One(source) => std::slice::from_ref(source),
@@ -70,6 +76,7 @@ pub(super) struct Waiters {
     waits: usize,
     /// The source line of the call that blocked last, for warnings.
     last_line: Option<&'static Location<'static>>,
+    /// True from the driver's permission to suspend until the waiting step takes it.
     may_suspend: bool,
 }
 
@@ -140,6 +147,7 @@ impl Waiters {
         self.last_line
     }
 
+    /// Returns the counter that includes the branches with this need.
     const fn count_of(&mut self, need: &Need) -> &mut usize {
         match need {
             Need::Write(_) => &mut self.writers,

@@ -1,4 +1,7 @@
 //! Queues the entries that a run has not stored yet, and cuts them into writes.
+//!
+//! The engine limits the entries, children and bytes of one write. Some entries must also be durable before another
+//! body starts, or a crash could leave that body's effect without the entries that explain it.
 
 use super::entries::{is_fallback_marker, is_final_error};
 use leasehold_core::steps::{EntryKind, NewEntry, VALUE_BYTES_MAX, WRITE_ENTRIES_MAX, WRITE_SPAWNS_MAX};
@@ -12,6 +15,7 @@ pub(super) struct Writes {
     to_send_alone: usize,
     /// True once a worker has written to the journal, even without entries.
     has_journal: bool,
+    /// True if no body may start before the engine has accepted another write.
     blocks_bodies: bool,
 }
 

@@ -1,4 +1,7 @@
-//! Connects waits to the engine.
+//! Makes the engine calls that a wait for signals needs, and converts their errors into a [`Halt`].
+//!
+//! A wait *notifies* the senders of its signals if it has a `Wait::telling` function. Its *pointer* is a text that is
+//! stored with the suspension, by which a later run recognises the wait. Its *subject* is what approvers see.
 
 use super::Halt;
 use crate::worker::Coded;
@@ -31,10 +34,12 @@ impl WaitCalls {
         self.0.engine().engine()
     }
 
+    /// Converts an engine error. It counts as retryable if it says so itself, or if the server is unreachable.
     fn halt(&self, error: &EngineError) -> Halt {
         Halt::of(error, error.is_retryable() || self.0.engine().fault(error) == Fault::Outage)
     }
 
+    /// Makes a call, and repeats it during an outage.
     async fn call<T, F: Future<Output = EngineResult<T>>>(&self, call: impl FnMut() -> F) -> Result<T, Halt> {
         self.0.repeat(call).await.map_err(|error| self.halt(&error))
     }
@@ -49,6 +54,7 @@ impl WaitCalls {
         self.0.engine().entropy().uuid()
     }
 
+    /// Reads and decodes the execution's last suspension. If the codec cannot decode it, ends the run instead.
     pub async fn read_suspension(&self) -> Result<Option<SuspensionView>, Halt> {
         let mut last = self.call(|| self.engine().read_suspension(self.0.execution_id())).await?;
         if let Some(last) = &mut last
@@ -67,10 +73,12 @@ impl WaitCalls {
         self.0.codec.encoder(self.engine(), || self.0.fence()).text(pointer).map_err(|error| self.halt(&error))
     }
 
+    /// Returns false if a retry or a replay has made a suspension obsolete.
     pub async fn still_applies(&self, last: &SuspensionView) -> Result<bool, Halt> {
         self.call(|| last.still_applies(self.engine(), self.0.execution_id())).await
     }
 
+    /// Creates a waitpoint ahead of its suspension, so that its token can be sent out first.
     pub async fn create_waitpoint(&self, key: String, expires_in: Duration) -> Result<PendingWaitpoint, Halt> {
         let handle = self.0.handle();
         self.call(|| self.engine().create_waitpoint(&handle, key.clone(), ms(expires_in))).await
@@ -126,6 +134,7 @@ impl WaitCalls {
         }
     }
 
+    /// Checks once whether the suspension has ended. A timeout that only escalates does not end it.
     async fn has_wait_ended(&self) -> EngineResult<bool> {
         let open = self.engine().read_suspension(self.0.execution_id()).await?.filter(|last| last.closed.is_none());
         let Some(open) = open else { return Ok(true) };

@@ -1,4 +1,4 @@
-//! Tracks which waits a handler has already completed.
+//! Tracks which waits a handler has already completed, for the older `Waits` extractor, which has no journal.
 //!
 //! A handler runs from its first line after every suspension, and only receives the latest suspension. Each wait is
 //! therefore a named *step*. The suspension's continuation pointer, a JSON string, stores the name of the waiting
@@ -70,6 +70,7 @@ impl StepCursor {
         Self { unread, interrupted, kept }
     }
 
+    /// Returns true if an earlier run has opened a suspension, and was interrupted while it notified the senders.
     pub(super) fn has_interrupted(&self) -> bool {
         !self.interrupted.is_empty()
     }

@@ -1,4 +1,5 @@
-//! The reasons why a wait stops without a result.
+//! Defines the reasons why a wait for signals stops without a result, and maps them to handler errors, so that `?`
+//! gives each the right category and retries.
 
 use crate::worker::{HandlerError, category};
 use leasehold_core::backoff::FailureClass;
@@ -24,7 +25,8 @@ pub enum Halt {
         /// True if the same call may succeed later.
         retryable: bool,
     },
-    /// The function of `Wait::telling` failed, so the execution was not suspended.
+    /// The function that `Wait::telling` calls to notify the senders of signals has failed, so the execution was not
+    /// suspended.
     Untold(HandlerError),
     /// The handler waits in a way that cannot work.
     Misused(String),
@@ -34,6 +36,7 @@ impl Halt {
     /// Converts an engine error into the reason why a wait stops.
     pub(super) fn of(error: &EngineError, retryable: bool) -> Self {
         let message = error.to_string();
+        // `root` skips the layers of context around the error.
         match error.root() {
             EngineError::Contention { kind: ContentionKind::ExecutionNotActive(_) }
             | EngineError::NotFound { entity: Entity::Execution } => Self::Ended(message),

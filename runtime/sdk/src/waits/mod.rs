@@ -192,7 +192,7 @@ impl Waits {
         Ok(value)
     }
 
-    /// Reads the position left by an earlier run that waited, unless the handler has failed since.
+    /// Reads which waits earlier runs have passed. After a failure of the handler, the waits start from the beginning.
     async fn read_cursor(&self) -> Result<StepCursor, Halt> {
         if !self.task.claimed.may_have_suspension() {
             return Ok(StepCursor::default());
@@ -214,8 +214,8 @@ impl Waits {
         let cursor = self.cursor.get_or_insert_default();
         let pointer = self.calls.encode(cursor.pointer(step)?)?;
 
-        // Passing an id makes `suspend` use its two-call form. Only then does the engine postpone an interrupted wait
-        // whose pointer is encrypted.
+        // Passing an id makes `suspend` use its two-call form, which first opens the suspension and then releases the
+        // lease. Only then does the engine postpone an interrupted wait whose pointer is encrypted.
         let suspension_id =
             cursor.interrupted(step).or_else(|| cursor.has_interrupted().then(|| self.calls.uuid().into()));
         let last = suspend(&self.calls, step, pointer, suspension_id, false, wait).await?;

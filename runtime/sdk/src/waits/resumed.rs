@@ -68,11 +68,13 @@ impl Resumed {
             (CloseReason::Resumed, Some(_)) => How::Satisfied,
             // The worker resumed it because the notification failed, so the wait must start again.
             (CloseReason::Resumed, None) if closed.resume_trigger == Some(ResumeTrigger::AutoResume) => return None,
+            // No trigger overrode the condition, so rejections have ended a wait with `until_rejected`.
             (CloseReason::Resumed, None) if closed.resume_trigger.is_none() && has_rejection => How::Satisfied,
             (CloseReason::Resumed, None) => How::Overridden,
             (CloseReason::TimedOutAutoResume, _) => How::TimedOut,
             _ => return None,
         };
+        // The engine records a timeout as a signal, which is not one of the senders' answers.
         let signals = view.signals.into_iter().filter(|keyed| keyed.signal.signal_name != TIMEOUT_SIGNAL_NAME);
         Some(Self { how, signals: signals.map(Answer::from).collect() })
     }

@@ -8,6 +8,8 @@
 //! 3. Report [`Notification::Sent`] to release the lease, or [`Notification::Failed`] to close the waitpoints.
 //!
 //! Stores before format 7 cannot do the first stage, and use [`NotifyingWait::run_before_format_7`].
+//!
+//! The *pointer* is a text that is stored with the suspension, by which a later run recognises its wait.
 
 use super::calls::ms;
 use super::wait::Timeout;
@@ -51,6 +53,7 @@ pub(crate) async fn suspend<T: Tell>(
 
     let now = calls.now().await?;
     let mut args = arguments(calls, step, pointer, now, &wait)?;
+    // From version 4 of the steps protocol, the engine is told that the wait is a step.
     if is_step && calls.0.steps().is_some_and(|steps| steps.version >= Some(4)) {
         args = args.for_step();
     }
@@ -72,6 +75,7 @@ pub(crate) async fn suspend<T: Tell>(
     }
 }
 
+/// Builds the engine's arguments for a wait, with a new id for the suspension and for each waitpoint.
 fn arguments<T>(
     calls: &WaitCalls,
     step: &str,
@@ -118,6 +122,7 @@ impl NotifyingWait<'_> {
     /// Notifies the senders before it releases the lease, so that another worker takes over after a crash.
     async fn run(&self, mut args: SuspendArgs, notify: Notify<'_>) -> Result<SuspendOutcome, Halt> {
         let details = match self.calls.start_notification(args.clone(), self.subject).await? {
+            // This outcome means that the worker has kept its lease. The details hold the waitpoints and their tokens.
             Some(SuspendOutcome::AlreadySatisfied { details }) => details,
             // A server that ignores unknown fields has suspended the execution.
             Some(suspended) => return self.notify_afterwards(suspended, notify).await,
@@ -201,6 +206,7 @@ impl NotifyingWait<'_> {
         Ok(outcome)
     }
 
+    /// Logs that a notification has failed.
     fn log_restart(&self, error: &HandlerError) {
         let execution = self.calls.0.execution_id();
         tracing::warn!(%execution, step = self.step, ?error, "a wait's notification failed; the wait starts again");

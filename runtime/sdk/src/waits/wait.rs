@@ -1,4 +1,5 @@
-//! Builds the description of a handler's wait.
+//! Defines [`Wait`], with which a handler says which signals it waits for, for how long, and how the senders learn
+//! where to send them.
 
 use crate::worker::HandlerError;
 use leasehold_core::approval::SUBJECT_BYTES_MAX;
@@ -25,6 +26,7 @@ pub struct Issued {
 }
 
 impl Issued {
+    /// Lists all waitpoints of a suspension, the primary one first.
     pub(super) fn all(execution_id: ExecutionId, details: SuspendDetails) -> Vec<Self> {
         let all = std::iter::once(details.primary).chain(details.additional_waitpoints);
         let issued = all.map(|issued| Self {
@@ -98,9 +100,9 @@ impl Timeout {
 enum Condition {
     /// A signal at the step's own waitpoint.
     Single,
-    /// So many different senders at the step's own waitpoint.
+    /// Signals from this many different senders at the step's own waitpoint.
     Sources(u32),
-    /// Signals at so many of these waitpoints.
+    /// Signals at this many of the waitpoints with these keys.
     Waitpoints(u32, Vec<String>),
     /// Only the timeout ends the wait.
     Time,
@@ -122,6 +124,7 @@ enum Condition {
 #[must_use = "a wait does nothing until it is passed to `steps.wait`"]
 pub struct Wait<T = Silent> {
     condition: Condition,
+    /// The name that a signal must have to count.
     name: Option<String>,
     reason: SuspensionReason,
     timeout: Option<(Timeout, TimeoutBehavior)>,
@@ -299,6 +302,7 @@ impl<T> Wait<T> {
         self
     }
 
+    /// Translates the wait into the engine's terms. `step` is the key of its waitpoint, unless it names its own keys.
     pub(super) fn shape(&self, step: &str) -> Shape {
         let matcher = self.name.clone().map(SignalMatcher::ByName);
         let own = || vec![step.to_owned()];

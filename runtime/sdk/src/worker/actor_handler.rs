@@ -29,6 +29,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// The time for which a reclaimed task waits for its actor's restart.
 const RESTART_WAIT: Duration = Duration::from_secs(10);
 
+/// Returns the current reference of the actor, if it exists.
 type Resolve<M> = Arc<dyn Fn() -> Option<ActorRef<M>> + Send + Sync>;
 
 /// The message that the actor receives for every execution.
@@ -117,6 +118,7 @@ impl<M: Message + From<ActorTask>> KindHandler for ActorHandler<M> {
                 Ended::Replied(outcome) => return outcome,
                 Ended::Failed => return died(),
                 Ended::Stopped if reclaims >= reclaims_max => return died(),
+                // The engine counts how often a task was reclaimed from a lost worker, and `reclaims_max` limits that.
                 // Another message may have crashed the actor, so the task fails only if it was reclaimed before.
                 Ended::ProbablyFailed if reclaims >= reclaims_max.min(1) => return died(),
                 Ended::Stopped | Ended::ProbablyFailed => count_reclaim(&context).await,
@@ -166,7 +168,8 @@ async fn running_within<M: Message>(resolve: &Resolve<M>, patience: Duration) ->
     }
 }
 
-/// Leaves a task without an actor to a later claim or to another worker.
+/// Leaves a task whose actor is not running to a later claim or to another worker. `was_missing` is true if the
+/// previous task found no actor either, so that the error is logged only once.
 async fn decline(call: &Call, was_missing: bool) -> HandlerOutcome {
     if !was_missing {
         tracing::error!(
@@ -188,6 +191,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Returns the failure of an attempt whose actor has died.
 fn died() -> HandlerOutcome {
     HandlerOutcome::Fail {
         reason: "the actor died, or dropped the task without reporting an outcome".to_owned(),

@@ -55,7 +55,8 @@ pub const MESSAGE_DECODE: &str = "message_decode";
 /// A hard limit of a budget was breached.
 pub const BUDGET_EXCEEDED: &str = "budget_exceeded";
 
-/// The SDK's own permanent failures. The handler has not chosen them, so they reject no message.
+/// The SDK's own permanent failures. In a mailbox, a permanent error that the handler has chosen *rejects* its message,
+/// and the next one runs. The handler has not chosen these, so they reject no message.
 pub(super) const UNCHOSEN: [&str; 9] = [
     ACTOR_MISUSED,
     BUDGET_EXCEEDED,

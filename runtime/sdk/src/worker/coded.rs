@@ -3,6 +3,8 @@
 //! The SDK reaches the fleet only through [`Coded`]. Values are encoded on their way to the engine, and decoded on
 //! their way back. In this file, *the store* is the codec's object storage for large values, and a *transfer* is an
 //! upload to it or a download from it.
+//!
+//! A *codec* encrypts values, or moves large ones out of the engine.
 
 use crate::codec::{Codec, Role, unreadable};
 use leasehold_contract::{
@@ -127,6 +129,8 @@ impl Coded {
         }
     }
 
+    /// Encodes new journal entries. The lease and the journal's known length (`seen`) seed the encoding, so a retry of
+    /// the write sends the same bytes.
     async fn encode_entries(&self, seen: u64, entries: &[NewEntry]) -> EngineResult<Vec<NewEntry>> {
         let encode = || {
             self.codec
@@ -153,6 +157,7 @@ impl Coded {
         Ok(written)
     }
 
+    /// Stores the results of steps that ended after a cancellation or a timeout, and keeps the lease meanwhile.
     pub async fn linger(&self, seen: u64, entries: Vec<NewEntry>) -> EngineResult<()> {
         let entries = self.encode_entries(seen, &entries).await?;
         self.plain.linger(seen, entries).await
@@ -176,6 +181,7 @@ impl Coded {
         self.plain.append_frames(frames).await
     }
 
+    /// Encodes and stores the results and the new state of an actor's messages.
     pub async fn finish_messages(&self, args: &FinishMessages) -> EngineResult<MessagesFinished> {
         self.note_return();
         let actor = self.actor().map_or("", |actor| actor.name.as_str());
@@ -212,6 +218,7 @@ impl Coded {
         match self.retry_encoding(|| self.while_leased(encode)).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(panic)) => std::panic::resume_unwind(Box::new(panic)),
+            // The lease was lost, so nothing can be reported.
             Err(_) => match self.leave().await {},
         }
     }

@@ -48,6 +48,7 @@ impl Declarations {
 pub(crate) struct Declaring {
     /// Each set with its last answer.
     sets: Vec<(DeclareSchedules, Option<SchedulesDeclared>)>,
+    /// The time until the next declaration.
     pause: Duration,
     codec: Codec,
     /// True if the worker has schedules and no handler. It then claims nothing, because it would fail each task.

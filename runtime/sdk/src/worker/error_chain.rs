@@ -3,6 +3,8 @@
 //! The SDK's errors cannot implement [`Error`]: the blanket conversion would then cover them, and lose their class.
 //! So they enter `anyhow` or a box with an [`Original`] as their source, which the conversion back looks for.
 //! It has to be a source, because only the sources of an arbitrary error can be downcast.
+//!
+//! An error's *class* says whether it is retried, and must survive the round trip.
 //! They also dereference to `dyn Error`, as `anyhow::Error` does, which is all that thiserror's `#[from]` needs.
 
 use super::{HandlerError, SpendError};
@@ -170,6 +172,7 @@ pub trait ErrorContext<T>: Sized {
     fn with_context<C: Display + Send + Sync + 'static>(self, context: impl FnOnce() -> C) -> anyhow::Result<T>;
 }
 
+/// Lets each of the SDK's errors convert into a box, `anyhow` and `eyre` without losing its class.
 macro_rules! into_application_errors {
     ($($error:ty),*) => {$(
         impl Deref for $error {

@@ -214,6 +214,7 @@ impl<P: DeserializeOwned + Send> FromCall for Payload<P> {
     }
 }
 
+/// Reads a payload as JSON.
 pub(super) fn decode_payload<P: DeserializeOwned>(payload: &[u8]) -> Result<P, Rejection> {
     serde_json::from_slice(payload).map_err(|error| Rejection {
         reason: format!("the payload is not a {}: {error}", type_name::<P>()),

@@ -1,4 +1,7 @@
 //! Plans the fleets of a worker: one for its tasks, and one for the methods of its actors.
+//!
+//! A plan is the fleet's options, such as its lanes, and its *profile*: the task kinds and actors that it declares to
+//! the engine.
 
 use super::handler::Handlers;
 use super::options::TaskOptions;
@@ -51,6 +54,7 @@ impl Handlers {
 
         let mut profile = FleetProfile::new(self.by_kind.keys(), version);
         profile.prefetch = prefetch.unwrap_or(0);
+        // Without an explicit count, the fleet prefetches only once its handlers have proved to be fast.
         profile.earns_prefetch = prefetch.is_none();
         for kind in &profile.kinds {
             let (_, task) = &self.by_kind[kind.as_str()];
@@ -87,12 +91,13 @@ impl Handlers {
     }
 }
 
+/// Returns the lane that a task's definition names.
 fn own_lane(options: &TaskOptions) -> Option<&'static str> {
     options.definition.as_ref()?.lane
 }
 
-/// Returns the polled lanes in which a task is expected: its own lane and that lane's `fair_lanes`. If it has no lane,
-/// or the worker does not poll it, returns all polled lanes.
+/// Returns the polled lanes in which a task is expected: its own lane, and the numbered lanes (`LANE.0` and so on) of
+/// `fair_lanes`. If it has no lane, or the worker does not poll it, returns all polled lanes.
 fn served_lanes(kind: &str, options: &TaskOptions, polled: &[LaneId]) -> Vec<LaneId> {
     let Some(lane) = own_lane(options) else { return polled.to_vec() };
     let is_fair_lane =

@@ -94,6 +94,7 @@ pub(crate) struct Handlers {
 }
 
 impl Handlers {
+    /// Adds a value that handlers extract as `Data<T>`.
     pub fn share<T: Send + Sync + 'static>(&mut self, value: T) {
         Arc::make_mut(&mut self.data).insert(value);
     }
@@ -121,6 +122,7 @@ impl Handlers {
         Err(EngineError::invalid_input(format!("{}; {REMEDY}", problems.join("; "))))
     }
 
+    /// Registers the handler of a kind, in place of any earlier one.
     pub fn add(&mut self, kind: Arc<str>, handler: Arc<dyn KindHandler>, options: TaskOptions) {
         let is_typed = options.definition.is_some();
         let replaced = self.by_kind.insert(kind.clone(), (handler, options));
@@ -190,7 +192,7 @@ impl Handlers {
     }
 
     /// Merges the step options of a task with those of the worker. If a failure would pause the task's mailbox, steps
-    /// fall back to [`StepDefaults::patient`].
+    /// fall back to [`StepDefaults::patient`], which retries for about a day.
     fn step_options(&self, options: &TaskOptions, call: &Call) -> (StepDefaults, OnBug) {
         let mut defaults = options.step_defaults.or(&self.step_defaults);
         if call.actor().is_some_and(|actor| actor.on_failure == OnFailure::Pause) {
@@ -209,6 +211,7 @@ impl Handlers {
 
         let opened = context.while_leased(|| self.codec.open_actor(actor.clone())).await;
         context.leave_if_lost().await;
+        // The state is stale if the codec would now write it with another key, so it should be stored again.
         let (actor, is_stale) = match opened {
             Ok(opened) => opened,
             Err(error) => {
@@ -281,8 +284,8 @@ fn call_handler(
     middleware.around(call, Next::new(move |call| handler.call(call)))
 }
 
-/// Leaves a task of an unknown kind to other workers, or fails it. An undo, an actor's message or a task with a
-/// journal never fails.
+/// Leaves a task of an unknown kind to other workers, and fails it once `patience` has passed. An undo, an actor's
+/// message or a task with a journal never fails.
 async fn without_handler(call: Call, patience: Duration) -> HandlerOutcome {
     let context = call.erased();
     let task = &call.task;
@@ -293,6 +296,7 @@ async fn without_handler(call: Call, patience: Duration) -> HandlerOutcome {
         steps::decline(&context, (!must_wait).then_some(patience)).await;
     }
 
+    // `decline` has returned, so the engine has not taken the task back, as with an older server.
     let reason = format!("no handler for {:?}", task.execution_kind);
     if must_wait || Duration::from_millis(steps::engine_time(&context, task).since(task.created_at)) < patience {
         return steps::give_back(&context, task, &format!("this worker has {reason}"));
@@ -323,6 +327,7 @@ struct Function<F, Args> {
     arguments: PhantomData<fn() -> Args>,
 }
 
+/// Makes a handler of each async function with this number of extractors.
 macro_rules! function_handler {
     ($($argument:ident),*) => {
         impl<F, Fut, $($argument,)*> KindHandler for Function<F, ($($argument,)*)>

@@ -1,4 +1,4 @@
-//! Defines the options of one kind of task.
+//! Defines the options that apply to the handler of one kind of task, and override those of its worker.
 
 use crate::steps::{OnBug, StepDefaults};
 use crate::task_defaults::Definition;

@@ -3,6 +3,9 @@
 //! [`HandlerOutcome`] carries only the reason, the category and the class of a failure. The driver of steps also needs
 //! to know where an error came from, so the conversion leaves that in a task-local variable, which [`with_raised`]
 //! reads.
+//!
+//! The *class* of a failure says whether it can be retried, and its *category* is a name that retry policies can list.
+//! In a mailbox, a *rejection* is a failure that refuses one message and lets the next one run.
 
 use super::category;
 use bytes::Bytes;
@@ -191,6 +194,7 @@ pub struct HandlerError {
     class: FailureClass,
     /// The time at which the handler runs again, in place of a failure.
     retry_at: Option<TimestampMs>,
+    /// The shortest pause before a step's next try.
     retry_after_ms: u64,
     raises: Raised,
 }
@@ -324,6 +328,8 @@ impl HandlerError {
 
 #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
 impl HandlerError {
+    /// Returns true if the database has aborted a transaction that should simply be repeated, and the handler has not
+    /// changed the error's class.
     pub(crate) fn is_conflict(&self) -> bool {
         self.raises.is_conflict && self.class == FailureClass::Transient
     }

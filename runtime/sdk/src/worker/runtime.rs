@@ -63,6 +63,7 @@ pub struct WorkerBuilder {
     options: FleetOptions,
     handlers: Handlers,
     version: Option<String>,
+    /// True if the worker claims on only one node at a time.
     is_single: bool,
     prefetch: Option<u32>,
     schedules: Declarations,
@@ -181,6 +182,7 @@ impl WorkerBuilder {
             profile.has_no_handler = declaring.has_no_handler;
             fleets.push(FleetHandle::start_as(self.engine.clone(), options, profile, handler.clone()).await?);
         }
+        // `fleets` always plans at least one fleet.
         declaring.spawn(self.engine, fleets[0].clone());
         Ok(Worker { fleets })
     }

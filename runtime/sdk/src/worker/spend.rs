@@ -101,6 +101,7 @@ fn sums(amounts: &[(&str, u64)]) -> BTreeMap<String, u64> {
 
 /// Logs a warning once, because a handler that counts a dimension without a limit gets it with every call.
 fn warn_once(budget_id: BudgetId, warning: &str) {
+    // The set is cleared when it is full, so that it cannot grow without bound.
     const REMEMBERED_MAX: usize = 1000;
     static LOGGED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);

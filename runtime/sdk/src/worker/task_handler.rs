@@ -66,8 +66,10 @@ where
     }
 }
 
+/// Decodes a call's arguments, and starts the function.
 type Start = dyn Fn(&Call) -> Result<BoxFuture<'static, HandlerOutcome>, Rejection> + Send + Sync;
 
+/// A task's handler without its types.
 struct ErasedHandler {
     start: Box<Start>,
     takes_steps: bool,
@@ -130,6 +132,7 @@ pub trait Extractors: Sized {
     fn required_data() -> Vec<DataType>;
 }
 
+/// Implements the traits above for functions with this number of extractors.
 macro_rules! task_function {
     ($($argument:ident),*) => {
         impl<Function, Fut, I, $($argument,)*> TaskFn<I, ($($argument,)*)> for Function

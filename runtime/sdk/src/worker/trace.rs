@@ -1,4 +1,4 @@
-//! Extracts the trace of the submit.
+//! Gives a handler the trace context of the code that submitted its execution.
 
 use super::extract::{Call, FromCall, Rejection};
 use leasehold_core::trace::TraceContext;

@@ -1,4 +1,7 @@
 //! Extracts the results of a flow member's upstreams.
+//!
+//! An *upstream* is a member on which this one depends. The engine combines the member's own payload and those results
+//! into one JSON object, which this file takes apart.
 
 use super::{Call, FromCall, HandlerError, Payload, Rejection, category};
 use base64::Engine as _;
@@ -32,11 +35,12 @@ pub struct Upstreams {
     too_large: BTreeMap<String, ExecutionId>,
 }
 
+/// Returns the permanent error for a value that is missing or damaged.
 fn unreadable(name: &str, cause: impl std::fmt::Display) -> HandlerError {
     HandlerError::permanent(format!("{name}: {cause}")).with_category(category::EXTRACTOR_PAYLOAD_DECODE)
 }
 
-/// A value of another type is retried, because a worker with newer code may decode it.
+/// Returns the error for a value of another type. It is retried, because a worker with newer code may decode it.
 fn undecodable(name: &str, cause: &serde_json::Error) -> HandlerError {
     HandlerError::transient(format!("{name}: {cause}")).with_category(category::EXTRACTOR_PAYLOAD_DECODE)
 }

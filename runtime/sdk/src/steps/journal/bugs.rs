@@ -1,4 +1,8 @@
 //! Tracks the steps that have failed with a programming error, or with a message that they cannot decode.
+//!
+//! Under `OnBug::Park`, such a *bug* parks the execution. The write that parks has a `forget` entry, which makes the
+//! step run again, and then an `error` without a name. The step's count of failed tries must survive that `forget`, so
+//! it moves from `stored` through `forgotten` to `parked`.
 
 use crate::steps::Name;
 use leasehold_core::steps::{EntryKind, StepEntry};
@@ -10,9 +14,12 @@ pub(in crate::steps) const BUG_PREFIX: &str = "[programming error] ";
 /// The steps with a bug, each with the number of its failed tries.
 #[derive(Debug, Default)]
 pub(in crate::steps) struct Bugs {
+    /// The steps whose stored outcome is a bug.
     stored: HashMap<Name, u32>,
-    /// Only a park right after the `forget` tells these from the steps that are forgotten for a replay.
+    /// The bugs that were forgotten since a step was last stored. A replay forgets steps too, so these count as parked
+    /// only if a park follows directly.
     forgotten: HashMap<Name, u32>,
+    /// The steps whose bug has parked the execution.
     parked: HashMap<Name, u32>,
 }
 
@@ -27,6 +34,7 @@ impl Bugs {
         self.parked.get(name).copied()
     }
 
+    /// Applies a stored entry of a step. `errors` counts the step's failed tries since it was last forgotten.
     pub(super) fn store(&mut self, name: &Name, entry: &StepEntry, errors: u32) {
         self.forgotten.clear();
         if records_bug(entry) {
@@ -36,16 +44,19 @@ impl Bugs {
         }
     }
 
+    /// Applies a `forget` of a step.
     pub(super) fn forget(&mut self, name: &str) {
         self.parked.remove(name);
         self.forgotten.extend(self.stored.remove_entry(name));
     }
 
+    /// Applies a park for a misuse or a bug.
     pub(super) fn park(&mut self) {
         self.parked.extend(self.forgotten.drain());
     }
 }
 
+/// Returns true if an entry stores a bug as the outcome of its step.
 fn records_bug(entry: &StepEntry) -> bool {
     match entry.kind {
         EntryKind::Error => entry.reason.as_ref().is_some_and(|reason| reason.starts_with(BUG_PREFIX)),

@@ -1,4 +1,12 @@
 //! Folds the entries of a journal into the outcome of each name. It reads no clock and calls nothing.
+//!
+//! A journal is append-only, but a step needs to know its current state. Every SDK computes that state from the same
+//! entries, in which a `seq` is the position, counted from 1:
+//!
+//! `result`, `error`, `sleep`, `spawn` and `close` store a step. `message` and `ended` report a message and the end of
+//! a child. `gave_up` records that the handler dropped a step. `forget` cancels earlier entries, so that their steps
+//! run again, and with a `floor` it is a restart. An `error` without a name records a park for a *misuse*, a mistake in
+//! the handler's code. A step's *key* is its idempotency key, and *frames* are the pieces of its output stream.
 
 pub(super) mod bugs;
 #[cfg(test)]
@@ -18,7 +26,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 /// The memory that an entry takes beside its texts and its value, roughly.
 const ENTRY_BYTES: usize = 128;
 
-/// The most forgotten steps whose frames are withdrawn at once. More marks would push text out of the stream.
+/// The most forgotten steps whose frames are withdrawn at once. Each needs a marker frame, and more markers would push
+/// real output out of the bounded stream.
 const VOID_MAX: usize = 1000;
 
 /// The state of one name.
@@ -31,6 +40,7 @@ pub(super) struct Record {
     pub stored: Stored,
 }
 
+/// The outcome or the progress of a step, as its last entry gives it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Stored {
     /// A value, and the `seq` of the message that it has taken.
@@ -43,6 +53,7 @@ pub(super) enum Stored {
     /// An error after which another try follows.
     Backoff(Timer),
     Sleep(Timer),
+    /// A call of `Steps::close`.
     Closed,
     /// A child, with the `seq` of its end and its outcome.
     Child {
@@ -57,6 +68,7 @@ pub(super) struct Failure {
     pub category: String,
 }
 
+/// A sleep or a backoff. It ends by the times of later entries and not by a clock, so all runs agree on when it ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Timer {
     pub wake_at: TimestampMs,
@@ -73,7 +85,7 @@ pub(super) struct GivenUp {
     pub failure: Option<(u64, Failure)>,
 }
 
-/// Tells the keys of a step from those that the same name had earlier.
+/// Distinguishes the idempotency key of a step from the keys that the same name had before a restart or a replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Generation {
     /// The `seq` of the last restart or forgotten result of this name, or 0.
@@ -99,9 +111,11 @@ pub(super) struct Journal {
     /// The `seq` of the last stored step, or 0.
     pub last_step: u64,
     /// The number of [sequential results](super::order) that a run on this worker has counted since the last replay.
+    /// These are the results that the handler took before it first awaited two things at once.
     pub sequential_results: u64,
     /// The number of runs on this worker that have delayed after a final error, by the `seq` of that error.
     pub delays: BTreeMap<u64, u32>,
+    /// The steps that the handler has dropped, and that must stay pending.
     pub given_up: HashMap<Name, GivenUp>,
     /// The `seq` of the `close` of each topic.
     pub closed: HashMap<Name, u64>,
@@ -113,15 +127,17 @@ pub(super) struct Journal {
     pub reversals: BTreeMap<u64, u64>,
     /// The time of the last restart, or of the last replay from a step.
     pub reset_at: Option<TimestampMs>,
-    /// The results whose undo has started, by their `seq`, each with the generation of its key.
+    /// The results whose undo has started, by their `seq`, each with the generation of its key. If the undo fails, the
+    /// result is restored from here.
     undone: HashMap<u64, (Record, Generation)>,
+    /// The last known entry, with which a cached journal is compared against the engine's.
     last: Option<StepEntry>,
     /// The `seq` of the last restart, or 0.
     restart: u64,
     records: HashMap<Name, Record>,
     /// The generation of each name that has a forgotten result.
     forgotten: HashMap<Name, Generation>,
-    /// The bodies that were forgotten, and have not run again.
+    /// The steps with a body that were forgotten, and have not run again. Their old output no longer counts.
     void: BTreeSet<Name>,
     /// The names of open children, by the `seq` of their spawn.
     spawns: HashMap<u64, Name>,
@@ -189,6 +205,7 @@ impl Journal {
         label
     }
 
+    /// Returns the labels of the forgotten steps whose earlier output must be withdrawn.
     pub fn void_labels(&self) -> Vec<String> {
         self.void.iter().take(VOID_MAX).map(|name| self.label(name)).collect()
     }
@@ -206,7 +223,7 @@ impl Journal {
         self.place(name).map(|place| place.0)
     }
 
-    /// Returns the place of a step's outcome.
+    /// Returns the position at which a step's outcome is delivered, or `None` if the step is still waiting.
     pub fn place(&self, name: &str) -> Option<OutcomePosition> {
         let record = self.record(name)?;
         match &record.stored {
@@ -347,12 +364,14 @@ impl Journal {
         self.orphans.retain(|_, seq| *seq < from);
     }
 
+    /// Applies an `error` without a name, which records a park for a misuse or a bug.
     fn count_misuse(&mut self) {
         self.is_begun = true;
         self.misuses = self.misuses.saturating_add(1);
         self.bugs.park();
     }
 
+    /// Replaces the record of a step, and updates the indexes of timers, children and untaken messages.
     fn store(&mut self, name: &str, entry: &StepEntry, stored: Stored) -> Name {
         let errors = self.remove(name).map_or(0, |record| record.errors) + u32::from(entry.kind == EntryKind::Error);
         self.void.remove(name);
@@ -394,7 +413,8 @@ impl Journal {
         Some(record)
     }
 
-    /// Makes a step run again. A result gives up its key and its message.
+    /// Makes a step run again. If it had a result, it gets a new idempotency key, and the message that it took becomes
+    /// untaken. If it was a child, the next spawn of that name may adopt the child.
     fn forget(&mut self, name: &str) {
         self.bugs.forget(name);
         if matches!(self.stored(name), Some(Stored::Result { of: None, .. } | Stored::Failed(_))) {
@@ -413,6 +433,8 @@ impl Journal {
         }
     }
 
+    /// Applies an `ended` entry, and returns the name of the child's step. A child that was cancelled because its
+    /// parent ended (`by_parent`) has no outcome of its own, so its step runs again.
     fn end_child(&mut self, entry: &StepEntry) -> Option<Name> {
         let name = self.spawns.remove(&entry.of?)?;
         if entry.by_parent {
@@ -424,7 +446,7 @@ impl Journal {
         Some(name)
     }
 
-    /// Keeps only the untaken messages.
+    /// Applies a restart, which discards everything but the untaken messages.
     fn restart(&mut self, entry: &StepEntry) {
         let Self { length, mut messages, untaken, .. } = std::mem::take(self);
         messages.retain(|seq, (topic, _)| untaken.contains(&(topic.clone(), *seq)));

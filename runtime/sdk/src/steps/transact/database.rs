@@ -1,4 +1,4 @@
-//! Defines the differences between PostgreSQL and SQLite.
+//! Hides the differences between PostgreSQL and SQLite, so that `Steps::transact` is written once for both.
 
 use futures::future::{BoxFuture, FutureExt};
 use sqlx::Row;
@@ -26,7 +26,8 @@ pub trait Dialect: sqlx::Database {
     fn text(row: &Self::Row) -> sqlx::Result<String>;
 }
 
-/// The functions are `inline`, so that only programs that call them compile them.
+/// Implements the two traits for one database. The functions are `inline`, so that only programs that call them compile
+/// them.
 macro_rules! dialect {
     ($database:ty, $begin:literal, $is_postgres:literal) => {
         impl Database for $database {}

@@ -1,5 +1,8 @@
 //! Reads and writes the row of a step, and asks the database whether the body has ended its transaction.
 //!
+//! The row in `leasehold_steps` commits together with the body's changes, and so proves to a later try that they were
+//! made. A body that commits or rolls back by itself would break that proof, so this must be detected.
+//!
 //! PostgreSQL names a transaction by an id. On SQLite a savepoint shows that it is open, and a row under a random
 //! key shows that it has committed.
 
@@ -8,21 +11,25 @@ use super::sql;
 
 /// One transaction of a step.
 pub(super) struct Proof {
+    /// The execution's id and creation time, as the column `execution` has them.
     pub execution: String,
+    /// The step's key, which identifies its row within the execution.
     key: String,
     /// The id of the transaction, or on SQLite the random key.
     id: String,
-    /// Under `SERIALIZABLE` a `SELECT` locks a page of the index, and so conflicts with other executions.
+    /// True if the row is read with an upsert. Under `SERIALIZABLE` a `SELECT` locks a page of the index, and so
+    /// conflicts with other executions.
     upserts: bool,
     /// The schema of the tables with a dot, because the body may change the search path. Empty on SQLite.
     schema: String,
 }
 
+/// Runs a statement, and returns the first column of its first row.
 async fn first<DB: Database>(on: &mut DB::Connection, statement: &str, texts: &[&str]) -> sqlx::Result<Option<String>> {
     DB::rows(on, statement, texts, None).await?.first().map(DB::text).transpose()
 }
 
-/// Returns false if the database refuses a statement with these words.
+/// Runs a statement. Returns false if it fails with an error that contains `refusal`.
 async fn accepts<DB: Database>(on: &mut DB::Connection, statement: &str, refusal: &str) -> sqlx::Result<bool> {
     match first::<DB>(on, statement, &[]).await {
         Err(error) if error.to_string().contains(refusal) => Ok(false),
@@ -35,7 +42,8 @@ impl Proof {
         Self { execution, key, id: random.simple().to_string(), upserts: false, schema: String::new() }
     }
 
-    /// Limits the idle time of a transaction of PostgreSQL, and learns its id.
+    /// Limits the idle time of a PostgreSQL transaction, so that a frozen worker cannot hold its locks for ever. Also
+    /// reads the transaction's id and the schema of the tables.
     pub async fn identify<DB: Database>(&mut self, on: &mut DB::Connection, idle_ms: u64) -> sqlx::Result<()> {
         let idle_ms = idle_ms.min(i32::MAX as u64).to_string();
         let facts = first::<DB>(on, sql::LIMIT_IDLE, &[&idle_ms, "leasehold_steps"]).await?.unwrap_or_default();
@@ -92,6 +100,7 @@ impl Proof {
         Ok(!rows.await?.is_empty())
     }
 
+    /// Inserts the step's row with its value. On SQLite it first deletes the row that `mark` has inserted.
     pub async fn record<DB: Database>(&self, on: &mut DB::Connection, value: &str) -> sqlx::Result<()> {
         if !DB::IS_POSTGRES {
             first::<DB>(on, sql::DELETE_STEP, &[&self.execution, &self.id]).await?;

@@ -1,4 +1,8 @@
 //! Runs one try of a step in a transaction of the application's database.
+//!
+//! The transaction also inserts a row with the step's value. A later try that finds the row returns that value without
+//! running the body. The *fence* here is the execution's row in `leasehold_fences`, which holds the highest *lease
+//! epoch* (the number of the claim) that has reached the database. It stops a worker whose lease was taken over.
 
 use super::database::{Database, lacks_table};
 use super::proof::Proof;
@@ -22,10 +26,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-/// The pause between two looks for the outcome of a commit.
+/// The pause between two checks of whether a commit succeeded, and the longest pause after a conflict.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
 
-/// The repeats after which a conflict counts as a failed try, so that one that never passes is seen.
+/// The number of repeats after which a conflict counts as a failed try, so that a permanent conflict is reported.
 const CONFLICTS_MAX: u32 = 100;
 
 /// Begins the row that the TypeScript SDK leaves if a body commits by itself.
@@ -130,6 +134,7 @@ enum Found<DB: Database> {
     Fenced,
 }
 
+/// One try of a `transact` step.
 struct Try<DB: Database> {
     site: Site,
     pool: Pool<DB>,
@@ -156,6 +161,7 @@ impl<DB: Database> Try<DB> {
         self.commit_once(body).await
     }
 
+    /// Runs the body in one transaction and commits it, unless an earlier try has already committed.
     async fn commit_once<T, Fut>(&self, body: impl FnOnce(Tx<DB>) -> Fut) -> Result<T, HandlerError>
     where
         T: Serialize + DeserializeOwned,
@@ -278,6 +284,7 @@ impl<DB: Database> Try<DB> {
         }
     }
 
+    /// Returns the value that an earlier try has committed as the value of this try.
     fn adopt<T: DeserializeOwned>(&self, json: &str) -> Result<T, HandlerError> {
         if json.starts_with(UNFINISHED) {
             return Err(ended_by_body());
@@ -286,7 +293,9 @@ impl<DB: Database> Try<DB> {
         serde_json::from_str(json).map_err(|error| self.misuse(&misfit(error)))
     }
 
-    /// Ends the run without an entry. After a restored backup the lease may be valid; later claims then catch up.
+    /// Gives the task back without storing an entry, because the database has seen a later lease. After the engine's
+    /// store was restored from a backup, this lease may still be valid. Each new claim then raises the epoch, until it
+    /// reaches the fence.
     fn fenced(&self) -> HandlerError {
         let run = &self.site.run;
         let reason = "leasehold_fences has a newer lease for this execution";
@@ -303,12 +312,14 @@ impl<DB: Database> Try<DB> {
         execution_text(self.step.execution_id, self.step.created_at)
     }
 
+    /// Logs which phase of the transaction begins.
     fn trace(&self, at: &'static str) {
         tracing::trace!(target: "leasehold::transact", step = self.step.name(), at);
     }
 }
 
-/// The text of an error of `sqlx` includes that of its source.
+/// Converts a database error. The text of an `sqlx` error already includes its source, so the source is not appended
+/// again.
 fn failed(error: &sqlx::Error) -> HandlerError {
     HandlerError::from(error).with_message(error.to_string())
 }

@@ -1,4 +1,5 @@
-//! Creates the two tables, and deletes the rows that no run needs any more.
+//! Creates `leasehold_steps` and `leasehold_fences`, the tables that `Steps::transact` needs in the application's
+//! database, and deletes the rows that no run needs any more.
 
 use super::database::Database;
 use super::sql;
@@ -12,7 +13,8 @@ use std::fmt;
 /// The time for which the rows of a completed execution still stop a worker that was frozen.
 const KEPT_MS: u64 = 24 * 3_600_000;
 
-/// Returns the column `execution`. It holds the creation time, because an id may return.
+/// Returns the value of the column `execution`. It includes the creation time, because an id can be used again after
+/// its execution is deleted.
 pub(super) fn execution_text(id: ExecutionId, created_at: TimestampMs) -> String {
     format!("{id}@{}", created_at.0)
 }
@@ -63,6 +65,7 @@ pub async fn prune<DB: Database>(engine: &dyn Engine, pool: &Pool<DB>) -> Result
     }
 }
 
+/// Returns true if an execution's rows are no longer needed: it was deleted, or it completed before `horizon`.
 async fn is_spent(engine: &dyn Engine, execution: &str, horizon: TimestampMs) -> EngineResult<bool> {
     let parts = execution.rsplit_once('@').and_then(|(id, created_at)| Some((id.parse().ok()?, created_at)));
     let (id, created_at): (ExecutionId, _) = parts.ok_or_else(|| {
@@ -78,6 +81,7 @@ async fn is_spent(engine: &dyn Engine, execution: &str, horizon: TimestampMs) ->
     Ok(info.public_state == PublicState::Completed && ended_at.is_some_and(|at| at <= horizon))
 }
 
+/// Deletes all rows of these executions in one transaction.
 async fn delete<DB: Database>(pool: &Pool<DB>, executions: &[String]) -> sqlx::Result<()> {
     let mut transaction = pool.begin_with(DB::BEGIN).await?;
     for execution in executions {

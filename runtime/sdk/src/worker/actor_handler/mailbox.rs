@@ -15,7 +15,8 @@ use tokio::sync::{oneshot, watch};
 /// If an actor is still running this long after it dropped a reply port, it dropped the port on purpose.
 const DYING_MAX: Duration = Duration::from_secs(1);
 
-/// Several handlers and fleets may share an actor, and must agree on the order of its tasks.
+/// The tracking state of each actor. It is global, because several handlers and fleets may share an actor, and must
+/// agree on the order of its tasks.
 static MAILBOXES: LazyLock<Mutex<HashMap<ActorId, Weak<Mailbox>>>> = LazyLock::new(Mutex::default);
 
 /// Sends the task. Returns the message if the actor rejects it.
@@ -36,17 +37,18 @@ pub(super) enum Ended {
     ProbablyFailed,
 }
 
-/// Exists while an actor has unanswered tasks.
+/// Tracks one actor while it has unanswered tasks. It is not a durable actor's mailbox.
 struct Mailbox {
     actor: ActorCell,
     monitor: ActorRef<()>,
-    /// Closes when the actor has ended.
+    /// Becomes true if the actor crashes. The channel closes when the actor has ended in any way.
     has_crashed: watch::Receiver<bool>,
     /// Fires if the actor ends without answering the latest task. It is locked during a send, to keep the order.
     latest: Mutex<Option<oneshot::Receiver<()>>>,
 }
 
 impl Mailbox {
+    /// Returns the actor's tracking state, and starts monitoring the actor if no other task does.
     fn of(actor: &ActorCell) -> Arc<Self> {
         let mut all = lock(&MAILBOXES);
         all.get(&actor.get_id()).and_then(Weak::upgrade).unwrap_or_else(|| {
@@ -61,6 +63,7 @@ impl Mailbox {
         })
     }
 
+    /// Returns true if the ending actor has panicked or returned an error, and false if it was stopped or killed.
     async fn has_crashed(&self) -> bool {
         // An actor that is still stopping is in `post_stop`, which a crash skips.
         self.actor.get_status() == ActorStatus::Stopped
@@ -80,7 +83,7 @@ impl Drop for Mailbox {
     }
 }
 
-/// ractor tells only other actors whether an actor has crashed or was stopped.
+/// An actor that reports whether another one has crashed or was stopped. ractor tells that only to other actors.
 struct Monitor(watch::Sender<bool>);
 
 impl Actor for Monitor {

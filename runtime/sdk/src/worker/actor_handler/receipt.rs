@@ -30,7 +30,9 @@ thread_local! {
     static SENDING: Cell<Option<Arc<Receipt>>> = const { Cell::new(None) };
 }
 
+/// Records whether the actor has begun to handle one message.
 pub(super) struct Receipt {
+    /// The span that was current when the message was sent.
     sender: Span,
     is_received: AtomicBool,
 }
@@ -45,6 +47,7 @@ impl Receipt {
         let receipt = Arc::new(Self { sender: Span::current(), is_received: AtomicBool::new(false) });
         SENDING.set(Some(receipt.clone()));
         let sent = tracing::dispatcher::with_default(&OBSERVER, send);
+        // If `SENDING` is still set, ractor never asked for the current span, so the receipt would never be filled in.
         (sent, SENDING.take().is_none().then_some(receipt))
     }
 
@@ -59,8 +62,10 @@ fn uses_log_fallback() -> bool {
         && tracing::if_log_enabled!(Level::ERROR, { tracing::log::max_level().to_level().is_some() } else { false })
 }
 
+/// The private subscriber. It gives each message a span of its own, and records nothing else.
 #[derive(Default)]
 struct Observer {
+    /// The number of span ids handed out.
     spans: AtomicU64,
     receipts: Mutex<HashMap<Id, Arc<Receipt>>>,
 }
@@ -76,6 +81,7 @@ impl Observer {
 }
 
 impl Subscriber for Observer {
+    /// ractor calls this while it sends a message. Returns a new span that stands for the message's receipt.
     fn current_span(&self) -> Current {
         let Some(receipt) = SENDING.take() else { return Current::none() };
         let id = self.next_id();
@@ -83,6 +89,7 @@ impl Subscriber for Observer {
         Current::new(id, &METADATA)
     }
 
+    /// ractor calls this when the actor begins to handle the message.
     fn enter(&self, id: &Id) {
         if let Some(receipt) = self.receipt(id) {
             receipt.is_received.store(true, Ordering::Release);
