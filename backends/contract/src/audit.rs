@@ -1,4 +1,7 @@
-//! The cursor and results of a store audit: a paged scan that checks indexes and other derived data against records.
+//! Defines the cursor and the results of a store audit, which `leasehold doctor --deep` runs.
+//!
+//! A store derives its indexes from its records, so the two can disagree after damage or a manual edit. An audit scans
+//! the store page by page while commits continue, and reports each disagreement as a [`Flaw`].
 
 use leasehold_core::partition::Partition;
 use uuid::Uuid;
@@ -11,9 +14,9 @@ pub const AUDIT_PAGE: usize = 128;
 pub struct AuditCursor {
     /// The current pass, from 0. A store divides its checks into passes, which run one after another.
     pub pass: u8,
-    /// The number of a partition.
+    /// The number of the partition that the scan has reached.
     pub partition: i32,
-    /// The last name seen; empty at the start.
+    /// The key of the last row or entry that was checked. It is empty at the start of a pass.
     pub after: Vec<u8>,
 }
 
@@ -46,7 +49,7 @@ pub struct AuditPage {
 pub enum FlawKind {
     /// An index entry is missing or contradicts its record.
     Misindexed,
-    /// An index entry, a blob or an attempt has lost its record.
+    /// An index entry, a blob (a payload or a result) or an attempt belongs to a record that no longer exists.
     Orphan,
     /// An execution cannot be decoded, or is stored under the wrong id. This is never repaired automatically.
     Unreadable,
@@ -57,7 +60,7 @@ pub enum FlawKind {
 pub struct Flaw {
     /// Its kind.
     pub kind: FlawKind,
-    /// The table or key that has it.
+    /// The SQL table or the Redis key in which the flaw was found.
     pub table: &'static str,
     /// The partition.
     pub partition: Partition,

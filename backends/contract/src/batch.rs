@@ -4,6 +4,10 @@
 //! partition's *head*: its ownership epoch, its owner's nonce and its commit count ([`Expected`]). The store refuses
 //! a part whose head does not match, so a former owner cannot write. If a response is lost, [`Commits::landed`] finds
 //! out which parts were applied.
+//!
+//! A *nonce* is a random number that a node draws each time it registers. *Partition time* is the clock by which a
+//! partition's rules decide. A *sharded* store, such as a Valkey Cluster, keeps its partitions on several servers,
+//! which fail over independently.
 
 use crate::error::{StoreError, StoreResult};
 use crate::inspect::Capacity;
@@ -20,13 +24,14 @@ pub trait Commits {
     /// Returns the number of committers per node, at least one. Each has one batch in flight. A partition may switch
     /// committers, but only after the response to its last commit.
     ///
-    /// With several, one batch is built while another is applied. A store that tracks [`Batch::seq`] must return 1
-    /// here and use [`committers_max`](Self::committers_max), because a wrapper may forward only this method and
+    /// With several committers, one batch is built while another is applied. A store that tracks [`Batch::seq`] must
+    /// know which committer has sent a batch. Such a store must return 1 here and give the real number in
+    /// [`committers_max`](Self::committers_max), because a wrapper around the store may forward only this method and
     /// [`commit`](Self::commit), which does not identify the committer.
     fn committers(&self) -> usize;
 
-    /// Returns the number of committers that call [`commit_as`](Self::commit_as). It is read once per node
-    /// incarnation.
+    /// Returns the number of committers that call [`commit_as`](Self::commit_as). A node reads it once each time that
+    /// it registers under a new id.
     fn committers_max(&self) -> usize {
         self.committers()
     }
@@ -69,7 +74,7 @@ pub trait Commits {
     /// [`landed`]: Self::landed
     async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>>;
 
-    /// Returns, for each part of a batch with an unknown outcome, whether it was applied.
+    /// Returns, for each part of a batch with an unknown outcome, whether it has *landed*, that is, was applied.
     ///
     /// Re-acquire the partitions first: the new epoch fences off any commit still in flight.
     async fn landed(&self, batch: &Batch) -> StoreResult<Vec<bool>>;
@@ -205,13 +210,19 @@ impl Acknowledged {
     pub fn is_missing_from(&self, current: Option<Expected>, previous: Option<Expected>) -> bool {
         let Expected { epoch, nonce, seq, .. } = self.expected;
         match current.iter().chain(&previous).find(|head| head.epoch == epoch && head.nonce == nonce) {
+            // The part would have raised the commit count above `seq`.
             Some(head) => head.seq <= seq,
+            // No stored head is from the part's epoch. If the part still existed, `previous` would be from that epoch
+            // or from a later one.
             None => previous.is_none_or(|head| head.epoch <= epoch),
         }
     }
 }
 
 /// An earlier commit, of any partition and any node, that has caused changes in a part.
+///
+/// If a failover has lost that commit, the part must not be applied, or the store would have an effect without its
+/// cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Prerequisite {
     /// The partition of that part.

@@ -1,4 +1,5 @@
-//! Credentials that can change while a store is open.
+//! Reads a store's password and certificates from files or from a command, so that they can be rotated without a
+//! restart.
 //!
 //! A store reads its password and its certificates for each new connection.
 //! An error is an [`Obstacle`], a problem with its fix. It never holds a secret, a command or a command's output.
@@ -17,8 +18,10 @@ const COMMAND_MAX: Duration = Duration::from_secs(10);
 /// Connections made within this time share one run of the command.
 const SHARED_FOR: Duration = Duration::from_secs(10);
 
+/// The place from which the password is read.
 enum Source {
     File(PathBuf),
+    /// A shell command that prints the password.
     Command(String),
 }
 
@@ -28,6 +31,7 @@ pub struct Credentials {
     source: Option<Source>,
     /// The command's last output, and the time at which it becomes stale.
     printed: Mutex<Option<(String, Duration)>>,
+    /// True if the last login failed for a reason that an operator must fix.
     refused: AtomicBool,
     clock: SystemClock,
 }
@@ -51,6 +55,7 @@ impl Credentials {
             None => Ok(None),
             Some(Source::File(path)) => one_line("password_file", &read_text("password_file", path).await?).map(Some),
             Some(Source::Command(command)) => {
+                // The lock is held while the command runs, so that concurrent connections share one run.
                 let mut printed = self.printed.lock().await;
                 printed.take_if(|(_, stale_at)| self.are_refused() || *stale_at <= self.clock.monotonic());
                 if printed.is_none() {
@@ -76,6 +81,7 @@ impl Credentials {
 /// Reads the certificates or the key that a URL parameter names.
 pub async fn read_pem(parameter: &str, path: &Path) -> Result<Vec<u8>, Obstacle> {
     let text = read_text(parameter, path).await?;
+    // The second and third texts mark an encrypted key in PKCS #8 and in the older OpenSSL format.
     if !text.contains("-----BEGIN ") || text.contains("ENCRYPTED PRIVATE KEY") || text.contains("4,ENCRYPTED") {
         return Err(Obstacle::new(
             format!("The store's {parameter} {} is not an unencrypted PEM file", path.display()),
@@ -97,6 +103,7 @@ async fn read_text(parameter: &str, path: &Path) -> Result<String, Obstacle> {
 
 /// Decodes UTF-8, or UTF-16 with a byte-order mark.
 fn decode(bytes: &[u8]) -> Option<String> {
+    // Decodes UTF-16. `unit` gives the byte order, and an odd number of bytes is invalid.
     let wide = |bytes: &[u8], unit: fn([u8; 2]) -> u16| match bytes.as_chunks() {
         (pairs, []) => char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok(),
         _ => None,
@@ -108,6 +115,7 @@ fn decode(bytes: &[u8]) -> Option<String> {
     }
 }
 
+/// Returns the password without surrounding line breaks. Fails unless the text is exactly one line that is not empty.
 fn one_line(parameter: &str, text: &str) -> Result<String, Obstacle> {
     let line = text.trim_matches(['\r', '\n']);
     if line.is_empty() || line.contains(['\r', '\n', '\0']) {
@@ -119,6 +127,7 @@ fn one_line(parameter: &str, text: &str) -> Result<String, Obstacle> {
     Ok(line.to_owned())
 }
 
+/// Runs the password command, and returns what it has printed.
 async fn run(script: &str) -> Result<String, Obstacle> {
     let failed = |how: String| {
         Obstacle::new(format!("The store's password_command {how}"), "Run it by hand as the same user to see why")

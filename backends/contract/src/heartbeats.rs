@@ -4,6 +4,9 @@
 //! more start on new connections, and the first response wins. A late response is safe, because the node counts its
 //! lease from before the first request. The second request starts after a third of the lease, or up to half of it on a
 //! slow store.
+//!
+//! The *lease* here is the node's own: the time for which it may keep its partitions without another heartbeat. Waiting
+//! for one dead connection could therefore cost the node all its partitions.
 
 use crate::{Clock, StoreResult, SystemClock};
 use std::sync::Arc;
@@ -13,7 +16,7 @@ use std::time::Duration;
 /// The round trips that a login may take, with TLS and a password.
 const LOGIN_TRIPS: u32 = 8;
 
-/// The heartbeats of one store.
+/// Sends the heartbeats to one store, and remembers their latency.
 pub struct Heartbeats {
     clock: Arc<dyn Clock>,
     /// The latency of the last successful request.
@@ -43,6 +46,9 @@ impl Heartbeats {
 
     /// Returns the result of `first`, unless a request from `further` succeeds earlier. Returns `None` if nothing
     /// arrives within `lease`.
+    ///
+    /// `further` starts the same request on a new connection. Its failures are ignored, because `first` may still
+    /// succeed.
     pub async fn send<T, F: Future<Output = StoreResult<T>>>(
         &self,
         lease: Duration,
@@ -67,6 +73,7 @@ impl Heartbeats {
         }
     }
 
+    /// Runs a request, and remembers its latency if it succeeds.
     async fn timed<T>(&self, call: impl Future<Output = StoreResult<T>>) -> StoreResult<T> {
         let sent = self.clock.monotonic();
         let answer = call.await?;

@@ -3,6 +3,9 @@
 //! An application only inserts, so its row exists exactly if its transaction commits. The row does not reference the
 //! engine's tables, so neither side waits for the other's locks. The partition's owner creates the execution and
 //! deletes the row in one commit ([`ChangeSet::inbox`](leasehold_core::decision::ChangeSet::inbox)).
+//!
+//! A *create* is the command that submits one execution, and an *outside writer* is an application that inserts one. A
+//! node polls the inbox. A *hint* is a notification that makes it read the inbox at once.
 
 use leasehold_core::ids::ExecutionId;
 use tokio::sync::watch;
@@ -13,7 +16,7 @@ pub const INBOX_PAGE_BYTES: usize = 4 << 20;
 /// A create that an outside writer has inserted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InboxEntry {
-    /// Its number.
+    /// The row's number, which orders the inbox and is never reused.
     pub number: i64,
     /// The execution it is to become.
     pub execution: ExecutionId,

@@ -1,4 +1,5 @@
-//! Defines the findings of a store inspection.
+//! Defines the findings of a store inspection, which a node makes before it starts and `leasehold doctor` makes for an
+//! operator.
 //!
 //! An [`Obstacle`] describes why the engine must not run on a store. [`prepare`](crate::Lifecycle::prepare) and
 //! read-only inspections report the same value, so they cannot disagree.

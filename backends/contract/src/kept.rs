@@ -3,6 +3,9 @@
 //!
 //! The core defines both the name and the bytes. All stores use these helpers, which also verify that a record that
 //! is read back belongs under its name.
+//!
+//! Only executions, attempts, lanes and the idempotency keys of submits have their own tables. All other records are
+//! kept records, so a new kind of record needs no new table. The first byte of a name gives the record's kind.
 
 use crate::{StoreError, StoreResult};
 use leasehold_core::error::EngineError;

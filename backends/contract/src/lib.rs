@@ -10,6 +10,16 @@
 //! Exactly one node owns a partition. Ownership is the pair *(epoch, nonce)* stored with the partition. Every commit
 //! carries the pair that its node expects, and the store rejects each part whose pair differs. This check alone
 //! protects the data from a delayed write, a process that resumes after a pause, or a second node.
+//!
+//! The *nonce* is a random number that a node draws each time it registers. A *part* is one partition's share of a
+//! commit.
+//!
+//! # Terms
+//!
+//! A node has a *lease* of its own, which its heartbeats renew. To *bury* a node is to mark it as dead, which frees its
+//! partitions. A *blob* is a payload or a result. *Kept* records are those that a store holds as opaque bytes under a
+//! name, which is all but executions, attempts, lanes and idempotency keys. A ready execution's *rank* is its position
+//! in its queue, lowest first. The *checker* is the consistency check that compares indexes with records.
 
 mod audit;
 mod batch;
@@ -38,7 +48,7 @@ pub mod upgrade;
 pub mod urgency;
 
 pub use audit::{AUDIT_PAGE, AuditCursor, AuditPage, Flaw, FlawKind};
-// The released name.
+// Earlier releases exported the type under this name, so it must stay available.
 #[doc(hidden)]
 pub use audit::AuditCursor as AuditPlace;
 pub use batch::{
@@ -98,7 +108,7 @@ pub mod prelude {
 /// Opens, describes and closes a store.
 #[async_trait]
 pub trait Lifecycle {
-    /// Returns the type of the store, which is encoded in every handle.
+    /// Returns the type of the store, such as SQLite or PostgreSQL, which is encoded in every worker handle.
     fn tag(&self) -> BackendTag;
 
     /// Returns true if having the store open proves that no other node runs, as a local lock file does.

@@ -1,4 +1,5 @@
-//! Packs the rows of a partition's log, for the SQL stores.
+//! Packs the rows of a partition's event log, for the SQL stores. It also removes reasons from those rows for an
+//! *erasure*, the deletion of an execution's personal data, which the code calls *blanking* an event.
 //!
 //! The events of a commit share a row, because the cost per row is higher than the cost of its bytes. A row's key is
 //! the number of its last event, so the first row with a key above `n` contains event `n + 1`.
@@ -16,6 +17,7 @@ use leasehold_core::log::LogEntry;
 /// The maximum number of events in a row.
 pub const ROW_EVENTS_MAX: usize = 64;
 
+/// The first byte of a row with several events.
 const SEVERAL: u8 = 0;
 
 /// Encodes events as one row.
@@ -37,10 +39,12 @@ pub fn pack_within(events: &[LogEntry], bytes_max: usize) -> Result<(usize, Vec<
         return Ok((1, codec::encode(event)?));
     }
 
+    // The capacity is an estimate: about 160 bytes per event, plus room for the event that exceeds the limit.
     let mut bytes = Vec::with_capacity(1 + bytes_max.saturating_add(256).min(events.len() * 160));
     bytes.push(SEVERAL);
     for (packed, event) in events.iter().enumerate() {
         let start = bytes.len();
+        // Reserve the length prefix, and fill it in once the event is encoded.
         bytes.extend_from_slice(&[0; 4]);
         codec::encode_into(event, &mut bytes)?;
         if bytes.len() > bytes_max && packed > 0 {
@@ -84,6 +88,8 @@ pub fn numbered(last: EventId, bytes: &[u8]) -> Result<impl Iterator<Item = Logg
 }
 
 /// The number of times that an erasure tries to update a row that concurrent erasures are also changing.
+///
+/// A try fails only if the row has changed meanwhile, and each of its events is blanked at most once.
 pub const BLANK_TRIES: usize = ROW_EVENTS_MAX + 1;
 
 /// Returns the row with the reason text of event `id` erased, or `None` if there is nothing to erase.

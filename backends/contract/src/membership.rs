@@ -1,4 +1,8 @@
-//! Defines the calls that a store adds for a cluster.
+//! Defines the calls that a store adds so that several nodes can share it as a cluster.
+//!
+//! A cluster has no leader, so its nodes learn of each other only through the store. Each node publishes its *node
+//! info*, or *card*, with its address and versions. The *roster* lists all nodes that are not marked as dead. A *lease*
+//! here is a node's own, which its heartbeats renew.
 
 use crate::{NodeRow, StoreResult, Taken};
 use async_trait::async_trait;
@@ -46,7 +50,8 @@ pub enum Setting {
     Secret,
     /// The operators' placement overrides: paused rebalancing, drained nodes and pinned partitions.
     Wishes,
-    /// For the findings: lost commits, lagging replicas, and parents that a store failover left waiting for a child.
+    /// The incidents that are reported to operators: lost commits, lagging replicas, and parents that a store failover
+    /// left waiting for a child.
     Incidents,
 }
 

@@ -1,6 +1,7 @@
 //! Limits concurrent reads of a store, so that a flood of API reads cannot starve the engine.
 //!
-//! A read acquires up to three permits, depending on its [priority](crate::urgency):
+//! A read is *urgent* if the node cannot work without it, *needed* if a command or running work waits for it, and
+//! otherwise *ordinary*. It acquires up to three permits, depending on that [priority](crate::urgency):
 //!
 //! ```text
 //! ordinary ─▶ queue_permits ─▶ caller_permits ─▶ permits ─▶ store
@@ -42,6 +43,7 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 /// Limits the concurrent reads of one server.
 pub struct ReadGate {
     clock: Arc<dyn Clock>,
+    /// A waiting read fails if no read at all succeeds for this long.
     patience: Duration,
     /// Every read needs one of these.
     permits: Arc<Semaphore>,
@@ -49,9 +51,11 @@ pub struct ReadGate {
     caller_permits: Arc<Semaphore>,
     /// An ordinary read acquires one of these before all others, so that needed reads bypass the queue.
     queue_permits: Arc<Semaphore>,
+    /// The total number of `queue_permits`, which is how many ordinary reads run at once.
     queue_permit_count: u32,
     queue: Mutex<Queue>,
     successes: Arc<Successes>,
+    /// The runtime on which the reads run, if that is not the caller's.
     background: Background,
 }
 
@@ -69,6 +73,7 @@ impl Successes {
         let average = self.average_us.load(Relaxed);
         // One costly read, or one stall, must not make a quick store look slow.
         let took = (took.as_micros() as u64).min(4 * average + 1000);
+        // The new sample has a weight of one quarter.
         self.average_us.store((3 * average + took) / 4, Relaxed);
     }
 
@@ -80,9 +85,11 @@ impl Successes {
 /// The ordinary reads that are waiting for a queue permit.
 #[derive(Default)]
 struct Queue {
+    /// The next ticket number.
     tickets: u64,
     /// The monotonic arrival time of each read, by its ticket number.
     arrivals: BTreeMap<u64, Duration>,
+    /// The number of waiting reads of each Tokio task.
     reads_by_caller: HashMap<Option<task::Id>, usize>,
 }
 
@@ -107,6 +114,7 @@ impl Drop for Ticket<'_> {
     fn drop(&mut self) {
         let mut queue = self.gate.queue();
         queue.arrivals.remove(&self.number);
+        // Count one read less for the caller, and forget the caller after its last read.
         if let Some(reads @ 2..) = queue.reads_by_caller.remove(&self.caller) {
             queue.reads_by_caller.insert(self.caller, reads - 1);
         }
@@ -114,7 +122,7 @@ impl Drop for Ticket<'_> {
 }
 
 impl ReadGate {
-    /// Returns a gate for connections that each carry one read at a time. Callers get all but one.
+    /// Returns a gate for connections that each carry one read at a time. One connection is reserved for urgent reads.
     pub fn of_pool(connections: usize, patience: Duration, clock: Arc<dyn Clock>) -> Self {
         Self::new(connections, connections.saturating_sub(1), patience, clock)
     }
@@ -172,6 +180,7 @@ impl ReadGate {
 
         let mut in_flight = InFlight(None);
         let result = in_flight.0.insert(read).await;
+        // The read has finished, so dropping `in_flight` must not spawn it.
         in_flight.0 = None;
         Ok(result)
     }
@@ -181,6 +190,7 @@ impl ReadGate {
         self.wait_for(&self.queue_permits).await
     }
 
+    /// Adds the current task's read to the queue, or rejects it because of overload.
     fn enqueue(&self) -> StoreResult<Ticket<'_>> {
         let caller = task::try_id();
         let now = self.clock.monotonic();
@@ -196,6 +206,7 @@ impl ReadGate {
         Ok(Ticket { gate: self, number, caller })
     }
 
+    /// Waits for a permit for as long as the store keeps answering other reads.
     async fn wait_for(&self, permits: &Arc<Semaphore>) -> StoreResult<OwnedSemaphorePermit> {
         let mut permit = pin!(Arc::clone(permits).acquire_owned());
         loop {

@@ -1,4 +1,8 @@
 //! Defines the results of scans, loads and ownership calls.
+//!
+//! All stores return these types, so the engine does not depend on any store's layout. A *blob* is a payload or a
+//! result. An expired lease is a worker's, while the lease in a [`NodeRow`] is the node's own, which its heartbeats
+//! renew.
 
 use crate::error::{StoreError, StoreResult};
 use leasehold_core::capability::CapabilitySet;
@@ -108,7 +112,7 @@ pub struct Taken {
     pub partition: Partition,
     /// Its new epoch.
     pub epoch: u64,
-    /// The latest partition time of any commit so far.
+    /// The latest time that any commit of this partition has carried. The new owner's time must not go back behind it.
     pub time: TimestampMs,
     /// The previous owner, if any.
     pub previous_owner: Option<NodeId>,

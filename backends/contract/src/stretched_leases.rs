@@ -2,6 +2,9 @@
 //!
 //! The step adds its own length to the lease. A live node corrects the expiry with its next heartbeat. An
 //! expiry that stays far ahead therefore belongs to a dead node.
+//!
+//! A node's lease is the time for which it may keep its partitions without another heartbeat. If the clock goes back by
+//! an hour, a dead node would otherwise count as alive for that hour.
 
 use crate::NodeRow;
 use leasehold_core::ids::NodeId;
@@ -19,6 +22,9 @@ pub struct StretchedLeases(Mutex<BTreeMap<(NodeId, TimestampMs), Duration>>);
 
 impl StretchedLeases {
     /// Returns the nodes whose stretched lease has not changed for a whole lease.
+    ///
+    /// Call it repeatedly with the current `rows`. `now` is the store's time, `monotonic` is this process's clock, and
+    /// `lease` is the usual length of a node's lease.
     pub fn dead(&self, rows: &[NodeRow], now: TimestampMs, monotonic: Duration, lease: Duration) -> Vec<NodeId> {
         let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         *seen = rows

@@ -4,6 +4,9 @@
 //! Both stores of a move carry a [`Mark`]. A marked store rejects inbox rows, fails
 //! [`prepare`](crate::Lifecycle::prepare), and registers no node except the one that the mark names.
 //! Only stores of format 7 or later are marked, so programs that do not know about marks reject them too.
+//!
+//! The mark ensures that unfinished work never runs from both copies. *Kept* records are those that a store holds as
+//! opaque bytes under a name. A partition's *head* is its epoch, its owner's nonce and its commit count.
 
 use crate::upgrade::UpgradeBatch;
 use crate::{Backend, Expected, Obstacle, StoreError, StoreIdentity, StoreResult};

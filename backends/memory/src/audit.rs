@@ -1,4 +1,7 @@
 //! Compares the index entries with the records, one partition at a time.
+//!
+//! This is the memory store's part of `leasehold doctor --deep`. An *orphan* is an index entry, attempt, payload or
+//! result whose execution no longer exists.
 
 use crate::backend::MemoryBackend;
 use leasehold_backend::{AuditCursor, AuditPage, Audits, Flaw, FlawKind, StoreResult};
@@ -10,6 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use uuid::Uuid;
 
+/// Returns the execution that a record belongs to, if the record is an execution or an attempt.
 const fn execution_of(key: &RecordKey) -> Option<Uuid> {
     match key {
         RecordKey::Execution(id) => Some(*id),
@@ -20,6 +24,7 @@ const fn execution_of(key: &RecordKey) -> Option<Uuid> {
 
 #[async_impl]
 impl Audits for MemoryBackend {
+    /// Checks one whole partition per call.
     async fn audit(&self, from: &AuditCursor) -> StoreResult<AuditPage> {
         self.read(|data| {
             let mut left =
@@ -50,6 +55,7 @@ impl Audits for MemoryBackend {
         .await
     }
 
+    /// Rebuilds an execution's index entries from its record. If it has no record, deletes everything that it has left.
     async fn mend(&self, flaw: &Flaw) -> StoreResult<bool> {
         self.ownership(|data| {
             let Some((found, id)) = data.partitions.get_mut(&flaw.partition).zip(flaw.execution) else {

@@ -2,6 +2,9 @@
 //!
 //! Each trait method passes a closure to `read`, `ownership` or another helper in `call`. The helper injects any
 //! planned fault, and runs the closure under the store's lock.
+//!
+//! A node's *lease* here is its own, which its heartbeats renew, and to *bury* a node is to mark it as dead. *Kept*
+//! records are those that real stores hold as bytes under a name.
 
 use crate::connection::Wire;
 use crate::data::{Data, MemoryStore};
@@ -35,11 +38,13 @@ pub struct MemoryBackend {
     pub(crate) store: MemoryStore,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) faults: FaultPlan,
+    /// The simulated network. Without it, calls take no time.
     pub(crate) wire: OnceLock<Arc<Wire>>,
     pub(crate) crashed: AtomicBool,
     pub(crate) frozen: AtomicBool,
-    /// Wakes the held calls in their original order, so that a seed reproduces the run.
+    /// Wakes the calls that a freeze has held back, in their original order, so that a seed reproduces the run.
     pub(crate) thawed: Notify,
+    // The public methods of the same names explain these counters.
     pub(crate) requests: AtomicU64,
     pub(crate) reads: AtomicU64,
     pub(crate) entries_read: AtomicU64,
@@ -121,7 +126,8 @@ impl MemoryBackend {
         &self.faults
     }
 
-    /// Returns the node's connections. From the first call of this on, they limit the calls that run at once.
+    /// Returns the node's simulated network connections. The first call creates them, and from then on they limit how
+    /// many calls run at once.
     pub fn wire(&self) -> &Wire {
         self.wire.get_or_init(|| Arc::new(Wire::new(self.clock.clone())))
     }
@@ -147,6 +153,7 @@ impl fmt::Debug for MemoryBackend {
     }
 }
 
+/// Limits the requested length of a page to [`PAGE_MAX`].
 pub(crate) const fn page(limit: usize) -> usize {
     if limit < PAGE_MAX { limit } else { PAGE_MAX }
 }
@@ -165,7 +172,8 @@ pub(crate) fn dangling(id: Uuid) -> StoreError {
     EngineError::corruption("execution", "index", &format!("{id} has an entry and no record")).into()
 }
 
-/// Gives `node` each of the partitions that `may_take` allows. That function also receives the current owner.
+/// Gives `node` each of the partitions that `may_take` allows, under a new epoch of at least `floor`. `may_take` also
+/// receives the current owner.
 pub(crate) fn take(
     data: &mut Data,
     node: NodeId,
@@ -300,6 +308,7 @@ impl Commits for MemoryBackend {
         self.store.with(|data| data.is_sharded)
     }
 
+    /// Waits for as long as a test holds back the replication of this partition.
     async fn wait_for_replicas(&self, partition: Partition) -> StoreResult<Replication> {
         while self.store.with(|data| data.lagging == Some(partition)) {
             self.clock.sleep(Duration::from_millis(100)).await;
@@ -442,6 +451,7 @@ impl Inbox for MemoryBackend {
     }
 
     async fn inbox_of(&self, execution: ExecutionId) -> StoreResult<Option<InboxEntry>> {
+        // A store without an inbox answers without a call, as Redis does.
         if self.watch().is_none() {
             return Ok(None);
         }

@@ -2,6 +2,9 @@
 //!
 //! A call passes through up to three layers: `send` adds the simulated network, `call` injects a fault, and `visit`
 //! runs it on the data.
+//!
+//! A *late* commit is one whose sender has got an unknown outcome while it is still on its way. A *part* is one
+//! partition's share of a commit.
 
 use crate::backend::MemoryBackend;
 use crate::connection::Pool;
@@ -19,6 +22,7 @@ impl MemoryBackend {
     /// Waits while the connection is frozen. Never returns once the node has crashed.
     async fn unless_crashed(&self) {
         while self.frozen.load(Ordering::SeqCst) {
+            // Subscribe before checking again, so that a thaw in between is not missed.
             let thawed = self.thawed.notified();
             if self.frozen.load(Ordering::SeqCst) {
                 thawed.await;
@@ -81,26 +85,27 @@ impl MemoryBackend {
         self.send(pool, Size::default(), |_| Size::default(), call).await
     }
 
-    /// A load or scan.
+    /// Makes a load or a scan.
     pub(crate) async fn read<T: Measured>(&self, f: impl FnOnce(&mut Data) -> StoreResult<T> + Send) -> StoreResult<T> {
         self.unless_crashed().await;
         self.reads.fetch_add(1, Ordering::Relaxed);
         self.send(Pool::Reads, Size::default(), T::size, self.call(self.faults.on_read(), f)).await
     }
 
-    /// A call about nodes or ownership.
+    /// Makes a call about nodes or ownership.
     pub(crate) async fn ownership<T>(&self, f: impl FnOnce(&mut Data) -> StoreResult<T> + Send) -> StoreResult<T> {
         self.unless_crashed().await;
         self.send_small(Pool::Ownership, self.call(self.faults.on_ownership(), f)).await
     }
 
-    /// A call about nodes or ownership that shares the connections of reads.
+    /// Makes a call about nodes or ownership that uses the connections of reads, but gets the faults of ownership
+    /// calls.
     pub(crate) async fn read_ownership<T>(&self, f: impl FnOnce(&mut Data) -> StoreResult<T> + Send) -> StoreResult<T> {
         self.unless_crashed().await;
         self.send_small(Pool::Reads, self.call(self.faults.on_ownership(), f)).await
     }
 
-    /// Renews a lease. If that succeeds, returns what `read` makes of the store and its time.
+    /// Renews a node's lease. If that succeeds, returns what `read` makes of the store and its time.
     pub(crate) async fn heartbeat<T>(
         &self,
         node: NodeId,
@@ -112,6 +117,7 @@ impl MemoryBackend {
             Some(HeartbeatFault::Busy) => return Err(StoreError::busy("injected")),
             Some(HeartbeatFault::Delay(ms)) => self.wait(ms).await,
             Some(HeartbeatFault::Lost) => {
+                // Mark the node as dead, as another node would after its lease has expired.
                 let now = self.clock.now();
                 self.visit(|data| data.nodes.bury(node, now, true)).await;
                 return Ok(None);
@@ -126,6 +132,7 @@ impl MemoryBackend {
         self.send_small(Pool::Heartbeats, renew).await
     }
 
+    /// Sends a batch to the store, and returns the outcome of each part.
     pub(crate) async fn apply(&self, batch: &Batch, prerequisites: &[Prerequisite]) -> StoreResult<Vec<PartOutcome>> {
         self.send(Pool::Commits, batch.size(), |_| Size::default(), self.apply_on_arrival(batch, prerequisites)).await
     }

@@ -2,6 +2,8 @@
 //!
 //! The connections are those of the PostgreSQL store. Commits, ownership and heartbeats have one each. Four more serve
 //! the reads behind a [`ReadGate`], and further commits borrow those. A call that is cut off loses its connection.
+//!
+//! This lets a simulation test how a node behaves on a slow or distant store.
 
 use crate::size::Size;
 use leasehold_backend::{Clock, ReadGate, StoreError, StoreResult};
@@ -103,6 +105,7 @@ type Arrival = oneshot::Sender<oneshot::Sender<Size>>;
 
 impl Wire {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
+        // One number for each variant of `Pool`, in its order.
         let idle = [READERS, 1, 1, 1];
         let costs = Costs::of_trip(Duration::ZERO);
         Self {
@@ -182,6 +185,7 @@ impl Wire {
             self.state().idle[pool as usize] += 1;
             return Err(StoreError::busy("canceling statement due to statement timeout"));
         }
+        // A commit that has timed out may have been applied. Other calls can simply be retried.
         let error = if wanted == Pool::Commits { StoreError::unknown } else { StoreError::busy };
         Err(error("the call timed out"))
     }

@@ -1,4 +1,8 @@
 //! Holds the stored data, which outlives every node.
+//!
+//! Tests also use this module to make the store resemble one of the real ones, and to simulate restores and failovers.
+//! A commit has one *part* for each partition. A part is applied only if it matches the partition's *head*: its epoch,
+//! its owner's nonce and its commit count.
 
 use crate::fault::LateAfter;
 use crate::inbox::InboxRows;
@@ -40,7 +44,9 @@ pub struct LateCommits {
 /// The moment at which a late commit reaches the store.
 #[derive(Debug)]
 enum Arrival {
+    /// After this many further calls have overtaken it.
     AfterCalls(u32),
+    /// At this monotonic time.
     At(Duration),
 }
 
@@ -55,13 +61,18 @@ struct Late {
 #[derive(Debug)]
 pub(crate) struct Data {
     store_id: Uuid,
+    /// The format in which the store was created.
     born_format: u32,
+    /// True if the store offers reads of many partitions in one call.
     pub reads_jointly: bool,
+    /// The number of committers per node.
     pub committers: usize,
+    /// True if each partition can lose its latest commits independently of the others.
     pub is_sharded: bool,
     /// The partition whose replica receives nothing.
     pub lagging: Option<Partition>,
     pub format: u32,
+    /// The partition counts, once the store is prepared.
     config: Option<PartitionConfig>,
     pub nodes: Nodes,
     pub settings: BTreeMap<Setting, Vec<u8>>,
@@ -69,6 +80,7 @@ pub(crate) struct Data {
     /// `None` if the store has no inbox.
     pub inbox: Option<InboxRows>,
     late: Vec<Late>,
+    /// The outcomes of the late commits that have arrived.
     counts: LateCommits,
     /// The applied parts, once a test has asked for them.
     history: Option<Vec<Part>>,
@@ -224,10 +236,12 @@ impl Default for MemoryStore {
 }
 
 impl Data {
+    /// Returns true if a simulated restore or failover has lost this acknowledged part.
     pub fn has_lost(&self, part: &Acknowledged) -> bool {
         self.partitions.get(&part.expected.partition).is_none_or(|partition| partition.has_lost(part))
     }
 
+    /// Applies a batch, unless the store has lost one of the earlier commits that it depends on.
     pub fn commit_if(&mut self, batch: &Batch, prerequisites: &[Prerequisite]) -> StoreResult<Vec<PartOutcome>> {
         if prerequisites.iter().any(|needed| self.has_lost(&needed.commit)) {
             return Err(Prerequisite::lost());
@@ -235,6 +249,7 @@ impl Data {
         self.commit(batch)
     }
 
+    /// Stores the partition counts on first use, and rejects other counts afterwards.
     pub fn prepare(&mut self, config: PartitionConfig) -> StoreResult<StoreIdentity> {
         config.validate().map_err(|error| StoreError::refused(error.to_string()))?;
         match &self.config {
@@ -252,7 +267,8 @@ impl Data {
         }
     }
 
-    /// Switches to the newest format, unless an older node is not gone. Returns the older nodes in that case.
+    /// Upgrades the store to the newest format, and marks the nodes of older releases as dead. If one of them is not in
+    /// `gone`, it may still run, so this changes nothing and returns them.
     pub fn switch_format(&mut self, gone: &[NodeRow], now: TimestampMs) -> Vec<NodeRow> {
         let older = self.nodes.older();
         if older.iter().any(|row| !gone.contains(row)) {

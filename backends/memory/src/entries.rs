@@ -1,6 +1,10 @@
 //! Holds the index entries of one partition.
 //!
 //! Each entry is stored twice: in scan order, and under its execution for inspection.
+//!
+//! Scans read only these entries, as they read only the indexes of a real store. So a change with a wrong old record
+//! corrupts them here too, where a simulation can find it. A *group* is the queue of one lane and one set of required
+//! capabilities, and a *rank* is an execution's position in it, lowest first.
 
 use leasehold_backend::{DueEntry, ReadyGroup, StoredIndex};
 use leasehold_core::ids::{LaneId, WorkerInstanceId};
@@ -22,7 +26,7 @@ enum Entry {
     Due(TimestampMs),
     /// Active.
     Active,
-    /// Its stored lease lapses.
+    /// Its stored lease expires at this time.
     Lapses(TimestampMs),
     /// A process holds its lease.
     Held(WorkerInstanceId),
@@ -97,6 +101,7 @@ impl Entries {
         }
     }
 
+    /// Returns all entries from `start` on, of any variant. The caller stops at the end of its own range.
     fn from(&self, start: Bound<(Entry, Uuid)>) -> impl Iterator<Item = &(Entry, Uuid)> {
         self.places.range((start, Bound::Unbounded))
     }

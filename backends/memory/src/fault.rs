@@ -1,4 +1,8 @@
 //! Defines the faults that each kind of call can have.
+//!
+//! Simulations inject them to check that the engine survives what a real store can do to it. A commit has one *part*
+//! for each partition, which is applied only if it matches the partition's *head*: its epoch, its owner's nonce and its
+//! commit count. An *unknown outcome* means that the caller cannot tell whether its call took effect.
 
 use leasehold_backend::StoreError;
 use leasehold_core::ids::NodeId;
@@ -107,7 +111,7 @@ pub struct Crash {
 /// A fault injected into a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeartbeatFault {
-    /// The node's lease is lost: it is buried and told so.
+    /// The node loses its own lease: it is marked as dead, and the heartbeat reports that.
     Lost,
     /// The lease is not renewed and the caller is told that the store is busy.
     Busy,

@@ -1,4 +1,7 @@
 //! Simulates the *inbox*, the table into which applications insert executions inside their own transactions.
+//!
+//! An *outside writer* is such an application, and a *create* is the command that submits one execution. A *hint* tells
+//! a node to read the inbox now, instead of at its next poll.
 
 use crate::data::MemoryStore;
 use leasehold_backend::{Hinter, Hints, INBOX_PAGE_BYTES, InboxEntry};
@@ -89,6 +92,7 @@ impl InboxRows {
             .collect()
     }
 
+    /// Returns the first entry that would create this execution.
     pub(crate) fn of(&self, execution: ExecutionId) -> Option<InboxEntry> {
         self.entries.values().find(|entry| entry.execution == execution).cloned()
     }

@@ -1,4 +1,6 @@
 //! Reads many partitions in one call, as a store with slow round trips does.
+//!
+//! It lets simulations cover the way in which a node loads its partitions from PostgreSQL.
 
 use crate::backend::{MemoryBackend, page, resolve};
 use crate::partition::PartitionData;
@@ -8,6 +10,8 @@ use leasehold_core::record::Execution;
 use leasehold_macros::async_impl;
 use std::sync::Arc;
 
+/// Returns the first pages of a partition's indexes, which its owner needs before it serves. A partition that was never
+/// written has empty pages.
 fn head(partition: Option<&PartitionData>, limits: &HeadLimits) -> StoreResult<HeadPages> {
     let mut head = HeadPages::default();
     for (kind, limit) in &limits.kept {

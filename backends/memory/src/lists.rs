@@ -1,4 +1,6 @@
-//! Reads lists for callers and for the checker.
+//! Implements the paged lists that the API, retention and the consistency checker read.
+//!
+//! A list over the whole store takes a page from each partition, merges the pages, and keeps the first entries.
 
 use crate::backend::{MemoryBackend, dangling, page};
 use crate::fault::Damage;
@@ -31,6 +33,7 @@ impl Lists for MemoryBackend {
                 None => Bound::Included(RecordKey::Execution(Uuid::nil())),
             };
             let records = partition.records.range((start, Bound::Unbounded));
+            // The keys of executions are adjacent in the map, so the first other record ends the list.
             let found: Vec<_> =
                 records.map_while(|(_, record)| record.as_execution().cloned()).take(page(limit)).collect();
             self.count_executions(found.len());
@@ -103,6 +106,7 @@ impl Lists for MemoryBackend {
         after: Option<AttemptIndex>,
         limit: usize,
     ) -> StoreResult<Vec<Arc<Attempt>>> {
+        // Fail here if a test has made these attempts unreadable.
         self.faults.check(Damage::Attempts(execution))?;
         let key = |index| RecordKey::Attempt(AttemptKey { execution: execution.uuid(), index });
         self.read_partition(execution.home(), |partition| {
@@ -139,6 +143,7 @@ impl Lists for MemoryBackend {
         after: Option<EventId>,
         limit: usize,
     ) -> StoreResult<Vec<LoggedEvent>> {
+        // Fail here if a test has made this log unreadable.
         self.faults.check(Damage::Log(partition))?;
         self.read_partition(partition, |partition| {
             let start = after.map_or(Bound::Unbounded, Bound::Excluded);

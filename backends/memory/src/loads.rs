@@ -1,4 +1,5 @@
-//! Loads records by key, and counts the executions that are read.
+//! Loads records and blobs (payloads and results) by key. It also counts the executions that are read, so that tests
+//! can check that an operation reads no more than it needs.
 
 use crate::backend::MemoryBackend;
 use crate::data::Data;
@@ -18,6 +19,7 @@ impl MemoryBackend {
         self.executions_read.fetch_add(count as u64, Ordering::Relaxed);
     }
 
+    /// Counts the requested records, and fails if a test has made one of them unreadable.
     fn begin_load(&self, keys: &[RecordKey]) -> StoreResult<()> {
         self.records_read.fetch_add(keys.len() as u64, Ordering::Relaxed);
         self.count_executions(keys.iter().filter(|key| matches!(key, RecordKey::Execution(_))).count());
@@ -25,6 +27,7 @@ impl MemoryBackend {
     }
 }
 
+/// Looks up records and blobs, with `None` for each one that does not exist.
 fn find(data: &Data, partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> Loaded {
     let partition = data.partitions.get(&partition);
     Loaded {

@@ -1,4 +1,5 @@
-//! Implements the calls of a cluster.
+//! Implements the calls that a cluster needs: the list of live nodes (the *roster*), the description that each node
+//! publishes (its *card*), partition handovers and shared settings. `wishes` are the operators' placement overrides.
 
 use crate::backend::{MemoryBackend, take};
 use crate::data::Data;
@@ -14,6 +15,7 @@ fn roster(data: &Data, now: TimestampMs) -> Roster {
     Roster { now, has_inbox, members: data.nodes.members(), wishes: data.settings.get(&Setting::Wishes).cloned() }
 }
 
+/// Returns a partition's owner and epoch, or `None` if it has never had an owner.
 fn owner((partition, stored): (&Partition, &PartitionData)) -> Option<Owner> {
     Some(Owner { partition: *partition, node: stored.owner?, epoch: stored.head.epoch })
 }
@@ -40,6 +42,7 @@ impl Membership for MemoryBackend {
         self.read_ownership(|data| Ok(data.partitions.iter().filter_map(owner).collect())).await
     }
 
+    /// Takes the partitions whose stored owner and epoch are still the given ones, even though that owner is alive.
     async fn take_given(&self, node: NodeId, nonce: u64, given: &[Owner], epoch_floor: u64) -> StoreResult<Vec<Taken>> {
         let partitions: Vec<Partition> = given.iter().map(|given| given.partition).collect();
         let is_given = |data: &Data, partition, _| {

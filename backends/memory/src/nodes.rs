@@ -1,5 +1,8 @@
 //! Holds the table of nodes. To *bury* a node is to mark it as dead, and its *card* is the description that it
 //! publishes.
+//!
+//! The lease here is the node's own, which its heartbeats renew. An *older program* is an earlier release, whose nodes
+//! must stop before the store's format is upgraded.
 
 use leasehold_backend::{Member, NodeRow};
 use leasehold_core::ids::NodeId;

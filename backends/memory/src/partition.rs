@@ -1,4 +1,7 @@
-//! One partition: its head, records, blobs, events and indexes.
+//! Holds one partition of the memory store, and applies commits to it.
+//!
+//! A *part* is one partition's share of a commit. It is applied only if it matches the partition's [`Head`], which
+//! keeps a former owner from writing. A *blob* is a payload or a result.
 
 use crate::entries::Entries;
 use bytes::Bytes;
@@ -17,7 +20,9 @@ use uuid::Uuid;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Head {
     pub epoch: u64,
+    /// The random number that the owner drew when it registered.
     pub nonce: u64,
+    /// The number of commits in this epoch.
     pub seq: u64,
 }
 
@@ -26,15 +31,17 @@ pub struct Head {
 pub struct PartitionData {
     pub head: Head,
     pub owner: Option<NodeId>,
+    /// The latest time that any commit has carried.
     pub time: TimestampMs,
     /// The last earlier head under which anything was written. It shows whether a commit with an unknown outcome was
     /// applied, even after several takeovers.
     previous: Option<Head>,
     pub records: BTreeMap<RecordKey, Record>,
-    /// The records of listed kinds, by name.
+    /// A second copy of the records whose kind supports scans, in the order of their names.
     pub listed: BTreeMap<Vec<u8>, Record>,
     pub blobs: BTreeMap<BlobKey, Bytes>,
     pub events: BTreeMap<EventId, LogEntry>,
+    /// The index entries of the executions.
     pub entries: Entries,
 }
 
@@ -111,6 +118,7 @@ impl PartitionData {
         }
 
         if let Some(last) = part.changes.trim_log {
+            // Drop the events up to and including `last`.
             self.events = self.events.split_off(&last);
             self.events.remove(&last);
         }

@@ -1,4 +1,7 @@
-//! Schedules the faults to inject.
+//! Decides which calls to the memory store fail, and how.
+//!
+//! A test can script the fault of a particular call, and a simulation draws faults from seeded randomness. Before each
+//! call, the store asks the plan through one of the methods `on_*`.
 
 use crate::fault::{CallFault, CommitFault, Crash, CrashPoint, Damage, HeartbeatFault, LateAfter, Rates};
 use leasehold_backend::{Batch, Entropy, Part};
@@ -23,6 +26,7 @@ pub struct FaultPlan {
 #[derive(Default)]
 struct Shared {
     state: Mutex<State>,
+    /// Wakes a test that waits for a crash.
     crashed: Notify,
 }
 
@@ -33,10 +37,15 @@ struct State {
     heartbeats: VecDeque<HeartbeatFault>,
     reads: VecDeque<CallFault>,
     ownership: VecDeque<CallFault>,
+    /// The executions whose changes make a commit fail.
     poisoned: BTreeSet<ExecutionId>,
+    /// The event log or the attempts that cannot be read.
     damage: Option<Damage>,
+    /// The record that cannot be loaded.
     unloadable: Option<RecordKey>,
+    /// The rates of random faults, and their source of randomness.
     chance: Option<(Rates, Arc<dyn Entropy>)>,
+    /// The crashes that the test has not taken yet.
     crashes: VecDeque<Crash>,
     /// The calls that pass before one panics.
     calls_before_panic: Option<u64>,
@@ -88,6 +97,7 @@ impl FaultPlan {
         self.with(|state| state.calls_before_panic = Some(calls));
     }
 
+    /// Counts a call, and panics if it is the one that [`Self::panic_after`] has chosen.
     pub(crate) fn panic_if_due(&self) {
         let is_due = self.with(|state| {
             let is_due = state.calls_before_panic == Some(0);
@@ -191,11 +201,14 @@ impl FaultPlan {
         f(&mut self.shared.state.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
+    /// Records that an injected fault has crashed a node, and wakes the test.
     pub(crate) fn report(&self, crash: Crash) {
         self.with(|state| state.crashes.push_back(crash));
         self.shared.crashed.notify_one();
     }
 
+    /// Returns the fault for this commit. A poisoned execution or a lack of room comes first, and uses up no scripted
+    /// fault.
     pub(crate) fn on_commit(&self, batch: &Batch) -> Option<CommitFault> {
         self.with(|state| {
             let fault = if state.poisons(batch) {
@@ -268,12 +281,14 @@ impl FaultPlan {
 }
 
 impl State {
+    /// Counts an injected fault, if there is one.
     fn count(&mut self, name: Option<&'static str>) {
         if let Some(name) = name {
             *self.injected.entry(name).or_default() += 1;
         }
     }
 
+    /// Returns true if the batch changes a poisoned execution.
     fn poisons(&self, batch: &Batch) -> bool {
         let poisoned = |partition: Partition, key: &RecordKey| match key {
             RecordKey::Execution(id) => self.poisoned.contains(&ExecutionId::from_parts(partition.index, *id)),
@@ -285,6 +300,7 @@ impl State {
         })
     }
 
+    /// Draws the random fault of a commit, if it gets one.
     fn chance_of_commit(&self) -> Option<CommitFault> {
         let mut dice = Dice::of(self.chance.as_ref())?;
         let rates = dice.rates;
@@ -324,6 +340,7 @@ impl<'a> Dice<'a> {
         chance.map(|(rates, entropy)| Self { rates: *rates, entropy: entropy.as_ref(), left: entropy.unit() })
     }
 
+    /// Returns true if the random number lies in this rate's share. The caller must stop at the first hit.
     fn hits(&mut self, rate: f64) -> bool {
         self.left -= rate;
         self.left < 0.0

@@ -1,4 +1,6 @@
 //! Measures commits and the answers of reads in rows and bytes.
+//!
+//! The simulated network derives the duration of a call from this size, so that larger calls take longer.
 
 use leasehold_backend::{
     AuditPage, Batch, DueEntry, Ended, ExpiredLease, HeadPages, InboxEntry, KeyPage, Loaded, LoggedEvent, ReadyGroup,
@@ -10,7 +12,7 @@ use leasehold_core::record::{Attempt, Blob, Execution, Record};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 
-/// The bytes of a row without its payload or result.
+/// The assumed bytes of a row without its payload or result.
 const ROW_BYTES: usize = 256;
 
 /// The size of a request or an answer.

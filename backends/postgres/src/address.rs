@@ -1,4 +1,7 @@
-//! Reads the store's URL, including the forms of libpq that sqlx lacks.
+//! Parses the URL of a PostgreSQL store into connection options for each of its hosts.
+//!
+//! People bring URLs that were written for libpq, PostgreSQL's own client. This module adds the forms that sqlx lacks,
+//! such as lists of hosts, and the store's own parameters. An [`Obstacle`] is a problem together with its remedy.
 
 use leasehold_backend::credentials::{Credentials, read_pem};
 use leasehold_backend::{Obstacle, StoreError, StoreResult};
@@ -9,6 +12,7 @@ use std::path::Path;
 use std::time::Duration;
 use url::{Url, form_urlencoded};
 
+/// The remedy that is shown for a URL that cannot be parsed.
 const FORM: &str = "It must look like postgres://role:password@host:5432/database, with special characters of the \
     password percent-encoded";
 
@@ -38,7 +42,7 @@ pub(crate) struct Address {
     /// The URL without secrets.
     pub(crate) shown: String,
     pub(crate) credentials: Credentials,
-    /// True if the URL has `pgbouncer=true`.
+    /// True if the URL has `pgbouncer=true`, which says that a connection pooler is in front of the server.
     pub(crate) pooler: bool,
     pub(crate) connect_timeout: Option<Duration>,
 }
@@ -60,6 +64,7 @@ impl Address {
         let pooler = query.take("pgbouncer").is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let seconds = query.take("connect_timeout").map(|seconds| seconds.parse::<i32>()).transpose();
         let seconds = seconds.map_err(|_| unreadable(&shown, "connect_timeout is not a number of seconds"))?;
+        // A value of zero or less is ignored, so the configured timeout applies.
         let connect_timeout = seconds.filter(|seconds| *seconds > 0).map(|seconds| Duration::from_secs(seconds as u64));
 
         let mut hosts = hosts(place, &mut query).map_err(|why| unreadable(&shown, why))?;
@@ -85,9 +90,9 @@ impl Address {
         let has_authority = url.query_pairs().any(|(name, _)| AUTHORITY.contains(&&*name));
 
         let mode = match options.get_ssl_mode() {
-            // libpq verifies here; sqlx would ignore the authority.
+            // With `require` and a CA file, libpq verifies the certificate, but sqlx would ignore the file.
             PgSslMode::Require if has_authority => PgSslMode::VerifyCa,
-            // sqlx would never use TLS, even where the server requires it.
+            // With `allow`, sqlx would never use TLS, even if the server requires it.
             PgSslMode::Allow => PgSslMode::Prefer,
             mode => mode,
         };
@@ -180,9 +185,11 @@ impl Query {
         for (name, value) in self.0 {
             let is_file = AUTHORITY.iter().chain(&CERTIFICATE).chain(&KEY).any(|file| *file == name);
             match (name.as_str(), value.as_str()) {
+                // As in libpq, `system` means the public CAs with full verification, and is not a file name.
                 ("sslrootcert", "system") => public_authority = true,
                 // The store always looks for the primary.
                 ("target_session_attrs", "any" | "read-write" | "primary") => {}
+                // An empty file name counts as not set.
                 (_, "") if is_file => {}
                 (known, _) if is_file || PASSED_ON.contains(&known) || known.starts_with("options[") => {
                     passed.push((name, value));

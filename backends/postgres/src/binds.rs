@@ -16,7 +16,7 @@ pub(crate) struct Binds {
     bytes: u64,
     /// True during [`Self::one`], when a column is bound as a plain value.
     is_one: bool,
-    /// True if a value could not be encoded.
+    /// True if a value could not be encoded, or a column did not have exactly one row during [`Self::one`].
     failed: bool,
 }
 

@@ -20,9 +20,10 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The use of a store's connections.
+/// The purpose for which a store was opened, which decides whether a standby is acceptable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
+    /// Runs a node, which needs the primary.
     Serve,
     /// Accepts a standby if there is no primary, so that a report can describe it.
     Inspect,
@@ -32,7 +33,7 @@ pub(crate) enum Purpose {
 #[derive(Debug)]
 pub(crate) struct ConnectionSettings {
     pub(crate) purpose: Purpose,
-    /// Opens a transaction behind a pooler.
+    /// The statements that open a transaction behind a pooler, and apply the store's settings to it.
     pub(crate) pooled_begin: String,
     /// Timeout for one round trip.
     pub(crate) trip: Duration,
@@ -45,12 +46,14 @@ pub(crate) struct Connection {
     settings: Arc<ConnectionSettings>,
     /// True if a pooler stands before the server.
     pub(crate) pooler: bool,
-    /// The dialer's generation when the connection was made.
+    /// The generation in which the connection was made. A new generation begins when the primary may have changed, and
+    /// the pools then discard all older connections.
     pub(crate) generation: u64,
     /// The monotonic time at which it last returned to its pool.
     pub(crate) idle_since: Duration,
     /// The addresses of the texts that were prepared on it. They are used only to count round trips.
     prepared: HashSet<usize>,
+    /// The stage that the current call has reached, which shows whether a failed write may have committed.
     phase: Phase,
     /// Lengthens the wait for statements without values, until the transaction ends.
     pub(crate) extra_time: Duration,
@@ -115,6 +118,7 @@ impl Connection {
         rows
     }
 
+    /// Sends one statement with bound values, and collects its rows within the timeout of a round trip.
     async fn send(&mut self, text: Arc<str>, binds: Binds) -> Result<Vec<Row>, Failed> {
         let settings = Arc::clone(&self.settings);
         let counters = &settings.counters;
@@ -126,6 +130,7 @@ impl Connection {
         Counters::add(&counters.round_trips, if is_new { 2 } else { 1 });
 
         let phase = &mut self.phase;
+        // Behind a pooler, the next call may reach another session, so the prepared statement must not be cached.
         let query = sqlx::query_with(AssertSqlSafe(text), args).persistent(!self.pooler);
         let mut stream = self.raw.fetch_many(query);
         let answer = async {
@@ -181,6 +186,7 @@ pub(crate) async fn within<T>(
     })
 }
 
+/// Counts the statements in a text, for the statistics.
 fn statements_of(text: &str) -> u64 {
     text.split(';').filter(|statement| !statement.trim().is_empty()).count() as u64
 }

@@ -1,8 +1,8 @@
-//! Makes connections to the primary.
+//! Opens connections to the PostgreSQL primary, which it finds among the hosts of the store's URL.
 //!
-//! Every new connection is probed before use. A standby is never used, because
-//! its reads lag behind commits. A primary that is set to read only still
-//! serves reads. Settings that were refused or dropped reveal a pooler.
+//! Every new connection is probed before use. A standby is never used, because its reads lag behind commits. A primary
+//! that is set to read only still serves reads. The store sends session settings when it connects. If they are refused
+//! or dropped, a connection pooler such as `PgBouncer` must be in front of the server.
 //!
 //! Connections belong to a generation. A new one begins when the primary may
 //! have changed, and all pools then discard their older connections.
@@ -47,10 +47,12 @@ struct Probed {
 pub(crate) struct Dialer {
     pub(crate) address: Address,
     pub(crate) timeouts: Timeouts,
+    /// Sends hedged heartbeats, and knows the store's latency, by which the timeout of a login is extended.
     pub(crate) heartbeats: Heartbeats,
     /// Measures the time for which connections are idle.
     pub(crate) clock: Arc<dyn Clock>,
     settings: Arc<ConnectionSettings>,
+    /// True once a pooler was configured or detected.
     pooler: AtomicBool,
     /// The host that was used last. It is tried first.
     host: AtomicUsize,
@@ -150,11 +152,13 @@ impl Dialer {
         let mut readable = None;
         let mut failures = Vec::new();
 
+        // Start with the host that was used last, and wrap around.
         for host in (last..count).chain(0..last) {
             let login = self.address.login(host).await?;
             let (cause, text) = match self.probe(&login).await {
                 Ok(probed) if !probed.standby && !probed.read_only => return Ok(self.adopt(host, probed)),
-                // Another read-only host may be a former primary with old data.
+                // Keep a server that takes no writes as a fallback. For serving, only the last used host qualifies,
+                // because another read-only host may be a former primary with old data. An inspection accepts any host.
                 Ok(probed) if !probed.standby && host == last || self.settings.purpose == Purpose::Inspect => {
                     readable.get_or_insert((host, probed));
                     continue;
@@ -182,6 +186,8 @@ impl Dialer {
                 Ok(mut connection) => {
                     let rows = within(self.settings.trip, connection.fetch_all(sqlx::raw_sql(PROBE))).await;
                     let rows = rows.map_err(|error| match &error {
+                        // The login has succeeded but the first query hangs, which is how a pooler without a free
+                        // connection behaves.
                         sqlx::Error::Io(cause) if cause.kind() == ErrorKind::TimedOut => (Cause::Queued, error),
                         _ => with_cause(error),
                     })?;

@@ -67,6 +67,7 @@ enum Kind {
     Busy,
     Full,
     Permanent,
+    /// The store's data is damaged.
     Corrupt,
     /// A primary that is set to read only. No statement is ever sent to a standby.
     ReadOnly,
@@ -76,7 +77,7 @@ enum Kind {
     ForeignStatement,
 }
 
-/// The SQLSTATE with which a commit fails that did not find its rows.
+/// The store's own SQLSTATE, which a commit raises when a row that it must change is missing.
 const DAMAGED: &str = "LH001";
 
 /// Classifies a SQLSTATE.
@@ -110,6 +111,7 @@ enum Classified {
 
 /// Returns true for errors that a pooler makes up when it loses the server, which may have committed.
 fn hides_outcome(code: &str, ended_connection: bool) -> bool {
+    // Class 08 is for connection failures, and class XX for internal errors.
     code.starts_with("08") || ended_connection && code.starts_with("XX")
 }
 
@@ -122,6 +124,7 @@ fn classify(error: &sqlx::Error) -> Classified {
         }
         // The routine's name does not depend on the server's language.
         let about_plan = answer.routine() == Some("RevalidateCachedQuery") || answer.message().contains("cached plan");
+        // `0A000` is feature_not_supported, which the server also uses when a table has changed under a cached plan.
         let kind = if code == "0A000" && about_plan { Kind::StalePlan } else { kind_of(code) };
         return Classified::Answered { kind, ended_connection };
     }

@@ -50,8 +50,9 @@ const INSERT: &str = "WITH given AS (SELECT ?::integer AS partition, ?::uuid AS 
         WHERE partition < (SELECT flow_partitions FROM @meta) RETURNING 1) \
     SELECT (SELECT count(*) FROM inserted), (SELECT flow_partitions::bigint FROM @meta)";
 
-/// Returns a row if the store has format 5 or a later one. Each switch writes its format into this function, and every
-/// role may read the catalogue. An application's role may not read the table of migrations.
+/// Returns a row if the store has format 5 or a later one. Each format upgrade writes its format into the source of the
+/// function `refuse_older_program`, and every role may read that in the catalogue. An application's role may not read
+/// the table of migrations.
 const HAS_FORMAT_5: &str = "SELECT 1 FROM pg_proc AS p JOIN pg_namespace AS n ON n.oid = p.pronamespace \
     WHERE n.nspname = $1 AND p.proname = 'refuse_older_program' \
     AND substring(p.prosrc FROM 'format ([0-9]+)')::integer >= 5";
@@ -73,7 +74,8 @@ pub async fn create(
 ) -> Result<ExecutionId, EngineError> {
     let bytes = inbox::encode(create)?;
 
-    // An older node would ignore the newer members of the policy, or drop the entry after its commit.
+    // Some options need format 5. An older node would ignore those fields of the policy, or drop the entry after the
+    // application has committed it.
     if create.first_format() >= Format::FIVE
         && sqlx::query(HAS_FORMAT_5)
             .bind(schema)

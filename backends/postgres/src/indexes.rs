@@ -1,4 +1,7 @@
 //! Finds the indexes that a schema lacks. Without them the store is still correct, but its scans read whole tables.
+//!
+//! An index can be dropped by hand, or left invalid by a failed build. The expected indexes are parsed from the text of
+//! the migrations, so that there is no second list to maintain.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -7,6 +10,7 @@ use crate::schema::MIGRATIONS;
 use leasehold_backend::sql::Column;
 use leasehold_backend::{Obstacle, StoreResult};
 
+/// Lists the names of the valid indexes in a schema.
 const VALID: &str = "SELECT c.relname::text FROM pg_index AS i JOIN pg_class AS c ON c.oid = i.indexrelid \
     JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE n.nspname = ?::text AND i.indisvalid";
 
@@ -27,6 +31,7 @@ pub(crate) async fn missing(
     let valid = valid.collect::<StoreResult<Vec<_>>>()?;
 
     let statements = || applied.iter().flat_map(|migration| migration.lines());
+    // Each `CREATE [UNIQUE] INDEX name ON definition` stands on one line of a migration.
     let indexes = statements().filter_map(|line| {
         let (create, rest) = line.split_once(" INDEX ").filter(|_| line.starts_with("CREATE "))?;
         Some((create, rest.split_once(" ON ")?))

@@ -2,6 +2,10 @@
 //!
 //! `look` gives `prepare` the facts that decide whether a node may start. [`inspect`] gathers the same facts and more
 //! into a [`Report`] for operators, in a read-only transaction. An *obstacle* is a problem together with its remedy.
+//!
+//! A *move* copies a store to another one with `leasehold migrate --to`, and its `Mark` keeps nodes away meanwhile.
+//! That is unrelated to `MARK`, the schema's comment that identifies it as a store. The *switch* is the upgrade from
+//! format 3 or later, which only locks out older releases. In SQL texts, `@name` is a table in the store's schema.
 
 use crate::address::without_password;
 use crate::binds::Binds;
@@ -35,7 +39,8 @@ const FACTS: &str = "SELECT current_setting('server_version_num')::int4, current
 /// The schema's version.
 pub(crate) const VERSION: &str = "SELECT coalesce(max(version), 0) FROM @migrations";
 
-/// The oldest schema version that a program must know. A migration without a note admits no older program.
+/// Reads the oldest schema version that a release must know to use this store. A migration that does not set
+/// `oldest_program` admits no release that lacks it.
 const OLDEST_PROGRAM: &str = "SELECT max(coalesce(oldest_program, version)) FROM @migrations";
 
 /// Reads the store's id and partition counts.
@@ -231,6 +236,7 @@ pub async fn inspect(options: PostgresOptions) -> StoreResult<Report> {
     report
 }
 
+/// Gathers the whole report in one transaction.
 async fn report(store: &PostgresBackend, url: String) -> StoreResult<Report> {
     let mut transaction = store.ownership_transaction().await?;
     let clock = SystemClock::default();
@@ -371,7 +377,7 @@ async fn look_inside(
     })
 }
 
-/// Returns true if the notes of a newer schema let this program run.
+/// Returns true if a newer schema declares, in the column `oldest_program`, that this release may still use it.
 async fn admits_this_program(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<bool> {
     let rows = transaction.run(store.texts().get(OLDEST_PROGRAM), Binds::default()).await?;
     let Some(row) = rows.first() else { return Ok(false) };

@@ -1,4 +1,5 @@
-//! Renews and ends a node's lease.
+//! Renews and ends a node's lease. This lease is not a worker's: it is the time for which the node may keep its
+//! partitions without another heartbeat.
 //!
 //! A heartbeat has its own table and its own connection, and does not wait for the disk. Slow commits therefore cannot
 //! cost a node its lease. A server that crashes may forget a heartbeat. The lease then ends earlier in the store than
@@ -26,7 +27,8 @@ use std::time::Duration;
 /// A heartbeat waits at most a twelfth of the lease for its own connection. The login then continues in the background.
 const LOGIN_WAIT_DIVISOR: u32 = 12;
 
-/// The server's clock in milliseconds, unless a time is given.
+/// Expands to SQL for the server's clock in milliseconds. It takes one bound value, a test clock's time, which
+/// overrides the server's unless it is null.
 macro_rules! now_ms {
     () => {
         "coalesce(?::int8, floor(extract(epoch FROM clock_timestamp()) * 1000)::int8)"
@@ -53,7 +55,9 @@ macro_rules! renew {
 /// Renews a lease.
 pub(crate) const ALONE: &str = concat!(renew!(), " FROM renewed AS r");
 
-/// Renews a lease and reads the roster. The statement's snapshot does not show its own update.
+/// Renews a lease and reads the *roster*: all live nodes with their descriptions (`card`), the operators' placement
+/// overrides (`wishes`), and whether the inbox has entries. The statement's snapshot does not show its own update, so
+/// this node's expiry comes from `renewed`.
 pub(crate) const WITH_ROSTER: &str = concat!(
     renew!(),
     ", l.node, CASE WHEN l.node = r.node THEN r.expires_at ELSE l.expires_at END, l.card, \
@@ -134,6 +138,7 @@ async fn renew(
         return Ok(None);
     }
 
+    // The new expiry is the store's time plus the lease's length.
     let now = TimestampMs(column.int(0, "expires_at")?.saturating_sub(ttl));
     Ok(Some((now, rows)))
 }

@@ -5,8 +5,8 @@
 //! # Model
 //!
 //! One schema holds all tables, which `docs/internals/stores/postgres.md` lists. Open and finished executions are in
-//! separate tables. A batch of any size is one statement of data-modifying `WITH` queries (`write`), and each read is
-//! one statement too (`read`).
+//! separate tables. A *batch* is the changes of many partitions that one committer writes together. A batch of any size
+//! is one statement of data-modifying `WITH` queries (`write`), and each read is one statement too (`read`).
 //!
 //! # Round trips
 //!
@@ -107,16 +107,24 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// A store on a PostgreSQL server.
 pub struct PostgresBackend {
     pools: Pools,
+    /// Builds and caches the SQL texts for the store's schema.
     texts: Texts,
+    /// A test clock, which replaces the server's.
     clock: Option<Arc<dyn Clock>>,
     counters: Arc<Counters>,
+    /// Keeps the statements of commits for tests.
     recorder: Recorder,
     exclusive: bool,
     /// True if the last write failed because the store is full.
     full: AtomicBool,
+    /// Notices that the server may have lost commits.
     restart_detector: RestartDetector,
+    /// The partitions that the node owns, so that a commit need not check each one.
     ownership_cache: Arc<OwnershipCache>,
+    /// The *packs* that this process has written. A pack is one row that holds many recent claims of a partition, until
+    /// they are *unpacked* into the executions' own rows.
     packs: Arc<Packs>,
+    /// The variants of the commit statement that are in use.
     shapes: Shapes,
     /// This store's takeovers and unpacking hold this lock in shared mode, because they lock rows that its commits
     /// need. After a lock timeout, a commit takes it exclusively and tries again.
@@ -206,7 +214,7 @@ impl PostgresBackend {
         self.clock.as_ref().map(|clock| clock.now().0)
     }
 
-    /// Runs a reading statement.
+    /// Runs a reading statement. `binds` is a function, because a retry needs the values again.
     async fn read(&self, template: &'static str, binds: impl Fn() -> Binds) -> StoreResult<Vec<Row>> {
         self.read_text(&self.texts.get(template), binds).await
     }
@@ -244,6 +252,7 @@ impl PostgresBackend {
         written.map(drop)
     }
 
+    /// Remembers whether the store is full. Any other error says nothing about that.
     fn note_if_full<T>(&self, outcome: &StoreResult<T>) {
         match outcome {
             Ok(_) => self.full.store(false, Relaxed),
@@ -265,6 +274,7 @@ impl Lifecycle for PostgresBackend {
 
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity> {
         let identity = prepare::prepare(self, config, None).await?;
+        // A store that `leasehold migrate --to` has marked as its source or target must not be served.
         require_unmarked(self).await?;
         Ok(identity)
     }

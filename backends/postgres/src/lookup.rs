@@ -7,8 +7,13 @@
 //! * An update or delete compares the first column of the key with `= ANY (ARRAY[…])`. With `=`, the planner may
 //!   walk the whole index for a join.
 //! * `executions_done` has a second index with the key's columns. Only [`row_of`] avoids it.
+//!
+//! Several of these macros read *packs*. A pack is one row of the table `claims` that holds a partition's recent
+//! claims. Its entries override the rows of those executions, which still look ready. In SQL texts, `@name` is a table
+//! in the store's schema.
 
-/// Selects a value of one execution's row `o`. The order, which `=` would make void, chooses the index.
+/// Selects a value of one execution's row `o`. The `ORDER BY` makes the planner choose the primary key. With `=` in
+/// place of `BETWEEN`, the planner would drop that order.
 macro_rules! row_of {
     ($table:literal, $value:expr, $partition:literal, $id:literal) => {
         concat!(
@@ -18,7 +23,8 @@ macro_rules! row_of {
     };
 }
 
-/// Selects a value of a partition's pack `c`, without passing its dead versions.
+/// Selects a value of a partition's pack `c`. Each update raises `seq`, so reading the index backwards finds the live
+/// version before any dead one.
 macro_rules! pack_of {
     ($value:expr, $partition:literal) => {
         concat!(
@@ -31,7 +37,8 @@ macro_rules! pack_of {
     };
 }
 
-/// The present record of the row `o` of `executions`.
+/// Selects the current record of the row `o` of `executions`: the pack's entry if there is one, and otherwise the
+/// row's.
 macro_rules! present_record {
     () => {
         concat!(
@@ -42,7 +49,8 @@ macro_rules! present_record {
     };
 }
 
-/// The rows of a partition's ready executions, from `FROM` to a first condition.
+/// Selects the rows of a partition's ready executions, without those that its pack shows as claimed. It expands to
+/// `FROM` and a first condition, to which the caller can add more with `AND`.
 macro_rules! ready_in {
     ($partition:literal) => {
         concat!(
@@ -52,7 +60,8 @@ macro_rules! ready_in {
     };
 }
 
-/// The entries `m` of a partition's pack that no active row stands for, from `FROM` to a first condition.
+/// Selects the entries `m` of a partition's pack whose execution is still open, but has no active row yet. It expands
+/// to `FROM` and a first condition.
 macro_rules! packed_in {
     ($partition:literal) => {
         concat!(

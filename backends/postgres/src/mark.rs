@@ -1,4 +1,5 @@
-//! Reads and writes the *mark*, which records the stage of a move to another store and blocks other writers.
+//! Reads and writes the *mark*, which records the stage of a *move*, in which `leasehold migrate --to` copies all data
+//! to another store. The mark blocks other writers, so that no work runs from both copies.
 //!
 //! The mark is the comment on the function `reject_during_move`, which exists only while the store is marked. Every
 //! role can read a comment without a grant. Triggers on `inbox` and `nodes` call the function, so they also stop
@@ -13,14 +14,16 @@ use leasehold_backend::StoreResult;
 use leasehold_backend::sql::Column;
 use leasehold_backend::transfer::{INBOX_CLOSED, Mark, NewStore};
 
+/// Reads the mark. Returns no row if the store has none.
 const MARK: &str = "SELECT obj_description(p.oid, 'pg_proc') FROM pg_proc AS p \
     JOIN pg_namespace AS n ON n.oid = p.pronamespace WHERE n.nspname = ?::text AND p.proname = 'reject_during_move'";
 
-/// The setting hides the notice that the triggers are dropped too.
+/// Removes the mark. The setting hides the notice that the triggers are dropped too.
 pub(crate) const UNMARK: &str =
     "SET LOCAL client_min_messages = warning; DROP FUNCTION IF EXISTS @reject_during_move() CASCADE";
 
-/// A store's first format is that of the migrations with the earliest time, so the others get a later time.
+/// Gives the target of a move the source's id and original format. That format is derived from the migrations with the
+/// earliest time, so the migrations of later formats get a later time.
 const ADOPT: &str = "WITH identity AS (UPDATE @meta SET store_id = ?) \
     UPDATE @migrations SET applied_at = applied_at + interval '1 millisecond' WHERE version > ?::int8";
 
@@ -60,6 +63,7 @@ pub(crate) async fn adopt(
     write_mark(store, transaction, new.mark).await
 }
 
+/// Creates or replaces the mark. Its triggers reject all inbox rows, and every node except the one that runs the move.
 pub(crate) async fn write_mark(
     store: &PostgresBackend,
     transaction: &mut Transaction<'_>,

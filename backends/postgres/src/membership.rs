@@ -1,6 +1,9 @@
 //! Implements the calls that a cluster needs: the list of nodes (the *roster*), the description that each node
 //! publishes (its *card*), partition handovers and shared settings. The setting `wishes` holds the operators' placement
 //! overrides.
+//!
+//! A cluster has no leader, so its nodes learn of each other only through these calls. A *lease* here is a node's own,
+//! which its heartbeats renew. In SQL texts, `@name` is a table in the store's schema.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -29,11 +32,12 @@ const ROSTER: &str = concat!(
 
 const OWNERS: &str = "SELECT partition, owner, epoch FROM @partitions ORDER BY partition";
 
-/// Stores a setting that has no value. The update returns the value of a writer that came first.
+/// Stores a setting that has no value yet. If another writer came first, the update changes nothing, and only serves to
+/// return that writer's value.
 const CREATE_SETTING: &str = "INSERT INTO @settings AS s (value, name) VALUES (?, ?) \
     ON CONFLICT (name) DO UPDATE SET value = s.value RETURNING value";
 
-/// Replaces the expected value of a setting.
+/// Replaces a setting's value if it is the expected one, and returns the value afterwards.
 const REPLACE_SETTING: &str =
     "UPDATE @settings SET value = CASE WHEN value = ? THEN ? ELSE value END WHERE name = ? RETURNING value";
 
@@ -54,6 +58,7 @@ impl Membership for PostgresBackend {
     async fn heartbeat_member(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<Roster>> {
         let renewed = lease::send(self, lease::WITH_ROSTER, node, ttl_ms).await?;
         let roster = renewed.map(|(now, rows)| roster(now, &rows)).transpose()?;
+        // Tell the inbox's listener that heartbeats check the inbox, so that it need not probe an idle connection.
         Ok(roster.inspect(|roster| self.pools.watch.looked(roster.has_inbox)))
     }
 
@@ -113,6 +118,7 @@ fn roster(now: TimestampMs, rows: &[Row]) -> StoreResult<Roster> {
         if let Some(wishes) = column.maybe_bytes(5, "wishes")? {
             roster.wishes = Some(wishes.to_vec());
         }
+        // If no node is alive, the only row has the time and no node.
         let Some(node) = column.maybe_uuid(2, "node")?.map(NodeId::from_uuid) else { continue };
         let column = Column::of(row, "leases", &node);
         roster.members.push(Member {

@@ -1,4 +1,7 @@
 //! Creates the connection pools, and opens the first connection.
+//!
+//! Each purpose has its own connections, so that slow reads cannot delay a commit, and a slow commit cannot delay a
+//! heartbeat.
 
 use crate::connection::Purpose;
 use crate::dialer::Dialer;
@@ -13,11 +16,14 @@ use tokio::sync::OnceCell;
 
 /// The connection pools, one for each purpose.
 pub(crate) struct Pools {
+    /// Opens the connections of all pools.
     pub(crate) dialer: Arc<Dialer>,
     pub(crate) commits: Pool,
+    /// For registering nodes, taking partitions and changing the schema.
     pub(crate) ownership: Pool,
     pub(crate) heartbeats: Arc<Pool>,
     pub(crate) readers: Arc<Pool>,
+    /// Listens for notifications of new inbox rows.
     pub(crate) watch: Watch,
     has_opened_all: OnceCell<()>,
 }
@@ -48,6 +54,7 @@ pub(crate) async fn open(options: &PostgresOptions, purpose: Purpose, counters: 
     let pool = |name, size, idle| Pool::with_idle(name, size, Arc::clone(&dialer), idle);
     let commits = pool("commits", 1, for_commits);
     commits.put_back(dialer.connect().await?);
+    // `LISTEN` needs a lasting session, which a connection pooler does not provide.
     let context = (options.listen && !dialer.has_pooler()).then(|| ListenerContext {
         dialer: Arc::clone(&dialer),
         channel: options.schema.clone(),

@@ -55,8 +55,8 @@ pub struct PostgresOptions {
     /// Number of reading connections, 4 by default. Commits and ownership each have one more, so that reads
     /// cannot starve them. A node has as many committers, up to four; all but one borrow a reading connection.
     pub readers: u32,
-    /// Listens for notifications from outside writers, on one extra connection. On by default. When off, and
-    /// always behind a pooler, periodic sweeps find new inbox entries.
+    /// Listens for the notifications that applications send after they insert into the inbox, on one extra connection.
+    /// On by default. When off, and always behind a pooler, periodic sweeps find new inbox entries.
     pub listen: bool,
     /// The timeouts for all calls.
     pub timeouts: Timeouts,

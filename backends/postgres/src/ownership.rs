@@ -2,6 +2,9 @@
 //!
 //! Times come from the server, unless the store was opened with a clock. A node has a row in `leases` until it is
 //! *buried*, that is, marked as dead. `lease` renews and buries, and `takeover` assigns partitions.
+//!
+//! This lease is the node's own, which its heartbeats renew. A node's `program` is the number of migrations that its
+//! release knows. In SQL texts, `@name` is a table in the store's schema.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -18,7 +21,7 @@ use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 
-/// The time.
+/// Reads the store's time.
 const NOW: &str = concat!("SELECT ", now_ms!());
 
 /// Adds a node, and deletes nodes that have long been dead. An id that exists already is left unchanged, so a dead node
@@ -71,6 +74,7 @@ fn time_of(rows: &[Row]) -> StoreResult<Option<TimestampMs>> {
 impl Ownership for PostgresBackend {
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
         let ttl = number("lease time", ttl_ms)?;
+        // A node that cannot get its connections must fail before it takes partitions from healthy nodes.
         self.pools.open_all().await?;
 
         // Note the server's start time before the node reads anything, so that heartbeats detect every later restart.

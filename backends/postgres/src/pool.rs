@@ -3,6 +3,10 @@
 //! A call first takes a permit, and then an idle connection or a new one. The connection returns to the pool only after
 //! a complete response. An idle connection may have died unnoticed, so reads and idempotent writes retry on a fresh
 //! one. Other writes never retry here, because they may have taken effect.
+//!
+//! A *pooler* is an external connection pooler, such as `PgBouncer`. A connection's *generation* is outdated once the
+//! primary may have changed. While the server is at its connection limit, a pool can borrow another pool's idle
+//! connection.
 
 use crate::binds::Binds;
 use crate::connection::Connection;
@@ -57,6 +61,7 @@ impl Pool {
         Self::with_idle(name, size, dialer, idle)
     }
 
+    /// Returns a pool that lends to and borrows from the other pools in the group of `idle`.
     pub(crate) fn with_idle(name: &'static str, size: u32, dialer: Arc<Dialer>, idle: Idle) -> Self {
         let size = size.max(1) as usize;
         let gate = ReadGate::of_pool(size, dialer.timeouts.acquire, Arc::new(SystemClock::default()));
@@ -82,7 +87,8 @@ impl Pool {
         idle.retain(|connection| connection.generation == generation);
         let newest = idle.pop();
 
-        // The node's regular polls of the inbox come through here, so closing spare connections needs no timer.
+        // The remaining idle connections are spare. The node's regular polls of the inbox come through here, so closing
+        // them needs no timer.
         let is_spare = |connection: &mut Connection| {
             connection.pooler && self.dialer.clock.monotonic() >= connection.idle_since + SPARE_FOR
         };
@@ -101,6 +107,7 @@ impl Pool {
         self.checkout_with(self.permit().await?).await
     }
 
+    /// Takes an idle connection for a caller that has its permit, or else opens or borrows one.
     async fn checkout_with(&self, permit: OwnedSemaphorePermit) -> StoreResult<Held> {
         let Obtained { connection, was_idle } = match self.take_idle() {
             Some(connection) => Obtained { connection, was_idle: true },
@@ -233,6 +240,7 @@ impl Pool {
                 Err(failed) if failed.session() == Session::Sound || !held.was_idle => {
                     return Err(errors::of_read(&failed));
                 }
+                // The idle connection had died, and the others are at least as old. Try again with a new one.
                 Err(_) => self.idle.own().clear(),
             }
         }
@@ -243,6 +251,7 @@ impl Pool {
         match failed.session() {
             Session::Sound if !connection.pooler => self.put_back(connection),
             Session::Sound | Session::Ended => {}
+            // The other sessions would fail in the same way, so all pools replace their connections.
             Session::Stale => self.dialer.retire_all(),
             Session::Shared => self.dialer.note_pooler(),
         }

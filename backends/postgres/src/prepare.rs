@@ -1,4 +1,7 @@
 //! Creates or upgrades the schema when a node starts, and checks the store's partition counts.
+//!
+//! The checks come before any write, so a wrong URL or an old binary cannot damage data. A *move* copies a store to
+//! another one with `leasehold migrate --to`. In SQL texts, `@name` is a table in the store's schema.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -77,12 +80,14 @@ pub(crate) async fn prepare(
     }
 
     // This upgrade uses its own transactions on the same connection, so it must follow the commit.
+    // Only the oldest schemas are converted here. Later ones are served as they are, until their format is upgraded.
     if version < WITH_LEASES {
         upgrade::run(store, config, &SystemClock::default()).await?;
     }
     Ok(StoreIdentity { store_id, schema_version: version.max(WITH_LEASES), born_format })
 }
 
+/// Reads the format in which the store was created.
 async fn born_format(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<u32> {
     let rows = transaction.run(store.texts().get(BORN), Binds::default()).await?;
     let Some(row) = rows.first() else {
@@ -91,6 +96,7 @@ async fn born_format(store: &PostgresBackend, transaction: &mut Transaction<'_>)
     Column::of(row, "migrations", &"first").small_int(0, "version").map(format_of)
 }
 
+/// Creates the empty schema.
 async fn create(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<()> {
     let schema = store.texts().schema();
     let create = format!("CREATE SCHEMA \"{schema}\"");
@@ -125,6 +131,7 @@ fn not_allowed(error: StoreError, schema: &str) -> StoreError {
     }
 }
 
+/// Writes the `meta` row of a new store, and returns its random id.
 async fn set_up(
     store: &PostgresBackend,
     transaction: &mut Transaction<'_>,

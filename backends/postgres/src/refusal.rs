@@ -1,6 +1,7 @@
-//! Sorts failed connection attempts by their remedy.
+//! Classifies failed connection attempts, so that the node knows whether to retry, and its error can tell the operator
+//! what to fix.
 //!
-//! Poolers and proxies use one SQLSTATE for many causes, so the text counts too.
+//! Connection poolers and proxies use one SQLSTATE for many causes, so the message's text is examined too.
 
 use crate::errors;
 use std::io::ErrorKind;
@@ -8,6 +9,7 @@ use std::io::ErrorKind;
 /// The cause of a failed connection attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
+    /// No server answered at the address.
     Unreachable,
     /// The server is starting or stopping.
     Occupied,
@@ -15,10 +17,13 @@ pub(crate) enum Cause {
     AtLimit,
     /// The login succeeded, and the first query got no answer. A pooler queues its clients like that.
     Queued,
+    /// The server is a standby, or is set to read only.
     NoPrimary,
     /// A pooler refuses the settings that were sent at connect.
     Settings,
+    /// The role or its password was rejected.
     Login,
+    /// The database does not exist.
     Database,
     Tls,
     Other,
@@ -38,6 +43,9 @@ impl Cause {
         }
     }
 
+    /// Classifies the server's error by its SQLSTATE and its message. Class 28 is invalid authorization, `3D000` is an
+    /// unknown database, and `53300` is too many connections. The classes at the end are for connection failures,
+    /// insufficient resources, unavailable objects, operator intervention and internal errors.
     fn of_answer(code: &str, message: &str) -> Self {
         let message = message.to_lowercase();
         let has = |parts: &[&str]| parts.iter().any(|part| message.contains(part));

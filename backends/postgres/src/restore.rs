@@ -1,4 +1,9 @@
 //! Recreates the [triggers](crate::triggers) that are missing, disabled or outdated.
+//!
+//! A copy that was made by logical replication lacks them, and `leasehold migrate` then calls this module. Each
+//! committer of a node has a *head*, a row in `heads` that its commits check. The trigger `keep_heads` copies a node's
+//! *fence* to its heads. The fence is a counter that a takeover raises to block that node's commits. The other trigger
+//! rejects the nodes of older releases.
 
 use crate::inspect;
 use crate::schema::{MIGRATIONS, WITH_HEADS};
@@ -10,7 +15,8 @@ use leasehold_core::partition::PartitionConfig;
 /// Blocks a format upgrade and other writers of `nodes`. It locks in the same order as `switch`, to avoid a deadlock.
 const LOCK: &str = "LOCK TABLE @migrations IN EXCLUSIVE MODE; LOCK TABLE @nodes IN SHARE ROW EXCLUSIVE MODE";
 
-/// Does what `keep_heads` has missed. The last statement makes it copy each node's fence to the heads.
+/// Makes up for the time without `keep_heads`: deletes the heads of removed nodes, and creates five heads for each node
+/// that has none. The last statement fires the trigger, which copies each node's fence to its heads.
 const CATCH_UP: &str = "DELETE FROM heads AS h WHERE NOT EXISTS (SELECT FROM nodes AS n WHERE n.node = h.node); \
     INSERT INTO heads (node, committer, seq, fence, time) SELECT n.node, c, 0, 0, n.time \
     FROM nodes AS n, generate_series(0, 4) AS c WHERE NOT EXISTS (SELECT FROM heads AS h WHERE h.node = n.node); \
@@ -42,6 +48,7 @@ async fn restore(store: &PostgresBackend, config: &PartitionConfig) -> StoreResu
 
 /// Returns the statements that create a trigger. They are cut from its migration, so that the two cannot differ.
 fn definition(name: &str, version: u32) -> StoreResult<String> {
+    // Returns the part of a migration from the text `first` to the text `last`, including both.
     let cut = |version: u32, first: &str, last: &str| {
         let migration = MIGRATIONS.get(version as usize - 1)?;
         migration.get(migration.find(first)?..migration.find(last)? + last.len())

@@ -1,4 +1,7 @@
-//! Lists the migrations and the mark of a store's schema.
+//! Lists the migrations of a PostgreSQL store, and the schema versions at which its layout changed.
+//!
+//! A schema's *version* counts migrations, while its *format* is the version of the data, which all stores share.
+//! *Kept* records are those that are stored as bytes under a name.
 
 /// The migrations in order. A schema's version is the number of them that it has applied.
 pub(crate) const MIGRATIONS: &[&str] = &[
@@ -17,7 +20,8 @@ pub(crate) const MIGRATIONS: &[&str] = &[
     include_str!("../migrations/0013_format_7.sql"),
 ];
 
-/// Returns the schema version that locks out the nodes of a store at `version`, or `None` if no such step is needed.
+/// Returns the schema version whose migration locks out the nodes of a store at `version`, before that store is
+/// converted. Returns `None` if they are locked out already, or no conversion is needed.
 pub(crate) const fn shutting_out(version: u32) -> Option<usize> {
     match version {
         0..=4 => Some(5),
@@ -51,9 +55,9 @@ pub(crate) const fn format_of(version: i32) -> u32 {
     }
 }
 
-/// Lists the partitions that hold waitpoints or signals of format 1.
+/// Lists the partitions that hold waitpoints or signals of format 1, whose names start with a byte from 2 to 5.
 pub(crate) const UNCONVERTED: &str = "SELECT p.partition FROM @partitions AS p WHERE (SELECT 1 FROM @kept AS k \
     WHERE k.partition = p.partition AND k.name > '\\x02' AND k.name < '\\x06' LIMIT 1) = 1 ORDER BY 1";
 
-/// The text that marks a schema as a Leasehold store.
+/// The comment on a schema that identifies it as a Leasehold store.
 pub(crate) const MARK: &str = "leasehold store";

@@ -1,9 +1,14 @@
-//! The settings under which the store's statements run.
+//! Defines the PostgreSQL settings under which the store's statements run: their time limits, and the planner's
+//! options.
+//!
+//! A direct connection gets them once, when it connects. A connection pooler shares sessions between clients, so behind
+//! one, each transaction sets them again.
 
 use crate::timeouts::Timeouts;
 use sqlx::postgres::PgConnectOptions;
 
-/// Adds the settings that are sent at connect. A pooler gets none.
+/// Adds the settings that are sent at connect. Behind a pooler it sends none, not even sqlx's own `extra_float_digits`,
+/// and caches no prepared statements.
 pub(crate) fn at_connect(options: PgConnectOptions, timeouts: &Timeouts, pooler: bool) -> PgConnectOptions {
     if pooler {
         return options.statement_cache_capacity(0).extra_float_digits(None);
@@ -25,7 +30,8 @@ pub(crate) fn pooled_begin(timeouts: &Timeouts) -> String {
     format!("BEGIN ISOLATION LEVEL READ COMMITTED; {settings}; SELECT 1 WHERE pg_is_in_recovery()")
 }
 
-/// Plans are made once and never scan a whole table, because tables grow faster than their statistics.
+/// Returns the time limits and the planner's options. Plans are made once and never scan a whole table, because tables
+/// grow faster than their statistics.
 fn settings(timeouts: &Timeouts) -> [(&'static str, String); 7] {
     let ms = |time: std::time::Duration| time.as_millis().max(1).to_string();
     [

@@ -1,4 +1,5 @@
-//! Counters for benches, and the recorded commits that tests inspect.
+//! Counts the store's statements, round trips and rows, so that benchmarks can report what an operation costs. It also
+//! defines the recorded commits that tests inspect.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -15,8 +16,8 @@ pub struct Stats {
     pub round_trips: u64,
     /// Batches committed.
     pub commits: u64,
-    /// Rows those batches inserted, updated or deleted, also later out of a pack.
-    /// Heads are not counted.
+    /// Rows that those batches inserted, updated or deleted, including claims that were first stored together in one
+    /// row and later written to their own rows. The rows that count each committer's commits are left out.
     pub rows_written: u64,
     /// Bytes of the values bound.
     pub bytes_bound: u64,
@@ -24,6 +25,7 @@ pub struct Stats {
     pub connects: u64,
 }
 
+/// The live counters behind [`Stats`], whose fields have the same meanings.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     pub(crate) statements: AtomicU64,

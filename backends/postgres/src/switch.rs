@@ -1,8 +1,9 @@
 //! Upgrades a running store to the newest format, which the code calls the *switch*.
 //!
-//! One transaction locks `nodes` against writers, looks for older nodes and bars their program. A registration
-//! therefore either comes first and is seen, or comes later and is refused. Commits wait for that transaction,
-//! and heartbeats do not.
+//! An older release would not understand the data of the new format. So one transaction locks `nodes` against writers,
+//! checks that no node of an older release still runs, and applies the migrations that lock those releases out. A
+//! registration therefore either comes first and is seen, or comes later and is refused. Commits wait for that
+//! transaction, and heartbeats do not.
 
 use crate::binds::Binds;
 use crate::schema::{SWITCHED, format_of};
@@ -20,7 +21,7 @@ const LOCK: &str = "SET LOCAL lock_timeout = 500; SET LOCAL idle_in_transaction_
 /// The time in which commits run freely between two tries of the lock.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Reads the store's format.
+/// Reads the format of a prepared store, which is at least 3, because `prepare` has converted any older one.
 pub(crate) async fn format(store: &PostgresBackend) -> StoreResult<u32> {
     let rows = store.run_on_ownership(inspect::VERSION, Binds::default).await?;
     let row = rows.first().ok_or_else(|| corrupt("migrations", "newest", "version", "the query returned no rows"))?;
@@ -28,8 +29,8 @@ pub(crate) async fn format(store: &PostgresBackend) -> StoreResult<u32> {
     Ok(format_of(version).max(FORMAT_BEFORE_SWITCH))
 }
 
-/// Upgrades the format and returns an empty list. If a node of an older release is not in `gone`, changes nothing and
-/// returns the older nodes.
+/// Upgrades the format and returns an empty list. `gone` lists the nodes that the caller knows to have stopped. If a
+/// node of an older release is not among them, this changes nothing and returns the older nodes.
 pub(crate) async fn switch(store: &PostgresBackend, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
     let any_may_run = |older: &[NodeRow]| older.iter().any(|row| !gone.contains(row));
     loop {

@@ -1,4 +1,8 @@
-//! Gives partitions to a node.
+//! Gives partitions to a node, and blocks all further commits of their previous owners.
+//!
+//! A node's *fence* is a counter in its row, and not the fence of a worker's lease. Each committer has a copy of it in
+//! its *head*, a row that every commit checks. Raising the fence therefore fails the node's next commit. A *pack* is
+//! one row that holds many recent claims of a partition. In SQL texts, `@name` is a table in the store's schema.
 //!
 //! One message takes the locks, does the work and commits. So the server holds no lock while it waits for the node: a
 //! frozen node blocks nobody, and a slow one has no deadline to miss. A message with several statements cannot have
@@ -41,7 +45,9 @@ const TAKE: &str = "WITH given (node, nonce, floor) AS MATERIALIZED ({given}), \
 /// The node that takes partitions.
 pub(crate) struct Taker {
     pub(crate) node: NodeId,
+    /// The random number that the node drew when it registered.
     pub(crate) nonce: u64,
+    /// The lowest epoch that a taken partition may get.
     pub(crate) epoch_floor: u64,
 }
 
@@ -88,7 +94,8 @@ impl Taker {
         let given = format!("SELECT '{node}'::uuid, '{nonce}'::int8, {floor}::int8");
         let take = TAKE.replace("{given}", &given).replace("{free}", free);
 
-        // The same message unpacks the claim packs of the partitions that the node owns afterwards.
+        // The same message writes the packed claims of the partitions that the node owns afterwards back to their
+        // executions' rows, so that the new owner starts without a pack.
         let owned =
             format!("ARRAY(SELECT partition FROM @partitions WHERE partition = ANY ({wanted}) AND owner = '{node}')");
         // A negative `commit_seq` in the node's row, which is locked by then, shows that the store has packs. In an
@@ -99,11 +106,14 @@ impl Taker {
             unpack::in_takeover(&owned)
         );
 
+        // A commit of this process that has timed out on the takeover's locks waits for this guard, and then tries
+        // again.
         let _upkeep = store.upkeep.read().await;
         let transaction = store.ownership_transaction().await?;
         // The takeover may wait for each committer in turn. On a slow server, the limits for one commit would never
         // suffice.
         let rows = transaction.commit_with(&store.texts().qualified(&text), COMMITTERS as u32).await;
+        // The fence has changed, or may have if the outcome is unknown.
         store.ownership_cache().forget();
 
         // Skip the row of `ONE_AT_A_TIME`, which has no columns.
@@ -116,6 +126,7 @@ fn array(of: &str, values: impl Iterator<Item = impl ToString>) -> String {
     format!("'{{{}}}'::{of}[]", values.map(|value| value.to_string()).collect::<Vec<_>>().join(","))
 }
 
+/// Parses a row of [`TAKE`].
 fn taken(row: &Row) -> StoreResult<Taken> {
     let partition = Column::of(row, "partitions", &"?").partition(0, "partition")?;
     let column = Column::of(row, "partitions", &partition);

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 #[derive(Debug)]
 pub(crate) struct Texts {
     schema: String,
+    /// The texts that were built, by their template or name and a number that tells its variants apart.
     made: Mutex<HashMap<(&'static str, u32), Arc<str>>>,
 }
 

@@ -1,4 +1,8 @@
-//! Implements the steps of a move to or from another store. `mark` explains how a store records the move's stage.
+//! Implements the PostgreSQL steps of a *move*, in which `leasehold migrate --to` copies all data from one store to
+//! another.
+//!
+//! Both stores carry a *mark* with the move's stage, so that no node runs work from both copies. The module `mark`
+//! explains how it is stored. In SQL texts, `@name` is a table in the store's schema.
 
 use crate::binds::Binds;
 use crate::mark::{UNMARK, current_mark, read_mark, write_mark};
@@ -16,13 +20,16 @@ use leasehold_macros::async_impl;
 /// Waits for open transactions that have inserted a row, and for other changes of the mark.
 const LOCK: &str = "LOCK TABLE @inbox, @nodes IN SHARE ROW EXCLUSIVE MODE";
 
+/// Reads a page of the *kept* records, which are stored as bytes under a name, of all kinds.
 const ALL_KEPT: &str = "SELECT name, record FROM @kept WHERE partition = ? AND name > ? ORDER BY name LIMIT ?";
 
+/// Sets the epochs of the partitions that the node still owns under the expected epoch.
 const SET_EPOCHS: &str = "UPDATE @partitions AS p SET epoch = v.next \
     FROM unnest(?::int4[], ?::int8[], ?::int8[]) AS v(partition, epoch, next) \
     WHERE p.partition = v.partition AND p.epoch = v.epoch AND p.owner = ?";
 
-/// A mark must survive a crash, and lie before the position that standbys are compared with.
+/// Makes this transaction wait for the disk, even if the server is set not to. A mark must survive a crash, and must
+/// lie before the flushed log position that standbys are compared with.
 const FLUSH_AT_COMMIT: &str =
     "SELECT set_config('synchronous_commit', 'local', true) WHERE current_setting('synchronous_commit') = 'off'";
 
@@ -100,6 +107,7 @@ impl Transfer for PostgresBackend {
         });
 
         let updated = update.await;
+        // The cached epochs are out of date, or may be if the outcome is unknown.
         self.ownership_cache().forget();
         updated.map(drop)
     }
@@ -109,6 +117,7 @@ impl Transfer for PostgresBackend {
     }
 }
 
+/// Parses a row of [`STANDBYS`]. Fails if the role may not see the standby's position.
 fn parse_standby(row: &Row) -> StoreResult<Replica> {
     let column = Column::of(row, "pg_stat_replication", &"standby");
     let name = column.text(0, "application_name")?.to_owned();
@@ -121,6 +130,7 @@ fn parse_standby(row: &Row) -> StoreResult<Replica> {
     Ok(Replica { name, position: column.count(1, "flush_lsn")?, primary_position: column.count(2, "primary")? })
 }
 
+/// Replaces the error of a lock timeout by one that tells the operator what to wait for.
 fn explain_lock(error: StoreError) -> StoreError {
     if !crate::errors::is_lock_timeout(&error) {
         return error;

@@ -3,6 +3,9 @@
 //! Logical replication copies the rows of `migrations`, but not the triggers that a migration creates. Without
 //! `keep_heads`, nothing would block the writes of a node that has lost its partitions. So a node refuses to start
 //! while a trigger is missing, disabled or outdated, and `leasehold migrate` restores it.
+//!
+//! Each committer of a node has a row in `heads`, which its commits check. The node's *fence* is a counter that a
+//! takeover raises, so that those checks fail.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -17,7 +20,8 @@ pub(crate) const KEEP_HEADS: &str = "keep_heads";
 /// Rejects the nodes of older releases. Its message names the format, which `inbox::create` reads.
 pub(crate) const REFUSE_OLDER: &str = "this_store_needs_a_newer_program";
 
-/// Counts the enabled triggers of a name whose function matches a pattern. Fencing must also work in a replica's role.
+/// Counts the enabled triggers of a name whose function matches a pattern. `A` means that a trigger always fires. `O`
+/// means that it does not fire if `session_replication_role` is `replica`, so `keep_heads` does not count then.
 const FIRING: &str = "SELECT count(*) FROM pg_trigger AS t JOIN pg_proc AS p ON p.oid = t.tgfoid \
     WHERE t.tgrelid = '@nodes'::regclass AND t.tgname = ?::text AND p.prosrc ~ ?::text \
     AND (t.tgenabled = 'A' OR (t.tgenabled = 'O' \
@@ -32,7 +36,8 @@ pub(crate) async fn broken(
     // A newer schema may have other triggers.
     let known = WITH_HEADS..=MIGRATIONS.len() as u32;
     let Some(version) = version.filter(|version| known.contains(version)) else { return Ok(Vec::new()) };
-    // A switch may have come since the version was read, so a later format is no fault.
+    // The function's message must name this format or a later one, because the format may have been upgraded since the
+    // version was read.
     let format = format!("switched to format ([{}-9]|\\d\\d)", format_of(version.cast_signed()));
     let mut broken = Vec::new();
     for (name, pattern) in [(KEEP_HEADS, "heads"), (REFUSE_OLDER, format.as_str())] {

@@ -2,6 +2,10 @@
 //!
 //! The steps lock out older nodes, convert the records of format 1, and apply the remaining migrations. Later formats
 //! are reached through `switch`.
+//!
+//! *Kept* records are stored as bytes under a name, whose first byte gives their kind. A *move* replaces one of them by
+//! one or more *successors* under new names. `gone` lists the nodes that are known to have stopped, and an *unburied*
+//! node is one that is not marked as dead. In SQL texts, `@name` is a table in the store's schema.
 
 use crate::binds::Binds;
 use crate::pool::Transaction;
@@ -24,6 +28,7 @@ const LOCK_VERSION: &str = "LOCK TABLE @migrations IN EXCLUSIVE MODE";
 /// Waits for commits in flight, and holds back heartbeats and registrations. Readers queue behind it, so it is brief.
 const LOCK_NODES: &str = "SET LOCAL lock_timeout = 2000; LOCK TABLE @nodes IN ACCESS EXCLUSIVE MODE";
 
+/// Reads a page of the kept records whose names lie between two bounds.
 const OLD: &str = "SELECT name, record FROM @kept WHERE partition = ? AND name > ? AND name < ? ORDER BY name LIMIT ?";
 
 /// Deletes records, and writes the successors of those that still existed.
@@ -48,6 +53,7 @@ impl Upgrade for PostgresBackend {
         match self.answer_without_migrating(&mut transaction, gone).await? {
             Some(unburied) => transaction.commit().await.map(|()| unburied),
             None => {
+                // The check above has shown that this version has a migration that locks its nodes out.
                 let version = shutting_out(inspect::version(self, &mut transaction).await?).unwrap_or_default();
                 self.migrate_to(transaction, version).await.map(|()| Vec::new())
             }
@@ -86,6 +92,7 @@ impl Upgrade for PostgresBackend {
         let moved = self.run_on_ownership(MOVE, || {
             let mut binds = Binds::default();
             binds.partition(partition);
+            // The statement uses the old names twice: to delete them, and to pair them with their successors.
             for _ in 0..2 {
                 binds.byte_strings(moves.iter().map(|one| &one.from[..]));
             }

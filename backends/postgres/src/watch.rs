@@ -1,4 +1,5 @@
-//! Listens for notifications from outside writers on one connection.
+//! Listens for notifications of new rows in the inbox, the table into which applications insert submits. Without them,
+//! a submit would wait for the node's next poll.
 //!
 //! # Model
 //!
@@ -86,6 +87,7 @@ impl Watch {
         Self { shared, task }
     }
 
+    /// Subscribes to hints, and starts the listener if this is the first request.
     pub(crate) fn hints(&self) -> Hints {
         if self.task.is_none() {
             return Hints::never();
@@ -100,6 +102,7 @@ impl Watch {
         self.shared.heartbeat_found_entries.fetch_or(has_entries, Relaxed);
     }
 
+    /// Asks the listener to notify the other nodes.
     pub(crate) fn announce(&self) {
         self.shared.announced.notify_one();
     }
@@ -189,8 +192,10 @@ async fn listen(
                 }
                 continue;
             }
+            // The connection has closed. sqlx has no error for that, so any error serves to make the caller reconnect.
             Next::Heard(Ok(None)) => return Err(sqlx::Error::WorkerCrashed),
             Next::Heard(Err(error)) => return Err(error),
+            // Heartbeats check the inbox and have found it empty, so no notification can have been missed.
             Next::Silence
                 if shared.heartbeats_check_inbox.load(Relaxed)
                     && !shared.heartbeat_found_entries.swap(false, Relaxed) =>

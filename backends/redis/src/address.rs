@@ -1,4 +1,7 @@
-//! Reads the store's URLs. A parameter of any of them applies to all servers.
+//! Parses the URLs of a Redis or Valkey store into the servers to connect to, with their logins and certificates.
+//!
+//! The listed servers are called *seeds*, because the search for the primaries starts from them. A parameter of any URL
+//! applies to all servers. An [`Obstacle`] is a problem together with its remedy.
 
 use crate::tls::Certificates;
 use leasehold_backend::Obstacle;
@@ -8,6 +11,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+/// The remedy that is shown for a URL that cannot be parsed.
 const FORM: &str = "It must look like redis://[user:password@]host:port, or rediss:// for TLS, with special \
                     characters of the password percent-encoded";
 
@@ -86,6 +90,7 @@ fn servers(urls: &[String], parameters: &mut BTreeMap<String, String>) -> Result
     let mut infos: Vec<ConnectionInfo> = Vec::new();
     let mut database = None;
     for url in urls {
+        // An entry such as `host:6379` is not a whole URL. It is *bare*, and gets the scheme of the first URL.
         let whole = redis::parse_redis_url(url).filter(|url| !url.cannot_be_a_base());
         let is_bare = whole.is_none() && !url.contains("://");
         let url = whole.or_else(|| redis::parse_redis_url(&format!("{}://{url}", scheme.filter(|_| is_bare)?)));
@@ -126,13 +131,16 @@ fn with_login(mut settings: RedisConnectionInfo, user: Option<&str>, password: O
 }
 
 impl Sentinel {
-    /// Returns the logins to try at a Sentinel: its own, or else none and then the primary's.
+    /// Returns the logins to try at a Sentinel. If the Sentinels have a password of their own, that is the only one.
+    /// Otherwise the first try has no password, and the second uses the primary's login.
     pub(crate) fn logins(&self, seed: &Endpoint) -> Vec<Endpoint> {
         let with = |login| Endpoint { info: seed.info.clone().set_redis_settings(login), ..seed.clone() };
+        // The default credentials are empty, so the primary's password file or command does not apply.
         let own = Endpoint { credentials: Arc::default(), ..with(self.login.clone()) };
         if self.login.password().is_some() {
             return vec![own];
         }
+        // A Sentinel has no databases to select.
         vec![own, with(seed.info.redis_settings().clone().set_db(0))]
     }
 }

@@ -1,4 +1,8 @@
 //! Converts failed commands to store errors.
+//!
+//! The engine reacts differently to a failure that will pass, to full memory and to damaged data, and this module tells
+//! them apart by the reply's error code. `BROKEN` and `HALFDONE` come from the store's own Lua functions. They mean
+//! that a commit failed after its first write, which Redis cannot roll back.
 
 use leasehold_backend::StoreError;
 use leasehold_core::error::EngineError;
@@ -59,6 +63,7 @@ pub(crate) fn half_written(partition: Partition, why: &str) -> StoreError {
     corrupt("partition", partition, "head", quarantine(why))
 }
 
+/// Returns the message for a half-written partition, with the way to repair it.
 fn quarantine(why: &str) -> String {
     format!(
         "the partition was left half written and is out of service ({why}); restore a backup, or follow \

@@ -3,6 +3,10 @@
 //! `prepare` uses these checks to decide whether a node may start, and [`inspect`] combines them into
 //! a [`Report`] for operators. They only read, and call no Lua function, so they never load the library. An *obstacle*
 //! is a problem together with its remedy.
+//!
+//! A *move* copies a store to another one with `leasehold migrate --to`, and its *mark* keeps nodes away meanwhile. The
+//! *switch* is the upgrade from format 3 or later, which only locks out older releases. The *conversion* from formats 1
+//! and 2 rewrites records.
 
 use crate::connection::{Call, Channel, Primary, Role, SendOptions, error_of};
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
@@ -26,7 +30,8 @@ pub const SCHEMA_VERSION: u32 = 7;
 /// The fields of `{s}:meta`, the store's metadata.
 pub(crate) const FIELDS: [&str; 5] = ["schema", "store_id", "flow_partitions", "budget_partitions", "quota_partitions"];
 
-/// The field with the oldest version that a program must know. Without it, that is the store's version.
+/// The metadata field with the oldest format that a release must support to use this store. If the field is missing, a
+/// release must support the store's own version.
 const OLDEST_PROGRAM: &str = "oldest_program";
 
 /// The state of this program's function library on a server.
@@ -173,6 +178,7 @@ pub async fn inspect(options: RedisOptions, config: &PartitionConfig, keys: bool
     report
 }
 
+/// Gathers the report: first the servers, then the clock, then the contents under the prefix.
 async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> StoreResult<Report> {
     let mut servers = Vec::new();
     let mut libraries = Vec::new();

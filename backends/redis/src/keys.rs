@@ -22,6 +22,10 @@
 //! ranked by another time, and then also have a `w` entry.
 //! A page of search results costs two commands for each combination of partition, lane, capabilities and priority in
 //! use. It also reads all active executions.
+//!
+//! A *kept* record is one that is stored as opaque bytes under a name, and it is *listed* if its kind supports scans.
+//! An *erasure* deletes an execution's personal data. It *blanks* events by moving their entries from the stream to a
+//! sorted set, because a stream's entries cannot be changed.
 
 use leasehold_backend::{ReadyGroup, StoreError, StoreResult};
 use leasehold_core::capability::CapabilitySet;
@@ -162,6 +166,8 @@ pub(crate) fn tag_of(partition: Partition) -> String {
     [letter(partition), itoa::Buffer::new().format(partition.index)].concat()
 }
 
+/// Returns the start of a partition's hash tag, which says what the partition holds. `p` stands for executions and
+/// flows.
 const fn letter(partition: Partition) -> &'static str {
     match partition.family {
         PartitionFamily::Flow | PartitionFamily::Execution => "p",
@@ -172,6 +178,7 @@ const fn letter(partition: Partition) -> &'static str {
 /// The hash tag of the keys that belong to no partition.
 pub(crate) const SYSTEM_TAG: &str = "s";
 
+// The first byte of each type of index member, as in the table above.
 const READY: u8 = b'r';
 const ACTIVE: u8 = b'a';
 const DUE: u8 = b'd';
@@ -380,6 +387,7 @@ impl Window {
     }
 }
 
+/// Returns a bound for `ZRANGEBYLEX`. `bracket` is `[` to include the bytes, and `(` to exclude them.
 fn bounded(bracket: u8, bytes: &[u8]) -> Vec<u8> {
     let mut bound = Vec::with_capacity(bytes.len() + 2);
     bound.push(bracket);
@@ -406,6 +414,7 @@ pub(crate) fn attempt_field(key: &AttemptKey) -> Vec<u8> {
 
 /// The field of an idempotency key.
 pub(crate) fn idempotency_field(key: &IdempotencyKey) -> Vec<u8> {
+    // The namespace has a length prefix, so that different pairs of namespace and key never give the same field.
     let namespace = key.namespace.as_str().as_bytes();
     let mut field = (namespace.len() as u32).to_be_bytes().to_vec();
     field.extend_from_slice(namespace);

@@ -30,8 +30,10 @@ const SAMPLES: usize = 64;
 enum Name {
     Meta,
     Nodes,
+    /// The descriptions that nodes publish.
     Cards,
     Settings,
+    /// A key of a partition.
     Of(Kind),
 }
 
@@ -103,6 +105,7 @@ impl Name {
                 .into_iter()
                 .find(|name| name.shown() == rest);
         }
+        // The letters stand for the partitions of executions, budgets, quotas and the system.
         let number = tag.strip_prefix(['p', 'b', 'q', 's'])?;
         // The store never writes leading zeros.
         number.parse::<u16>().ok().filter(|parsed| parsed.to_string() == number)?;
@@ -215,6 +218,7 @@ impl Walk {
             if !self.seen.insert(key.clone()) {
                 continue;
             }
+            // Skip the prefix and its colon.
             match key.get(prefix.len() + 1..).and_then(Name::read) {
                 Some(name) => known.push((name, key)),
                 // It lists the nodes of an older format, or is the placeholder that locks them out.

@@ -1,4 +1,5 @@
-//! Renews and ends a node's lease, and starts the checks that follow a heartbeat.
+//! Renews and ends a node's lease, and starts the checks that follow a heartbeat. This lease is not a worker's: it is
+//! the time for which the node may keep its partitions without another heartbeat.
 //!
 //! The runtime that opens a connection also drives it. Heartbeats may have a runtime of their own, so they open
 //! only their own connections. All other work runs as a task of the node's runtime.
@@ -6,9 +7,10 @@
 //! The checks look for replaced servers and for free memory. In a Cluster they reach every primary, so the
 //! heartbeat does not wait for them: the next one acts on their result.
 //!
-//! A heartbeat is one function call on a dedicated connection. It returns the list of nodes, and is retried as on
-//! PostgreSQL. While it cannot connect, it borrows the connection for registering nodes. If the checks find that a
-//! primary has been restarted or replaced, the node rejoins with a new id and reloads its partitions.
+//! A heartbeat is one function call on a dedicated connection. It can also return the list of nodes. If it is slow,
+//! further tries run beside it on new connections. While it cannot connect, it borrows the connection for registering
+//! nodes. If the checks find that a primary has been restarted or replaced, the node rejoins with a new id and reloads
+//! its partitions.
 
 use crate::connection::{Call, Channel, SendOptions, Wait};
 use crate::keys::SYSTEM_TAG;
@@ -38,6 +40,7 @@ pub(crate) async fn send(store: &RedisBackend, mut call: Cmd, node: NodeId, ttl_
     call.arg(node.to_string()).arg(store.given_time()).arg(ttl_ms.min(TTL_MS_MAX));
 
     let answer = send_within_lease(store, lease, call, None).await;
+    // The checks also run after a failed heartbeat, because they may find the new primary.
     let checks = start_checks(store);
     let answer = answer?;
     if answer == Value::Nil {
@@ -45,7 +48,8 @@ pub(crate) async fn send(store: &RedisBackend, mut call: Cmd, node: NodeId, ttl_
     }
 
     if let Some(checks) = checks.filter(|_| !store.is_cluster()) {
-        // Silent Sentinels must not cost the lease.
+        // Outside a Cluster, wait for the checks, so that this heartbeat already acts on a failover. The wait is only a
+        // small share of the lease, because unresponsive Sentinels must not make the lease expire.
         _ = timeout(lease / 6, checks).await;
     }
 
@@ -93,7 +97,8 @@ async fn send_within_lease(
     Ok(answer?.pop().unwrap_or(Value::Nil))
 }
 
-/// Starts the checks, unless none is needed or the last ones still run.
+/// Starts the checks, unless the last ones still run. None is needed while memory is not full and a replaced primary
+/// would make the heartbeat itself fail.
 fn start_checks(store: &RedisBackend) -> Option<JoinHandle<()>> {
     if !store.connections.changes_silently() && !store.memory.is_full() {
         return None;

@@ -87,6 +87,7 @@ pub struct RedisBackend {
     options: RedisOptions,
     keys: Keys,
     connections: Arc<Connections>,
+    /// Remembers whether a server's memory is full.
     memory: Arc<Memory>,
     /// Held while the checks of a heartbeat run.
     checks: Arc<tokio::sync::Mutex<()>>,
@@ -176,10 +177,12 @@ impl RedisBackend {
         *self.prepared.write().unwrap_or_else(PoisonError::into_inner) = Some(Prepared { config, wait });
     }
 
+    /// Returns the partition counts. Fails until the store is prepared.
     fn config(&self) -> StoreResult<PartitionConfig> {
         self.prepared().map(|prepared| prepared.config).ok_or_else(nodes::not_prepared)
     }
 
+    /// Returns the command that makes a write as durable as configured, if one is needed.
     fn wait(&self) -> Option<Wait> {
         self.prepared().and_then(|prepared| prepared.wait)
     }
@@ -202,6 +205,7 @@ impl Lifecycle for RedisBackend {
 
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity> {
         let identity = prepare::prepare(self, config, None).await?;
+        // A store that `leasehold migrate --to` has marked as its source or target must not be served.
         require_unmarked(self).await?;
         Ok(identity)
     }
@@ -217,6 +221,7 @@ impl Lifecycle for RedisBackend {
     async fn ping(&self) -> StoreResult<()> {
         let call = Call::new(SYSTEM_TAG, vec![redis::cmd("PING")]);
         self.connections.call(&SendOptions::READ, call).await.read()?;
+        // An open connection must not hide that new logins are refused.
         self.connections.check_login().await.map_err(|error| StoreError::busy(error.text()))
     }
 
@@ -244,6 +249,6 @@ impl Inbox for RedisBackend {
         None
     }
 
-    /// There are no outside writers.
+    /// Does nothing, because applications cannot insert into this store, so there is nothing to announce.
     fn announce(&self) {}
 }

@@ -34,7 +34,7 @@ pub(crate) enum Function {
     Bury,
     /// Reads all nodes.
     Nodes,
-    /// Reads the unburied nodes.
+    /// Lists the nodes that are not marked as dead, with their published descriptions.
     Roster,
     /// Renews a lease and reads the roster.
     HeartbeatMember,
@@ -42,7 +42,7 @@ pub(crate) enum Function {
     PublishCard,
     /// Replaces a setting.
     SwapSetting,
-    /// Replaces the mark of a move.
+    /// Replaces the mark that shows that `leasehold migrate --to` is copying this store, or into it.
     SwapMark,
     /// Reads records and blobs.
     Load,
@@ -50,7 +50,7 @@ pub(crate) enum Function {
     Scan,
     /// Reads a page of events.
     Events,
-    /// Replaces an entry of events for an erasure.
+    /// Rewrites an entry of the event log without its personal data.
     Blank,
     /// Lists groups of ready executions.
     Groups,
@@ -58,15 +58,15 @@ pub(crate) enum Function {
     Find,
     /// Writes the metadata of a new store.
     Setup,
-    /// Bars older programs from the store.
+    /// Locks out the releases of formats 1 and 2, before their records are converted.
     ShutOut,
     /// Switches to the newest format.
     Switch,
     /// Applies one batch of an upgrade's writes.
     Upgrade,
-    /// Finds the youngest executions that have not ended.
+    /// Finds the most recently created executions that have not ended.
     Unended,
-    /// Tries repairs of derived entries.
+    /// Checks or applies repairs of index entries.
     Audit,
 }
 
@@ -113,6 +113,7 @@ impl Function {
 
     /// Returns the call of a function about nodes, without arguments. It chooses among the keys by the store's format.
     pub(crate) fn about_nodes(self, keys: &Keys) -> redis::Cmd {
+        // These keys list the nodes of formats 3 to 6. Each format's key is at the position of its number.
         let [.., third, fourth, fifth, sixth] = keys.older_nodes();
         self.call(&[&keys.meta(), &keys.cards(), &third, &fourth, &fifth, &sixth, &keys.nodes(), &keys.settings()])
     }

@@ -1,5 +1,8 @@
 //! Implements the calls that a cluster needs: the list of nodes (the *roster*), the description that each node
 //! publishes (its *card*), partition handovers and shared settings. `wishes` are the operators' placement overrides.
+//!
+//! A cluster has no leader, so its nodes learn of each other only through these calls. To *bury* a node is to mark it
+//! as dead. A partition's *head* is the hash with its owner and epoch.
 
 use crate::connection::SendOptions;
 use crate::library::Function;
@@ -40,6 +43,7 @@ impl Membership for RedisBackend {
 
     async fn take_given(&self, node: NodeId, nonce: u64, given: &[Owner], epoch_floor: u64) -> StoreResult<Vec<Taken>> {
         let config = self.config()?;
+        // Skip a partition that the store does not have, and an epoch that cannot be incremented.
         let mut heads: Vec<Seen> = given
             .iter()
             .filter(|given| config.contains(given.partition) && given.epoch < u64::MAX)
@@ -64,6 +68,7 @@ impl Membership for RedisBackend {
         expected: Option<&[u8]>,
         new: &[u8],
     ) -> StoreResult<Option<Vec<u8>>> {
+        // This write would create its key on a server that has lost the store, so check that first.
         nodes::require_same_store(self).await?;
         let mut call = Function::SwapSetting.call(&[&self.keys.settings()]);
         call.arg(setting.name()).arg(new);
@@ -80,7 +85,7 @@ impl Membership for RedisBackend {
     }
 }
 
-/// Decodes the answer of `lua/roster.lua`.
+/// Decodes the answer of `lua/roster.lua`: the time, the placement overrides, and then each node's id, lease and card.
 fn roster(answer: Value) -> StoreResult<Roster> {
     let origin = Origin::new("nodes", &"roster");
     let mut values = origin.list(answer)?.into_iter();

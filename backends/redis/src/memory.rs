@@ -1,4 +1,7 @@
 //! Tracks whether the servers have enough memory for creates.
+//!
+//! When a server rejects a commit because its memory is full, the node stops accepting new executions, so that running
+//! work can still finish. After each heartbeat it then checks whether memory has been freed.
 
 use crate::connection::{Channel, Connections};
 use crate::values::field;

@@ -1,9 +1,10 @@
 //! Registers and lists nodes, and assigns partitions to them. To *bury* a node is to mark it as dead.
 //!
-//! In a Cluster, the nodes and a partition's head are on different servers, so a takeover is not atomic. It reads the
-//! nodes first, and then takes each partition by compare-and-set on the owner that it saw. A dead node never returns,
-//! so that owner is still dead by then. Afterwards the taker checks its own entry again. If it was buried meanwhile, it
-//! returns nothing, and any node may take those partitions from it.
+//! A partition's *head* is the hash with its owner and epoch. In a Cluster, the nodes and a partition's head are on
+//! different servers, so a takeover is not atomic. It reads the nodes first, and then takes each partition by
+//! compare-and-set on the owner that it saw. A dead node never returns, so that owner is still dead by then. Afterwards
+//! the taker checks its own entry again. If it was buried meanwhile, it returns nothing, and any node may take those
+//! partitions from it.
 //!
 //! Each format lists its nodes in a different hash: `{s}:members` for format 3, `{s}:leases` for 4, and `{s}:leases5`
 //! to `{s}:leases7` for 5 to 7. A node also leaves a marker in the hash of each later format that it supports.
@@ -56,7 +57,8 @@ pub(crate) async fn system(store: &RedisBackend, wait: Option<Wait>, command: Cm
 
 /// Fails if the server no longer holds the store that was prepared.
 ///
-/// It precedes each write that needs no existing key. Without the store's metadata, no node could open such keys again.
+/// Call it before each write that needs no existing key. On a server that has lost its data, such a write would leave
+/// keys without the store's metadata. Every node would then take them for another program's, and refuse to start.
 pub(crate) async fn require_same_store(store: &RedisBackend) -> StoreResult<()> {
     let Some((key, store_id)) = store.connections.identity() else { return Ok(()) };
     let stored = system(store, None, redis::cmd("HGET").arg(key).arg("store_id").clone()).await?;
@@ -71,6 +73,7 @@ pub(crate) async fn require_same_store(store: &RedisBackend) -> StoreResult<()> 
     )))
 }
 
+/// Returns the time of the server that stores the nodes, or that of the test clock if one is configured.
 pub(crate) async fn now(store: &RedisBackend) -> StoreResult<TimestampMs> {
     if let Some(clock) = &store.options.clock {
         return Ok(clock.now());
@@ -90,6 +93,7 @@ impl Ownership for RedisBackend {
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
         // The new node has read nothing yet, so only a restart or failover from now on can affect it.
         self.connections.runs().begin();
+        // Work that heartbeats start on other connections must run on the runtime of this node.
         self.connections.set_home();
         require_same_store(self).await?;
         let mut call = Function::Register.about_nodes(&self.keys);
@@ -144,6 +148,7 @@ impl Ownership for RedisBackend {
             }
         }
 
+        // The last round may have taken partitions after this node was buried.
         if !taken.is_empty() && !living(self).await?.contains(&node) {
             return Ok(Vec::new());
         }
@@ -248,7 +253,7 @@ pub(crate) async fn owners(
         .collect()
 }
 
-/// Takes each partition whose head is still as it was seen.
+/// Takes each partition whose head is still as it was seen, under the next epoch but at least `epoch_floor`.
 pub(crate) async fn take_free(
     store: &RedisBackend,
     node: NodeId,

@@ -2,6 +2,9 @@
 //! and converts an old one.
 //!
 //! All checks come before the first write, so an unsuitable server or a store with other settings is left untouched.
+//!
+//! A *move* copies a store to another one with `leasehold migrate --to`. An *obstacle* is a problem together with its
+//! remedy.
 
 use crate::RedisBackend;
 use crate::connection::{Call, Channel, SendOptions};
@@ -74,10 +77,12 @@ pub(crate) async fn prepare(
         upgrade::run(store, config, &SystemClock::default()).await?;
     }
 
+    // Read the format in which the store was created. A store without that field was created in format 1 or 2.
     let get = redis::cmd("HGET").arg(store.keys.meta()).arg(BORN).clone();
     let mut replies = store.connections.call(&SendOptions::READ, Call::new(SYSTEM_TAG, vec![get])).await.read()?;
     let born = replies.pop().unwrap_or(redis::Value::Nil);
     let born_format = Origin::new("meta", &store.options.prefix).maybe_number(BORN, &born)?.unwrap_or(2);
+    // An older store has just been converted, so it has at least format 3 by now.
     Ok(StoreIdentity { store_id, schema_version: version.max(upgrade::FORMAT_BEFORE_SWITCH), born_format })
 }
 

@@ -1,4 +1,7 @@
 //! Reads the properties of the servers and checks that the engine can run on them.
+//!
+//! A server that is too old, evicts keys or cannot give the configured durability would fail later or lose data. So a
+//! node checks each primary before it starts. An *obstacle* is such a problem together with its remedy.
 
 use crate::connection::{Channel, PipelineError, Primary, error_of};
 use crate::options::Durability;
@@ -43,6 +46,7 @@ pub struct Server {
 }
 
 impl Server {
+    /// Parses the reply to `INFO`. Returns `None` if it lacks the version or the eviction policy.
     fn read(address: &str, info: &str, appendfsync: Option<String>) -> Option<Self> {
         let valkey = field(info, "valkey_version");
         let (product, version) = match valkey {
@@ -71,6 +75,7 @@ impl Server {
         self.product == "Valkey" || self.major_minor >= REDIS_WAITAOF
     }
 
+    /// Returns the oldest supported version of this server's product.
     fn least(&self) -> (u32, u32) {
         if self.product == "Valkey" { VALKEY_MIN } else { REDIS_MIN }
     }
@@ -251,6 +256,7 @@ pub(crate) fn refusal(address: &str, error: &redis::ServerError) -> StoreError {
 
 /// Sends the wait of a durability class once. A service that forbids it would never acknowledge a commit.
 pub(crate) async fn try_wait(primary: &Primary, server: &Server, durability: Durability) -> StoreResult<()> {
+    // These arguments ask for no acknowledgement, with a timeout of 1 ms, so the command returns at once.
     let (name, arguments) = match durability {
         Durability::Fsynced if server.has_waitaof() => ("WAITAOF", &[0, 0, 1][..]),
         Durability::Replicated(_) => ("WAIT", &[0, 1][..]),
@@ -273,6 +279,7 @@ pub(crate) async fn try_wait(primary: &Primary, server: &Server, durability: Dur
 pub(crate) fn wait_for(durability: Durability, server: &Server, timeout_ms: u128) -> Option<crate::connection::Wait> {
     match durability {
         Durability::Fsynced if server.has_waitaof() => Some(crate::connection::Wait {
+            // Wait for this server's disk, and for no replica's.
             command: redis::cmd("WAITAOF").arg(1).arg(0).arg(timeout_ms as u64).clone(),
             wanted: 1,
         }),

@@ -1,4 +1,4 @@
-//! Counters for benches.
+//! Counts the store's round trips, commands and writes, so that benchmarks can report what an operation costs.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -23,6 +23,7 @@ pub struct Stats {
     pub libraries_loaded: u64,
 }
 
+/// The live counters behind [`Stats`], whose fields have the same meanings.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     pub(crate) round_trips: AtomicU64,
@@ -31,6 +32,7 @@ pub(crate) struct Counters {
     pub(crate) parts: AtomicU64,
     pub(crate) keys_written: AtomicU64,
     pub(crate) index_entries_written: AtomicU64,
+    /// The writes that only convert a sorted set to a skip list. [`Stats`] leaves them out.
     pub(crate) long_members: AtomicU64,
     pub(crate) connections: AtomicU64,
     pub(crate) libraries_loaded: AtomicU64,

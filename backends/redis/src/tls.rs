@@ -9,8 +9,9 @@ use rustls::{ClientConfig, RootCertStore};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The files are read for each connection, so that they can be renewed.
+/// The paths of the TLS files. They are read for each connection, so that they can be renewed without a restart.
 pub(crate) struct Certificates {
+    /// The private certificate authority, from the parameter `cacert`.
     pub(crate) authority: Option<PathBuf>,
     /// The client's certificate and key.
     pub(crate) client: Option<(PathBuf, PathBuf)>,
@@ -20,11 +21,13 @@ fn unusable(error: impl std::fmt::Display) -> Obstacle {
     Obstacle::new(format!("The store's certificates cannot be used: {error}"), "Check the files cacert, cert and key")
 }
 
+/// Reads all certificates of a PEM file. `parameter` names the file in errors.
 async fn chain(parameter: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, Obstacle> {
     CertificateDer::pem_slice_iter(&read_pem(parameter, path).await?).collect::<Result<_, _>>().map_err(unusable)
 }
 
 impl Certificates {
+    /// Reads the files, and returns the settings for one new connection.
     pub(crate) async fn config(&self) -> Result<ClientConfig, Obstacle> {
         #[allow(deprecated, reason = "newer rustls deprecates ring, which lacks post-quantum exchange but builds fast")]
         let ring = || Arc::new(rustls::crypto::ring::default_provider());

@@ -1,6 +1,8 @@
-//! Provides the steps of a move on Redis and Valkey.
+//! Implements the Redis and Valkey steps of a *move*, in which `leasehold migrate --to` copies all data from one store
+//! to another.
 //!
-//! The *mark* records the stage of the move. It is a field of the store's metadata, where `register.lua` checks it.
+//! The *mark* records the stage of the move, so that no node runs work from both copies. It is a field of the store's
+//! metadata, where `register.lua` checks it.
 
 use crate::connection::{Call, Channel, SendOptions, slot_of};
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
@@ -32,6 +34,7 @@ impl Transfer for RedisBackend {
 
     async fn swap_mark(&self, expected: Option<&Mark>, new: Option<&Mark>) -> StoreResult<bool> {
         let mut call = Function::SwapMark.call(&[&self.keys.meta()]);
+        // An empty argument stands for no mark.
         for mark in [expected, new] {
             call.arg(mark.map(Mark::to_string).unwrap_or_default());
         }
@@ -56,6 +59,7 @@ impl Transfer for RedisBackend {
         self.scan_hash(partition, Kind::Kept, b"*", cursor, limit).await
     }
 
+    /// Takes each partition again for its present owner, which is a compare-and-set that can write any epoch.
     async fn set_epochs(&self, node: NodeId, epochs: &[(Expected, u64)]) -> StoreResult<()> {
         let calls = epochs.iter().map(|(head, epoch)| {
             let mut call = Function::Take.call(&[&self.keys.of(head.partition, Kind::Head)]);
@@ -85,7 +89,8 @@ impl Transfer for RedisBackend {
 fn parse_replicas(info: &str) -> Option<Vec<Replica>> {
     let parse = |line: &str| {
         let value = |name| line.split(',').find_map(|pair| pair.strip_prefix(name));
-        // The primary's offset stays 0 until its first replica has begun to synchronise.
+        // The primary's offset stays 0 until its first replica has begun to synchronise. A replica that is not online
+        // yet must still count as behind, so the primary's position is then at least 1.
         let is_online = value("state=")? == "online";
         let primary_position: u64 = values::field(info, "master_repl_offset")?.parse().ok()?;
         Some(Replica {

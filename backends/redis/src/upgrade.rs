@@ -1,8 +1,15 @@
-//! Provides the steps of an upgrade on Redis and Valkey.
+//! Implements the Redis and Valkey steps of converting a store from format 1 or 2 to format 3: locking out the older
+//! releases, renaming records, and building the sorted sets that those formats lacked. Later formats change no record,
+//! and only need [`bar`] to lock out older releases.
 //!
-//! A partition is converted in *turns*, each of which writes one batch of records. The field `format` of its head is
-//! written last, and on the same server as the records. A failover that loses a turn therefore loses that field too,
-//! and the partition is converted again.
+//! A partition is converted in *turns*, each of which writes one batch of records. Its *head* is the hash with its
+//! owner, epoch and nonce. The head's field `format` is set to 3 last, on the same server as the records. A failover
+//! that loses a turn therefore loses that field too, and the partition is converted again. The field stays at 3 in all
+//! later formats.
+//!
+//! A [`Kind`] names one of a partition's keys. `Kept` is the hash of the records that are stored as bytes under a name,
+//! and `Listed` is the sorted set of those names that can be scanned. `Ended` and `Index` are the sorted sets of
+//! finished and of open executions. [`Groups`] collects the Redis commands of one turn.
 
 use crate::commit::groups::{Groups, Verb};
 use crate::connection::{Call, Channel, SendOptions};
@@ -23,7 +30,9 @@ use std::ops::RangeInclusive;
 /// The keys that a turn may write, the head first.
 const WRITTEN: [Kind; 5] = [Kind::Head, Kind::Kept, Kind::Listed, Kind::Ended, Kind::Index];
 
-/// Returns the partitions that an older program has taken and that are not converted. Broken ones are left out.
+/// Returns the partitions that an older release has owned and that are not converted. It writes nothing.
+///
+/// A partition is left out if it is marked `broken`, which means that a commit has left it half written.
 pub(crate) async fn unconverted(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Vec<Partition>> {
     let calls = config.flows().map(|partition| {
         let mut get = redis::cmd("HMGET");
@@ -44,8 +53,8 @@ pub(crate) async fn unconverted(store: &RedisBackend, config: &PartitionConfig) 
     Ok(found)
 }
 
-/// Sends a call that locks out older releases, and returns the nodes that prevent this. `gone` lists the nodes that the
-/// caller knows to have stopped.
+/// Sends a function call that locks out (*bars*) older releases, and returns the nodes that prevent this. `gone` lists
+/// the nodes that the caller knows to have stopped.
 pub(crate) async fn bar(store: &RedisBackend, mut call: Cmd, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
     for row in gone {
         call.arg(row.node.to_string()).arg(row.expires_at.0);
@@ -53,7 +62,8 @@ pub(crate) async fn bar(store: &RedisBackend, mut call: Cmd, gone: &[NodeRow]) -
     nodes::node_rows(nodes::system(store, store.wait(), call).await?)
 }
 
-/// Reads the store's format. A store without a description has the newest, as in `nodes_key` of the library.
+/// Reads the store's format from its metadata. A store without metadata counts as having the newest format, which is
+/// also what the Lua functions assume.
 pub(crate) async fn format(store: &RedisBackend) -> StoreResult<u32> {
     let schema = nodes::read(store, redis::cmd("HGET").arg(store.keys.meta()).arg("schema").clone()).await?;
     let version: Option<u32> = Origin::new("meta", &store.options.prefix).maybe_number("schema", &schema)?;
@@ -63,10 +73,12 @@ pub(crate) async fn format(store: &RedisBackend) -> StoreResult<u32> {
 #[async_impl]
 impl Upgrade for RedisBackend {
     async fn shut_out(&self, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
+        // These keys list the nodes of formats 1, 2 and 3.
         let [first, second, third, ..] = self.keys.older_nodes();
         bar(self, Function::ShutOut.call(&[&self.keys.meta(), &first, &second, &third]), gone).await
     }
 
+    /// Finds the unconverted partitions, and also makes sure that no older node can commit to them any more.
     async fn unconverted(&self, config: &PartitionConfig) -> StoreResult<Vec<Partition>> {
         let partitions = unconverted(self, config).await?;
         // A commit checks only its head. Changing the nonce fences off a frozen node that resumes during the upgrade.
@@ -80,6 +92,7 @@ impl Upgrade for RedisBackend {
         kinds: RangeInclusive<u8>,
         cursor: Option<&[u8]>,
     ) -> StoreResult<UpgradeBatch> {
+        // The glob `[a-b]*` matches the names whose first byte, which gives the record's kind, is in `kinds`.
         self.scan_hash(
             partition,
             Kind::Kept,
@@ -96,6 +109,7 @@ impl Upgrade for RedisBackend {
             push_pair(&mut groups, Kind::Kept, Verb::HSet, name, bytes);
             groups.of(Kind::Kept, Verb::HDel).push(from);
             if *listed {
+                // The score is always 0, so the members are ordered by their bytes.
                 push_pair(&mut groups, Kind::Listed, Verb::ZAdd, b"0", name);
             }
         }
@@ -104,9 +118,13 @@ impl Upgrade for RedisBackend {
 
     async fn finish_partition(&self, partition: Partition) -> StoreResult<()> {
         // Build the sorted sets that older formats lacked, and only then mark the partition as converted.
+        // The idempotency keys of suspensions keep their names, but must be added to the set of names that can be
+        // scanned.
         let suspend_keys = [RecordKind::SuspendDedup.byte(), b'*'];
         self.fill_set(partition, Kind::Kept, &suspend_keys, |(name, _)| Some((Kind::Listed, name))).await?;
 
+        // A finished execution gets a member in `Ended`. An open one gets the member for its state in `Index`, which is
+        // the first of its members.
         let place = |(_, bytes): Row| match codec::decode::<Execution>(&bytes) {
             Ok(execution) => {
                 let [queued, ..] = keys::members(&execution, execution.id.uuid());
@@ -135,7 +153,8 @@ impl Upgrade for RedisBackend {
 }
 
 impl RedisBackend {
-    /// Derives the members of sorted sets from the matching fields of a hash.
+    /// Adds members to sorted sets for the fields of a hash that match a glob pattern. `member` returns the set and the
+    /// member for one field and its value, or `None` to skip it.
     async fn fill_set(
         &self,
         partition: Partition,
@@ -172,21 +191,25 @@ impl RedisBackend {
         let calls = partitions.iter().map(|&partition| {
             let keys = WRITTEN.map(|kind| self.keys.of(partition, kind));
             let mut call = Function::Upgrade.call(&keys.each_ref().map(Vec::as_slice));
+            // A group refers to its key by the position in `WRITTEN`, which Lua counts from 1.
             groups.write(&mut call, |kind| 1 + WRITTEN.iter().take_while(|other| **other != kind).count());
             Call::new(&tag_of(partition), vec![call])
         });
-        // The takeover that follows waits until all of this is durable.
+        // There is no wait for durability here. A node takes the partition before it serves it, and that takeover waits
+        // until all earlier writes are durable.
         let how = SendOptions { channel: Channel::Writes, repeatable: false, wait: None };
         self.connections.calls(&how, calls.collect()).await.into_iter().try_for_each(|answer| answer.write().map(drop))
     }
 }
 
+/// Appends two arguments to a command: a field and its value, or a score and its member.
 fn push_pair(groups: &mut Groups, kind: Kind, verb: Verb, first: &[u8], second: &[u8]) {
     let arguments = groups.of(kind, verb);
     arguments.push(first);
     arguments.push(second);
 }
 
+/// Returns the write that sets one field of a partition's head.
 fn head_field(field: &[u8], value: &[u8]) -> Groups {
     let mut groups = Groups::default();
     push_pair(&mut groups, Kind::Head, Verb::HSet, field, value);

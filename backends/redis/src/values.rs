@@ -1,4 +1,7 @@
-//! Decodes replies. A value of an unexpected shape is reported as corruption, with its key.
+//! Decodes the replies of Redis into bytes, numbers and records.
+//!
+//! A value of an unexpected shape is never replaced by a default. It is reported as corruption, with its key, so that
+//! an operator can find it. The methods of [`Origin`] each expect one shape, and fail on any other.
 
 use crate::errors;
 use leasehold_backend::{StoreError, StoreResult};
@@ -23,7 +26,9 @@ pub(crate) fn text(value: &Value) -> Option<String> {
 
 /// The origin of a value, for error messages.
 pub(crate) struct Origin<'a> {
+    /// The kind of key that was read, such as `head`.
     pub(crate) key: &'a str,
+    /// The partition, id or name that the value belongs to.
     pub(crate) row: &'a (dyn Display + Sync),
 }
 
@@ -115,7 +120,8 @@ pub(crate) fn execution(partition: Partition, id: Uuid, bytes: &[u8]) -> StoreRe
     Ok(Arc::new(execution))
 }
 
-/// Decodes a kept record, and checks that it belongs under this name.
+/// Decodes a kept record, which is one that is stored as bytes under a name, and checks that it belongs under this
+/// name.
 pub(crate) fn kept(partition: Partition, kind: RecordKind, name: &[u8], bytes: &[u8]) -> StoreResult<Record> {
     Record::from_kept(kind, name, bytes).map_err(|error| {
         let row = format!("{partition}/{kind:?}/{}", name.escape_ascii());

@@ -1,4 +1,4 @@
-//! Copies an open store.
+//! Makes a backup of a SQLite store while the server keeps running. The *log* in this module is the write-ahead log.
 //!
 //! `VACUUM INTO` writes one compact snapshot while commits continue. It runs every `CREATE` again, so it fails if an
 //! application's table needs the application's collation or function. Such a file is copied by [`pages`] instead. That
@@ -26,9 +26,11 @@ use tokio::sync::Mutex;
 /// The suffix of a copy that is still being written.
 const PARTIAL: &str = ".backup-partial";
 
+/// Reads the size without unused pages, which is about what `VACUUM INTO` writes.
 const USED_BYTES: &str = "SELECT (page_count - freelist_count) * page_size \
     FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
 
+/// Reads the size of the whole database, which a copy by pages writes.
 const ALL_BYTES: &str = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size";
 
 /// Lists the tables that have pages. It is also the read that begins a snapshot.
@@ -110,6 +112,7 @@ impl Backups {
         // SQLite keeps writing even if the caller is cancelled, so a task owns the file and removes it afterwards.
         let task = tokio::spawn(async move {
             let (connection, files) = slot.as_mut().ok_or_else(|| StoreError::permanent("the store is closed"))?;
+            // Creates the empty temporary file for a copy of this size.
             let partial = |bytes: Result<u64, sqlx::Error>| match (&folder, bytes.map_err(errors::of_read)?) {
                 (Some(folder), bytes) => partial_in(folder, bytes, None).map_err(failed),
                 (None, bytes) => scratch(&database, bytes),
@@ -118,6 +121,7 @@ impl Backups {
             let mut copy = partial(sqlx::query_scalar(USED_BYTES).fetch_one(&mut *connection).await)?;
             match sqlx::query("VACUUM INTO ?").bind(paths::uri(copy.path())).execute(&mut *connection).await {
                 Ok(_) => {}
+                // SQLite could not compile one of the application's `CREATE` statements.
                 Err(error) if errors::is_uncompiled(&error) => {
                     tracing::debug!(%error, "the backup is copying raw database pages");
                     drop(copy);
@@ -189,6 +193,7 @@ async fn copy_pages(
     copied.map_err(failed)?.map_err(failed)
 }
 
+/// Opens the finished copy, and fails if SQLite's integrity check finds damage.
 async fn verify(copy: &Path) -> StoreResult<()> {
     let mut connection = paths::immutable(copy).connect().await.map_err(failed)?;
     let damage = first_damage(&mut connection).await;
@@ -201,6 +206,7 @@ async fn verify(copy: &Path) -> StoreResult<()> {
 
 /// Checks the whole file, or else each table that needs no collation or function of the application.
 async fn first_damage(connection: &mut SqliteConnection) -> Result<Option<String>, sqlx::Error> {
+    // The argument 1 checks the whole file, and stops at the first fault.
     match check(connection, "1").await {
         Err(error) if errors::is_uncompiled(&error) => {}
         verdict => return verdict,

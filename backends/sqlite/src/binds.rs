@@ -1,4 +1,7 @@
 //! Collects the values that are bound to a statement.
+//!
+//! Unlike sqlx's own arguments, these lists can be joined, which lets several statements run as one. They also count
+//! their bytes for the statistics.
 
 use leasehold_core::partition::Partition;
 use sqlx::Arguments;
@@ -18,6 +21,7 @@ enum Value {
 #[derive(Debug, Default)]
 pub(crate) struct Binds {
     values: Vec<Value>,
+    /// The total size of the values, for the statistics.
     bytes: usize,
 }
 

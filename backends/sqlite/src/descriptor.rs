@@ -1,10 +1,10 @@
-//! Keeps this crate's own file descriptors of databases open, because closing one is unsafe.
+//! Keeps this crate's own file descriptors of databases open, because closing one is unsafe. The crate needs them to
+//! lock the file, read its header, sync it and back it up.
 //!
-//! Closing any descriptor of a file drops every POSIX lock that the process
-//! holds on it. SQLite does not notice, and the next other process that closes
-//! the database deletes the log. The application may have connections before a
-//! store opens and after it closes. So this crate opens a database file only
-//! here, once for each inode, and keeps the descriptor while the file has a name.
+//! Closing any descriptor of a file drops every POSIX lock that the process holds on it. SQLite does not notice. The
+//! next other process that closes the database then takes itself for the last user, and deletes the write-ahead log.
+//! The application may have connections before a store opens and after it closes. So this crate opens a database file
+//! only here, once for each inode, and keeps the descriptor until the file is deleted.
 
 use std::fs::{File, Metadata, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};
@@ -30,7 +30,8 @@ pub(crate) struct Descriptor {
     /// The device and the inode.
     identity: (u64, u64),
     writable: bool,
-    /// True while this process holds the `flock`, which does not exclude two users of the same descriptor.
+    /// True while this process holds the `flock`. The flag is needed because an `flock` does not exclude two users of
+    /// the same descriptor.
     locked: Mutex<bool>,
 }
 

@@ -1,7 +1,8 @@
 //! Finds out whether a write failed for lack of space, and explains the cause.
 //!
-//! SQLite reports only `ENOSPC` as "full". A quota or a limit on file sizes
-//! arrives as an I/O error without its number.
+//! SQLite reports only `ENOSPC` as "full". A disk quota or a limit on file sizes arrives as an I/O error without its
+//! number. The engine must recognise those too, so that it can reject new work and tell the operator what to do. The
+//! *log* is the write-ahead log, and a *frame* is one page in it.
 
 use crate::errors;
 use crate::paths::{beside, folder_of};
@@ -50,6 +51,7 @@ fn probe(database: &Path) -> io::Result<()> {
     tempfile::tempfile_in(folder_of(database))?.write_all(&[1; 8192])
 }
 
+/// Returns the message for an error that means a lack of space, or `None` for any other.
 fn describe(lack: ErrorKind, free_bytes: Option<u64>) -> Option<String> {
     let (cause, remedy) = match lack {
         ErrorKind::StorageFull => {

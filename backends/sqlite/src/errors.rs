@@ -1,4 +1,7 @@
 //! Converts failed statements to store errors.
+//!
+//! The engine must know whether a failed call can be retried, and whether a write may have taken effect. A commit takes
+//! effect when its last *frame*, one page in the write-ahead log, has been written.
 
 use leasehold_backend::StoreError;
 use leasehold_core::error::EngineError;
@@ -20,9 +23,11 @@ mod code {
     pub const IOERR_WRITE: &str = "778";
 }
 
-/// Explains `SQLITE_BUSY`: the store's own connections never block its writer.
+/// The message for `SQLITE_BUSY`. The store's own connections never block its writer, so another program must be the
+/// cause.
 pub(crate) const LOCKED: &str = "another program holds the SQLite file locked; end its open transaction";
 
+/// Returns true if a statement has timed out waiting for another connection's lock.
 pub(crate) fn is_locked(error: &sqlx::Error) -> bool {
     primary_code(error) == Some(code::BUSY)
 }
@@ -67,7 +72,8 @@ pub(crate) fn primary_code(error: &sqlx::Error) -> Option<i32> {
     Some(code & 0xff)
 }
 
-/// Returns true if a check in a [program](crate::programs) failed. No other trigger rolls back a transaction.
+/// Returns true if a check failed in a [program](crate::programs), a trigger that runs all statements of a small
+/// commit. No other trigger rolls back a transaction.
 pub(crate) fn is_unexpected(error: &sqlx::Error) -> bool {
     let code = error.as_database_error().and_then(sqlx::error::DatabaseError::code);
     code.is_some_and(|code| code == code::CONSTRAINT_TRIGGER)

@@ -1,4 +1,7 @@
 //! Recognizes file systems on which SQLite is unsafe.
+//!
+//! SQLite relies on file locks and shared memory, which network file systems do not provide reliably. It can then lose
+//! commits or damage the file. An [`Obstacle`] is a problem together with its remedy.
 
 use crate::paths::folder_of;
 use leasehold_backend::Obstacle;
@@ -44,6 +47,7 @@ impl FileSystem {
         cfg!(target_os = "linux") && !matches!(self, Self::Network(_))
     }
 
+    /// Returns the warning for a store on this file system, or `None` if it is local.
     pub(crate) fn risk(self, path: &Path) -> Option<Obstacle> {
         let on = match self {
             Self::Local => return None,

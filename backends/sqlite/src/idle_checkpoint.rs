@@ -1,6 +1,8 @@
 //! Runs a checkpoint when the store becomes quiet, so that the database file alone is at most seconds out of date.
 //!
-//! A commit wakes the task, so an idle store has no timer.
+//! A *checkpoint* copies the write-ahead log into the database file. Otherwise one starts only when the log is long, so
+//! somebody who copies only the database file could miss many commits. A commit wakes the task, so an idle store has no
+//! timer.
 
 use crate::wal::Wal;
 use crate::writer::Writer;
@@ -52,6 +54,8 @@ impl Drop for IdleCheckpointer {
     }
 }
 
+/// Waits for a commit and then for a quiet period, and copies the log. It tries again after each period until the whole
+/// log is copied, and ends with the store.
 #[expect(clippy::disallowed_methods, reason = "upkeep of the disk, on which no answer of the store depends")]
 async fn run(commits: Arc<Commits>, wal: Weak<Wal>, writer: Weak<Mutex<Writer>>) {
     loop {

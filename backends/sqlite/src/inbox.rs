@@ -30,7 +30,7 @@ use sqlx::sqlite::SqliteConnection;
 const INSERT: &str = "INSERT INTO inbox (partition, execution, create_bytes) \
     SELECT ?1, ?2, ?3 FROM meta WHERE ?1 < flow_partitions";
 
-/// Returns a row if the store has format 5 or a later one.
+/// Returns a row if the store has format 5 or a later one. Format 5 came with schema version 8.
 const HAS_FORMAT_5: &str = "SELECT 1 FROM pragma_user_version WHERE user_version >= 8";
 
 /// Reads the number of partitions.
@@ -49,7 +49,8 @@ const PARTITIONS: &str = "SELECT flow_partitions FROM meta";
 /// `resource_exhausted`, and affect the transaction like any other failed statement.
 pub async fn create(connection: &mut SqliteConnection, create: &CreateExecution) -> Result<ExecutionId, EngineError> {
     let bytes = inbox::encode(create)?;
-    // An older node would ignore the newer members of the policy, or drop the entry after its commit.
+    // Some options need format 5. An older node would ignore those fields of the policy, or drop the entry after the
+    // application has committed it.
     if create.first_format() >= Format::FIVE
         && sqlx::query(HAS_FORMAT_5).fetch_optional(&mut *connection).await.map_err(|error| failed(&error))?.is_none()
     {
@@ -67,6 +68,7 @@ pub async fn create(connection: &mut SqliteConnection, create: &CreateExecution)
         return Ok(id);
     }
 
+    // Nothing was inserted, so the store lacks the id's partition. Read the count for the error message.
     let row = sqlx::query(PARTITIONS).fetch_optional(&mut *connection).await.map_err(|error| failed(&error))?;
     let count: i64 = row.map(|row| row.try_get(0)).transpose().map_err(|error| failed(&error))?.unwrap_or(0);
     Err(EngineError::invalid_input(format!(

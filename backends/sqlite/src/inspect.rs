@@ -3,6 +3,10 @@
 //! The file's header shows whether it is a store. A read-only connection then reads the details, including changes that
 //! are still in the write-ahead log. If the log is empty, it opens the file as immutable, so that it creates no `-wal`
 //! or `-shm` file.
+//!
+//! A wrong path or an old binary must not damage data, so these checks come before any write. An [`Obstacle`] is a
+//! problem together with its remedy. A *move* copies a store to another one with `leasehold migrate --to`, and its
+//! *mark* keeps nodes away meanwhile.
 
 use crate::descriptor::Descriptor;
 use crate::lock::Owner;
@@ -22,7 +26,7 @@ use std::path::{Path, PathBuf};
 /// The first bytes of every SQLite database.
 const MAGIC: &[u8; 16] = b"SQLite format 3\0";
 
-/// Offset of the kind of journal in the database header.
+/// The offset of the journal mode in the database header: 1 for the rollback journal, and 2 for the write-ahead log.
 const JOURNAL_AT: usize = 18;
 
 /// Offset of the user version in the database header.
@@ -110,6 +114,7 @@ pub async fn inspect(path: &Path) -> StoreResult<FileReport> {
         upgrade: None,
         known_version,
     };
+    // A problem with the folder or the permissions explains more than the error of the read.
     let cannot = |error: io::Error| {
         if let Some(obstacle) = location::obstacle(path) {
             return obstacle.into();
@@ -152,8 +157,9 @@ pub fn is_backup(path: &Path) -> bool {
     Descriptor::reading(path).and_then(|file| file.head(&mut [0; SCHEMA_AT]).map(is_marked)).unwrap_or(false)
 }
 
+/// Classifies a file by its header. A database without an application id counts as empty only if it has no tables.
 fn kind(header: &[u8]) -> FileKind {
-    // A store whose log has not been copied yet may be empty.
+    // A new store may so far exist only in its write-ahead log, so the file itself can have no bytes.
     if header.is_empty() {
         return FileKind::Empty;
     }

@@ -4,10 +4,10 @@
 //!
 //! # Model
 //!
-//! One connection writes (`writer`), and a few read. A batch is one transaction of a few multi-row statements
-//! (`write`). It advances a counter in the committing node's row, called the *head*, and checks the partitions' rows.
-//! Each read is one statement, and sees every acknowledged commit. `wal` checkpoints the write-ahead log, which this
-//! crate calls the *log*. `docs/internals/stores/sqlite.md` lists the tables.
+//! One connection writes (`writer`), and a few read. A *batch*, the changes of many partitions, is one transaction of a
+//! few multi-row statements (`write`). It advances a counter in the committing node's row, called the *head*, and
+//! checks the partitions' rows. Each read is one statement, and sees every acknowledged commit. `wal` checkpoints the
+//! write-ahead log, which this crate calls the *log*. `docs/internals/stores/sqlite.md` lists the tables.
 //!
 //! # Authority
 //!
@@ -96,16 +96,21 @@ pub struct SqliteBackend {
     idle_checkpointer: IdleCheckpointer,
     writer: Arc<Mutex<Writer>>,
     readers: SqlitePool,
+    /// Queues reads by priority, and rejects them under overload.
     gate: ReadGate,
     backups: Backups,
     wal: Arc<Wal>,
+    /// Checks that the store's path still leads to the open files.
     served: Arc<Served>,
-    /// True once emptying the log was tried because one of the files was deleted, moved or replaced.
+    /// True once one of the files was found deleted, moved or replaced, and the store has tried to empty the log into
+    /// the open database. It is tried only once.
     displaced: AtomicBool,
     clock: Arc<dyn Clock>,
     counters: Arc<Counters>,
     path: PathBuf,
+    /// The path as text, for error messages.
     path_text: String,
+    /// The lock that keeps other processes out. It is `None` once the store is closed.
     lock: std::sync::Mutex<Option<FileLock>>,
 }
 
@@ -209,7 +214,7 @@ impl SqliteBackend {
     /// into the open database (see [`Wal::empty`]).
     async fn check_files(&self, writer: &mut Writer) -> Result<(), Changed> {
         let checked = self.served.check();
-        // That would have to wait for a running backup, so it is then left to a later write or to `close`.
+        // Emptying the log would have to wait for a running backup, so it is then left to a later write or to `close`.
         if matches!(checked, Err(Changed::Name(_))) && !self.backups.is_running() && !self.displaced.swap(true, Relaxed)
         {
             self.empty_log(writer).await;
@@ -288,9 +293,11 @@ impl Lifecycle for SqliteBackend {
     }
 
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity> {
+        // A store that `leasehold migrate --to` has marked as its source or target must not be served.
         require_unmarked(self).await?;
         let identity = prepare::prepare(self, config, None).await?;
-        // The log holds the new schema, or the commits from before a crash.
+        // The log holds the new schema, or the commits from before a crash. Let the next quiet period copy them into
+        // the database file.
         self.idle_checkpointer.note_commit();
         Ok(identity)
     }

@@ -1,6 +1,7 @@
 //! Checks a database's folder, permissions and file system, both for opening and for inspecting it.
 //!
-//! An *obstacle* is a problem together with its remedy.
+//! SQLite's own errors for a missing folder or an unwritable file do not say what to fix. An *obstacle* is a problem
+//! together with its remedy. A database's *owner* is the process that has it open as a store.
 
 use crate::disk_space;
 use crate::file_system::FileSystem;
@@ -82,10 +83,11 @@ pub fn inspect_location(path: &Path) -> LocationReport {
     report
 }
 
-/// Reports a path that no longer leads to the file that its owner serves.
+/// Reports that the file which a running server has open was deleted, moved or replaced. The lock file records the
+/// inode of that file.
 pub(crate) fn replaced(path: &Path) -> Option<Obstacle> {
     let path = &resolved(path).ok()?;
-    // `inspect` reports a lock that cannot be read.
+    // An unreadable lock file is ignored here, because `inspect` reports it.
     let owner = Owner::of(path).ok()??;
     let same = path.metadata().is_ok_and(|found| owner.inode.is_none_or(|inode| inode == found.ino()));
     let what =

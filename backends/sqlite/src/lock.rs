@@ -1,8 +1,8 @@
 //! Locks a database, so that no second store can open it, in this process or another.
 //!
-//! One `flock` is on `<file>.lock`, whose text names the owner. It protects the path, and so the log that belongs to
-//! that path. Another is on the database itself, and protects it under other names, such as a hard link or a mount in a
-//! container. The system releases both when the process ends, so a leftover lock file is harmless.
+//! One `flock` is on `<file>.lock`, whose text names the owner. It protects the path, and so the write-ahead log that
+//! belongs to that path. Another is on the database itself, and protects it under other names, such as a hard link or a
+//! mount in a container. The system releases both when the process ends, so a leftover lock file is harmless.
 
 use crate::descriptor::{Descriptor, granted};
 use crate::file_system::FileSystem;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// Describes an owner that holds the database and not this lock file.
 const UNDER_ANOTHER_NAME: &str = "by a process that opened it under another name, or whose lock file was deleted";
 
-/// Opens the line of the lock file that identifies the served database.
+/// The start of the line in the lock file that gives the inode of the open database.
 const INODE: &str = "inode ";
 
 /// Held as long as the store is open.
@@ -26,6 +26,7 @@ const INODE: &str = "inode ";
 pub(crate) struct FileLock {
     file: File,
     database: Arc<Descriptor>,
+    /// True if the database's own `flock` was taken too.
     holds_database: bool,
 }
 
@@ -43,12 +44,15 @@ impl FileLock {
 
         let opened = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&name);
         let mut file = opened.map_err(|error| cannot(&name, error))?;
+        // `granted` returns false if another process holds the lock.
         if !granted(file.try_lock()).map_err(|error| cannot(&name, error))? {
             return Err(in_use(path, &Owner::read(&mut file).text));
         }
 
         let database = Descriptor::writing(path).map_err(|error| cannot(path, error))?;
         let mut lock = Self { file, database, holds_database: false };
+        // On some systems an `flock` conflicts with SQLite's own POSIX locks, so the database itself cannot be locked
+        // there.
         if FileSystem::of(path).has_separate_flock() {
             lock.holds_database = lock.database.try_lock().map_err(|error| cannot(path, error))?;
             if !lock.holds_database {
@@ -69,7 +73,8 @@ impl FileLock {
         self.note(&format!("node {node}\n"));
     }
 
-    /// Describes the owner in the lock file. It overwrites the old text in place, which also works on a full disk.
+    /// Describes the owner in the lock file, with the further lines `more`. It overwrites the old text in place, which
+    /// also works on a full disk.
     fn note(&self, more: &str) {
         let text = format!("pid {}\n{more}{INODE}{}\n", std::process::id(), self.database.inode());
         let written = self.file.write_all_at(text.as_bytes(), 0).and_then(|()| self.file.set_len(text.len() as u64));
@@ -86,7 +91,7 @@ impl FileLock {
 impl Drop for FileLock {
     fn drop(&mut self) {
         let database = if self.holds_database { self.database.unlock() } else { Ok(()) };
-        // Closing is not enough: a child that is just starting shares the descriptor.
+        // Closing is not enough to unlock, because a child process that is just starting shares the descriptor.
         if let Err(error) = database.and(self.file.unlock()) {
             tracing::warn!(%error, "could not unlock the database; it may stay locked until this process ends");
         }
@@ -106,8 +111,8 @@ pub(crate) struct Owner {
 }
 
 impl Owner {
-    /// Finds the owner. It probes with shared locks, so that two concurrent inspections do not mistake each other for
-    /// one.
+    /// Finds the owner, or returns `None` if no process has the store open. It probes with shared locks, so that of two
+    /// concurrent inspections, neither mistakes the other for an owner.
     pub(crate) fn of(database: &Path) -> io::Result<Option<Self>> {
         match File::open(lock_path(database)) {
             Ok(file) if granted(file.try_lock_shared())? => file.unlock()?,
@@ -122,6 +127,7 @@ impl Owner {
         Ok(locked.then(|| Self { text: UNDER_ANOTHER_NAME.to_owned(), inode: None }))
     }
 
+    /// Parses the text that `FileLock::note` writes.
     fn read(file: &mut File) -> Self {
         let mut text = String::new();
         if file.read_to_string(&mut text).is_err() || text.trim().is_empty() {

@@ -1,4 +1,5 @@
-//! Reads and writes the *mark*, which records the stage of a move to another store and blocks other writers.
+//! Reads and writes the *mark*, which records the stage of a *move*, in which `leasehold migrate --to` copies all data
+//! to another store. The mark blocks other writers, so that no work runs from both copies.
 //!
 //! The mark is the only row of the table `leasehold_move`, which exists only while the store is marked. The file lock
 //! keeps other nodes and other runs of the command away, so only the inbox needs a trigger.
@@ -24,7 +25,8 @@ pub(crate) async fn read_mark(connection: &mut SqliteConnection) -> StoreResult<
     Column::of(&row, "leasehold_move", &"store").text(0, "mark")?.parse().map(Some)
 }
 
-/// Turns a store into the target of a move, in the transaction that creates it.
+/// Turns a store into the target of a move, in the transaction that creates it. The store gets the source's id and
+/// original format, and its mark.
 pub(crate) async fn adopt(writer: &mut Writer, new: NewStore<'_>) -> StoreResult<()> {
     let mut binds = Binds::default();
     binds.uuid(new.identity.store_id);
@@ -33,6 +35,8 @@ pub(crate) async fn adopt(writer: &mut Writer, new: NewStore<'_>) -> StoreResult
     write_mark(writer, new.mark).await
 }
 
+/// Stores the mark, and creates the trigger that rejects inbox rows. The caller has opened a transaction, and removed
+/// any earlier mark.
 pub(crate) async fn write_mark(writer: &mut Writer, mark: &Mark) -> StoreResult<()> {
     let trigger = format!(
         "CREATE TRIGGER leasehold_inbox_closed BEFORE INSERT ON inbox BEGIN SELECT RAISE(ABORT, '{INBOX_CLOSED}'); END"

@@ -1,4 +1,7 @@
 //! Opens the file: checks its location, takes the locks, and creates the connections.
+//!
+//! The *log* is the write-ahead log, and a *checkpoint* copies it into the database file. Besides the writer and the
+//! readers, a store has one connection for backups and one for background checkpoints.
 
 use crate::backup::Files;
 use crate::inspect::{self, FileKind};
@@ -20,7 +23,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Log size at which a commit runs the checkpoint itself, as a multiple of the usual checkpoint size.
+/// SQLite's automatic checkpoint, which runs inside a commit, starts at this multiple of `checkpoint_pages`. It is only
+/// a fallback for the store's own checkpoints.
 const COPY_LATE: u32 = 4;
 
 /// Makes a connection open the log, which SQLite does with the first read.
@@ -32,8 +36,10 @@ pub(crate) struct Opened {
     pub(crate) lock: FileLock,
     pub(crate) writer: Writer,
     pub(crate) readers: SqlitePool,
+    /// Checks that the path still leads to the open files.
     pub(crate) served: Arc<Served>,
     pub(crate) for_backups: SqliteConnection,
+    /// The open database and log, from which a backup can copy raw pages.
     pub(crate) files: Files,
     /// The options for the background checkpoint's connection, or `None` if the linked SQLite is too old for one.
     pub(crate) copying: Option<SqliteConnectOptions>,
@@ -42,6 +48,7 @@ pub(crate) struct Opened {
 /// Opens the file, and creates it if it is missing.
 pub(crate) async fn open(options: &SqliteOptions, counters: &Arc<Counters>) -> StoreResult<Opened> {
     let path = resolved(&options.path);
+    // The location is checked even if the path cannot be resolved, because that gives the better message.
     if let Some(obstacle) = location::obstacle(path.as_ref().unwrap_or(&options.path)) {
         return Err(obstacle.into());
     }
@@ -58,6 +65,7 @@ pub(crate) async fn open(options: &SqliteOptions, counters: &Arc<Counters>) -> S
         match errors::classify(&error) {
             errors::Failure::Busy => StoreError::busy(text),
             _ => {
+                // Nothing was written, so there is no transaction whose outcome could be unknown.
                 let rolled_back = true;
                 disk_space::explain(&path, &error, StoreError::refused(text), rolled_back)
             }
@@ -114,7 +122,8 @@ fn pool(options: &SqliteOptions, served: Arc<Served>) -> SqlitePoolOptions {
         })
 }
 
-/// Preallocates the log. A failure only makes commits slower.
+/// Preallocates the log, because a commit that overwrites existing space is faster than one that extends the file. A
+/// failure only makes commits slower.
 async fn reserve(options: &SqliteOptions, path: &Path) {
     let bytes = options.wal_reserve_bytes.min(options.wal_limit_bytes / 2);
     let database = path.to_owned();
@@ -145,6 +154,7 @@ fn refuse_foreign(path: &Path) -> StoreResult<()> {
     }
 }
 
+/// Returns the options that all connections share. A negative `cache_size` is in KiB instead of pages.
 fn base(options: &SqliteOptions, path: &Path, cache_kib: u32) -> SqliteConnectOptions {
     connecting(path)
         .busy_timeout(options.busy_timeout)
@@ -165,14 +175,15 @@ fn writing(options: &SqliteOptions, path: &Path) -> SqliteConnectOptions {
         .synchronous(synchronous)
         .pragma("wal_autocheckpoint", options.checkpoint_pages.saturating_mul(COPY_LATE).to_string())
         .pragma("journal_size_limit", options.wal_limit_bytes.min(i64::MAX as u64).to_string())
-        // An erasure cannot reach the earlier versions of a row in free space, so every delete must overwrite its
-        // bytes.
+        // An erasure of personal data cannot reach the earlier versions of a row in free space, so every delete must
+        // overwrite its bytes.
         .pragma("secure_delete", "ON")
         // Enough for each statement of a batch in each of its sizes.
         .statement_cache_capacity(256)
         .thread_name(|number| format!("sqlite-writer-{number}"))
 }
 
+/// Returns the options of the connection for background checkpoints.
 fn copying(options: &SqliteOptions, path: &Path) -> SqliteConnectOptions {
     base(options, path, 64).synchronous(SqliteSynchronous::Full).thread_name(|number| format!("sqlite-log-{number}"))
 }

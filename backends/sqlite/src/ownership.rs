@@ -1,6 +1,10 @@
 //! Registers and lists nodes, renews their leases, and assigns partitions. To *bury* a node is to mark it as dead.
 //!
 //! Each change is its own transaction on the writing connection, so it never overlaps with a batch.
+//!
+//! This lease is the node's own, which its heartbeats renew. Only one process can open the file, but each restart
+//! registers a new node, which takes the partitions of the previous one under a new epoch. A `Shape` is a statement
+//! that takes many rows, and a `Trip` is one message to the connection's thread.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;
@@ -74,6 +78,8 @@ impl Ownership for SqliteBackend {
     }
 
     async fn heartbeat_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
+        // Ordinary writes skip the check of the `-shm` file. The next line fails if this check finds it deleted or
+        // replaced.
         self.served.check_index();
         let mut writer = self.writer().await?;
         // Read after the wait for the writer, which may have been long.
@@ -94,6 +100,7 @@ impl Ownership for SqliteBackend {
         binds.int(i64::from(proven_gone));
         binds.int(self.time().0);
         let answers = writer.run(Trip::new(BURY, binds)).await?;
+        // The third answer is that of the `SELECT`.
         Ok(answers.get(2).is_some_and(|alive| alive.rows.is_empty()))
     }
 
@@ -184,6 +191,7 @@ async fn free_partitions(
 fn free(row: &Row, node: NodeId, epoch_floor: u64) -> StoreResult<Option<Taken>> {
     let partition = Column::of(row, "partitions", &"?").partition(0, "partition")?;
     let column = Column::of(row, "partitions", &partition);
+    // A partition without a row has never had an owner.
     let Some(epoch) = column.maybe_int(1, "epoch")? else {
         let time = TimestampMs::default();
         return Ok(Some(Taken { partition, epoch: epoch_floor, time, previous_owner: None }));

@@ -1,7 +1,9 @@
-//! Copies an open database page by page, without reading its schema.
+//! Copies an open database page by page, without reading its schema. A backup falls back on this if `VACUUM INTO`
+//! cannot recreate one of the application's tables.
 //!
-//! SQLite's backup API needs unsafe code, so this reads the two files, as "The Write-Ahead Log" in SQLite's file
-//! format describes them. The caller holds a read transaction throughout. Then one of two things is true:
+//! SQLite's backup API needs unsafe code, so this reads the database file and its write-ahead log, as "The Write-Ahead
+//! Log" in SQLite's file format describes them. A *frame* is one page in that log, and a *checkpoint* copies frames
+//! into the database file. The caller holds a read transaction throughout. Then one of two things is true:
 //!
 //! * The reader uses the log. The log then cannot restart, and has each page that a checkpoint writes meanwhile.
 //! * The log was fully checkpointed before. No checkpoint can then write to the database, and the log restarts at most
@@ -65,6 +67,7 @@ fn copy_file(source: &File, target: &File) -> io::Result<()> {
     }
 }
 
+/// Reads the big-endian 32-bit number at an offset.
 fn number(bytes: &[u8], at: usize) -> u32 {
     u32::from_be_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
 }
@@ -104,6 +107,7 @@ fn apply(log: &File, header: &[u8; LOG_HEADER], target: &File) -> io::Result<()>
             break;
         }
         uncommitted.push((u64::from(number(&frame, 0)), at));
+        // Only the last frame of a commit has a database size.
         if let size @ 1.. = number(&frame, 4) {
             committed.extend(uncommitted.drain(..));
             pages = Some(u64::from(size));

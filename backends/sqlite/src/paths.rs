@@ -1,4 +1,4 @@
-//! Derives the names of a database: its real path, its neighbours and its URI.
+//! Derives the names of a database: its real path, the paths of its `-wal`, `-shm` and `.lock` files, and its URI.
 
 use leasehold_backend::{StoreError, StoreResult};
 use sqlx::ConnectOptions;
@@ -6,6 +6,7 @@ use sqlx::sqlite::SqliteConnectOptions;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+/// Returns the folder of a file, which is `.` for a bare file name.
 pub(crate) fn folder_of(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
@@ -19,6 +20,7 @@ pub(crate) fn resolved(path: &Path) -> StoreResult<PathBuf> {
     if let (Ok(target), Ok(false)) = (path.read_link(), path.try_exists()) {
         return resolved(&folder_of(path).join(target));
     }
+    // The file does not exist yet, so only its folder can be resolved.
     let name = path.file_name().ok_or_else(|| {
         StoreError::refused(format!("{} does not name a file for the SQLite database.", path.display()))
     })?;
@@ -44,6 +46,7 @@ pub(crate) fn uri(path: &Path) -> String {
     )
 }
 
+/// Returns the options that every connection to this file starts from.
 pub(crate) fn connecting(path: &Path) -> SqliteConnectOptions {
     SqliteConnectOptions::new().filename(uri(path)).disable_statement_logging()
 }

@@ -1,4 +1,7 @@
-//! Prepares the schema and checks the store's partition counts.
+//! Creates or upgrades the schema when a node starts, and checks the store's partition counts.
+//!
+//! The counts are part of every id, so a store must never be used with other ones. A *move* copies a store to another
+//! one with `leasehold migrate --to`.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;
@@ -12,7 +15,7 @@ use leasehold_core::partition::PartitionConfig;
 use std::path::Path;
 use uuid::Uuid;
 
-/// Stores the id and the partition counts of a new store.
+/// Stores the id and the partition counts of a new store. The 7 is the format in which it is created.
 const SET_UP: &str = "INSERT INTO meta \
     (only_row, store_id, flow_partitions, budget_partitions, quota_partitions, created_at, born_format) \
     VALUES (1, ?, ?, ?, ?, ?, 7)";
@@ -93,6 +96,8 @@ pub(crate) async fn migrate_to(store: &SqliteBackend, version: usize) -> StoreRe
     writer.run_plain("COMMIT").await.map(drop)
 }
 
+/// Runs the migrations that lead from the version `from` to `to`, and records each version in the file's header. The
+/// caller has opened a transaction.
 async fn apply(writer: &mut Writer, from: usize, to: usize) -> StoreResult<()> {
     for (index, migration) in MIGRATIONS.iter().enumerate().take(to).skip(from) {
         writer.run_plain(migration).await?;
@@ -102,6 +107,7 @@ async fn apply(writer: &mut Writer, from: usize, to: usize) -> StoreResult<()> {
     Ok(())
 }
 
+/// Reads the schema's version, which is 0 for an empty file. Fails for another program's file and for a newer schema.
 async fn schema_version(writer: &mut Writer, path: &str) -> StoreResult<usize> {
     let answers = writer.run_plain(KIND).await?;
     let Some(row) = answers.first().and_then(|answer| answer.rows.first()) else {

@@ -2,6 +2,9 @@
 //!
 //! A program is a temporary trigger that contains all statements of a commit. One `INSERT` into its view runs them all.
 //! `write::whole` explains why and when it is used. Programs belong to one connection.
+//!
+//! Sending each statement to SQLite's thread separately is a large share of a small commit's cost. Creating a program
+//! has a cost too, so only a kind that recurs gets one.
 
 use std::collections::HashMap;
 use std::fmt::Write;

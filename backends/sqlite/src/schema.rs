@@ -1,4 +1,7 @@
 //! Lists the migrations, and reads the version and the partition counts of a file.
+//!
+//! A schema's *version* counts migrations, while its *format* is the version of the data, which all stores share.
+//! *Kept* records are those that are stored as bytes under a name.
 
 use leasehold_backend::StoreResult;
 use leasehold_backend::sql::Column;
@@ -24,7 +27,7 @@ pub(crate) const UPGRADING: usize = 4;
 /// The first version with the table of kept records.
 pub(crate) const WITH_KEPT: u32 = 3;
 
-/// Lists the partitions that hold waitpoints or signals of format 1.
+/// Lists the partitions that hold waitpoints or signals of format 1, whose names start with a byte from 2 to 5.
 pub(crate) const UNCONVERTED: &str = "SELECT p.partition FROM partitions AS p WHERE (SELECT 1 FROM kept AS k \
     WHERE k.partition = p.partition AND k.name > x'02' AND k.name < x'06' LIMIT 1) = 1 ORDER BY 1";
 
@@ -43,6 +46,7 @@ pub(crate) fn version_of(column: &Column<'_>) -> StoreResult<Option<usize>> {
     let application = column.int(0, "application_id")?;
     let version = column.count(1, "user_version")? as usize;
     let objects = column.int(2, "count")?;
+    // A file without our application id is still usable if it is completely empty.
     let foreign = application != APPLICATION_ID && (application != 0 || version != 0 || objects != 0);
     Ok((!foreign).then_some(version))
 }

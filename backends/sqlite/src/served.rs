@@ -1,9 +1,9 @@
 //! Notices that the files at the store's path are no longer the open ones.
 //!
-//! Writes to a deleted file succeed, and are gone after a restart. So every
-//! write is preceded by a check: two `statx` and a read of the header. The
-//! check never opens a file (see `descriptor`). Its messages hold no path,
-//! because callers without a token may see them.
+//! Writes to a deleted file succeed, and are gone after a restart. So every write is preceded by a check: two `statx`
+//! and a read of the header. The check never opens a file, because closing it again would drop SQLite's locks (see
+//! `descriptor`). Its messages hold no path, because callers without a token may see them. The *log* is the write-ahead
+//! log, the `-wal` file.
 
 use crate::descriptor::Descriptor;
 use crate::paths::beside;
@@ -48,6 +48,7 @@ pub(crate) struct Served {
     log: Named,
     /// The log's index, which is the `-shm` file.
     index: Named,
+    /// True if the last [`Self::check_index`] has failed, so that [`Self::check`] must look at the index too.
     index_lost: AtomicBool,
     descriptor: Arc<Descriptor>,
     /// The last [`progress`] of the header, or `None` once the file was found to be overwritten.
@@ -98,8 +99,10 @@ impl Served {
     pub(crate) fn check_contents(&self) -> Result<(), Changed> {
         let mut last = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
         let before = last.ok_or(Changed::Contents)?;
+        // The first 56 bytes of the header include all fields that `progress` reads.
         let read = || self.descriptor.head(&mut [0; 56]).map(progress).map_err(Changed::Unchecked);
         let now = read()?;
+        // The pair never decreases in the same database, so a lower one means that another file was copied over it.
         if now != *last {
             // A checkpoint may have been writing the header during the first read.
             *last = read()?.filter(|now| *now >= before);
@@ -155,6 +158,7 @@ pub(crate) fn look(path: &Path) -> io::Result<((u64, u64), u64)> {
         use rustix::fs::{AtFlags, CWD, StatxFlags, makedev, statx};
         match statx(CWD, path, AtFlags::empty(), StatxFlags::INO | StatxFlags::SIZE) {
             Ok(at) => return Ok(((makedev(at.stx_dev_major, at.stx_dev_minor), at.stx_ino), at.stx_size)),
+            // An old kernel lacks `statx`, so fall back on the ordinary call.
             Err(rustix::io::Errno::NOSYS) => {}
             Err(error) => return Err(error.into()),
         }

@@ -1,4 +1,4 @@
-//! Counters for benches and tests.
+//! Counts the store's statements, round trips and rows, so that benchmarks and tests can check what an operation costs.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -19,6 +19,7 @@ pub struct Stats {
     pub bytes_bound: u64,
 }
 
+/// The live counters behind [`Stats`], whose fields have the same meanings.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     pub(crate) statements: AtomicU64,

@@ -1,4 +1,7 @@
-//! Provides the steps of a move on SQLite.
+//! Implements the SQLite steps of a *move*, in which `leasehold migrate --to` copies all data from one store to
+//! another.
+//!
+//! Both stores carry a *mark* with the move's stage, so that no node runs work from both copies.
 
 use crate::binds::Binds;
 use crate::mark::{UNMARK, read_mark, write_mark};
@@ -14,8 +17,10 @@ use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_macros::async_impl;
 
+/// Reads a page of the *kept* records, which are stored as bytes under a name, of all kinds.
 const ALL_KEPT: &str = "SELECT name, record FROM kept WHERE partition = ? AND name > ? ORDER BY name LIMIT ?";
 
+/// Sets the epochs of the partitions that the node still owns. Each row is (partition, owner, old epoch, new epoch).
 static SET_EPOCHS: Shape = Shape {
     name: "set epochs",
     head: "UPDATE partitions SET epoch = v.column4 FROM (VALUES ",
@@ -39,6 +44,7 @@ impl Transfer for SqliteBackend {
     }
 
     async fn swap_mark(&self, expected: Option<&Mark>, new: Option<&Mark>) -> StoreResult<bool> {
+        // Holding the only writer makes the comparison and the replacement atomic.
         let mut writer = self.writer().await?;
         if self.mark().await?.as_ref() != expected {
             return Ok(false);
@@ -85,6 +91,7 @@ impl Transfer for SqliteBackend {
         Ok(())
     }
 
+    /// Returns none, because a SQLite file has no replicas.
     async fn replicas(&self) -> StoreResult<Vec<Replica>> {
         Ok(Vec::new())
     }

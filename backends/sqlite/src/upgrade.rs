@@ -1,5 +1,8 @@
 //! Implements the steps of an [`Upgrade`]: locks out older releases, converts the records of format 1, and applies the
 //! remaining migrations.
+//!
+//! *Kept* records are stored as bytes under a name, whose first byte gives their kind. A *move* replaces one of them by
+//! one or more *successors* under new names.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;
@@ -14,9 +17,10 @@ use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_macros::async_impl;
 use std::ops::RangeInclusive;
 
+/// Reads a page of the kept records whose names lie between two bounds.
 const OLD: &str = "SELECT name, record FROM kept WHERE partition = ? AND name > ? AND name < ? ORDER BY name LIMIT ?";
 
-/// Writes the successors of records that still exist.
+/// Writes the successors of records that still exist. Each row is (partition, old name, new name, new bytes).
 static PUT: Shape = Shape {
     name: "put successors",
     head: "INSERT INTO kept (partition, name, record) SELECT v.column1, v.column3, v.column4 FROM (VALUES ",
@@ -26,7 +30,8 @@ static PUT: Shape = Shape {
 
 #[async_impl]
 impl Upgrade for SqliteBackend {
-    /// The lock on the file proves that all other nodes are gone.
+    /// Applies the migrations that lock out older releases. It never has to wait, because the lock on the file proves
+    /// that all other nodes are gone.
     async fn shut_out(&self, _: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
         migrate_to(self, UPGRADING).await?;
         Ok(Vec::new())
@@ -72,6 +77,7 @@ impl Upgrade for SqliteBackend {
         for trip in trips {
             writer.run(trip).await?;
         }
+        // Each move has inserted one row and deleted one.
         self.after_commit(&mut writer, 2 * moves.len() as u64).await;
         Ok(())
     }

@@ -15,6 +15,11 @@
 //! A long read transaction keeps the log from restarting, so it grows. Above the size limit, the store tries a
 //! checkpoint after a commit, at most once a second. Until one copies everything, the store reports that it is full. A
 //! running backup is exempt, because it ends by itself.
+//!
+//! A store is *quiet* when it has had few commits for a second, and then copies its whole log ([`Wal::copy_all`]). When
+//! a store opens, [`reserve`] preallocates the log, which makes commits faster.
+//!
+//! [`Served`] checks that the store's files have not been deleted, replaced or overwritten from outside.
 
 use crate::SqliteBackend;
 use crate::descriptor::Descriptor;
@@ -82,11 +87,13 @@ pub(crate) struct Wal {
     stage: Arc<AtomicU8>,
     /// `None` if SQLite is too old for a background checkpoint (see [`may_copy_beside`]).
     copier: Option<Arc<Copier>>,
+    /// Detects that the store's files were changed from outside.
     served: Arc<Served>,
-    /// The size before the last write.
+    /// The log's size before the last write.
     seen_bytes: AtomicU64,
     /// True if the last checkpoint failed, so that repeated failures are logged once.
     failing: AtomicBool,
+    /// The earliest time for the next checkpoint of a log that is over its limit.
     retry_at: Mutex<Option<Duration>>,
     /// True while the log is over its limit and cannot be copied completely.
     over: AtomicBool,
@@ -132,10 +139,12 @@ impl Wal {
 
     /// The log's size on the disk; zero when there is none.
     pub(crate) fn bytes(&self) -> u64 {
+        // `look` reads a file's identity and size without opening it.
         served::look(&self.path).map_or(0, |(_, bytes)| bytes)
     }
 
-    /// Notes the size that the check before a write has found.
+    /// Notes the log's size. Before each write, the store checks that its files are still in place, which also finds
+    /// that size.
     pub(crate) fn note_bytes(&self, bytes: u64) {
         self.seen_bytes.store(bytes, Relaxed);
     }
@@ -182,7 +191,8 @@ impl Wal {
 
     /// Tries a checkpoint if the log is over its limit, and records whether it still is.
     async fn check_size(&self, store: &SqliteBackend, writer: &mut Writer) {
-        // The size from before the write usually saves a system call.
+        // A log that was at most half full before this write is assumed to be within its limit, which usually saves a
+        // system call.
         let is_short = self.seen_bytes.load(Relaxed) <= self.limit_bytes / 2;
         if is_short || self.bytes() <= self.limit_bytes || store.backups.is_running() {
             self.over.store(false, Relaxed);
@@ -204,8 +214,10 @@ impl Wal {
         self.over.store(!copied, Relaxed);
     }
 
-    /// Copies the log of a quiet store. Returns true when nothing is left.
+    /// Copies the whole log, once the store has become quiet. Returns true when nothing is left.
     pub(crate) async fn copy_all(&self, writer: &tokio::sync::Mutex<Writer>) -> bool {
+        // If the database file was overwritten from outside, the log belongs to other contents, and must not be copied
+        // into it.
         if self.stage.load(Relaxed) == IN_BACKGROUND || self.served.check_contents().is_err() {
             return false;
         }
@@ -228,9 +240,9 @@ impl Wal {
         copied
     }
 
-    /// Moves the whole log into the open database and truncates it, after one of the two was deleted, moved or
-    /// replaced. A moved database is then complete, and the next start cannot apply old frames to a replacement.
-    /// Returns true on success.
+    /// Moves the whole log into the open database and truncates it, after the log or the database file was deleted,
+    /// moved or replaced. A moved database is then complete, and the next start cannot apply old frames to a
+    /// replacement. Returns true on success.
     pub(crate) async fn empty(&self, writer: &mut Writer) -> bool {
         self.close().await;
         self.copy(writer, EMPTY).await
@@ -273,8 +285,9 @@ impl Wal {
     }
 }
 
-/// Extends the log to at least `bytes` with zeros. They are not valid frames, so readers stop before them. The caller
-/// must keep all writers out.
+/// Extends the log to at least `bytes` with zeros, because a commit that overwrites existing space is faster than one
+/// that extends the file. The zeros are not valid frames, so readers stop before them. The caller must keep all writers
+/// out.
 ///
 /// # Errors
 ///
@@ -289,6 +302,7 @@ pub(crate) fn reserve(database: &Path, bytes: u64) -> std::io::Result<()> {
     filled
 }
 
+/// Appends `bytes` zeros, and syncs the file.
 fn fill(log: &mut File, bytes: u64) -> std::io::Result<()> {
     if bytes == 0 {
         return Ok(());
@@ -308,6 +322,8 @@ impl Copier {
         let mut connection = match slot.take() {
             Some(connection) => connection,
             None => {
+                // A new connection opens the files by their path, so they must still be the ones that the store has
+                // open.
                 self.served.check_all()?;
                 self.options.connect().await.map_err(errors::of_read)?
             }
@@ -345,9 +361,10 @@ impl Copier {
     }
 }
 
-/// Returns true from SQLite 3.51.3 on. Older versions can damage the database
-/// when one connection copies the log while another starts it over (the
-/// "WAL-reset bug"). An application's other dependencies can select one.
+/// Returns true if this version of SQLite can run a checkpoint beside the writer, on another connection.
+///
+/// That is safe from SQLite 3.51.3 on. Older versions can damage the database when one connection copies the log while
+/// another starts it over (the "WAL-reset bug"). An application's other dependencies can select such a version.
 pub(crate) fn may_copy_beside(version: &str) -> bool {
     version.split('.').map_while(|part| part.parse::<u32>().ok()).ge([3, 51, 3])
 }

@@ -38,7 +38,7 @@ pub(crate) struct Trip {
     pub(crate) binds: Binds,
     /// Number of rows that must change, if known.
     pub(crate) expect_changes: Option<u64>,
-    /// The shape and size that produced the text, if any.
+    /// The multi-row statement that produced the text, if any, and its number of rows.
     shape: Option<(&'static Shape, usize)>,
 }
 
@@ -78,7 +78,9 @@ pub(crate) struct Writer {
     /// True if a transaction may be open.
     in_transaction: bool,
     closed: bool,
+    /// The cached SQL of multi-row statements.
     pub(crate) texts: Texts,
+    /// The temporary triggers of this connection that each run all statements of a small commit.
     pub(crate) programs: Programs,
     counters: Arc<Counters>,
 }
@@ -161,6 +163,7 @@ impl Writer {
     pub(crate) async fn run_program(&mut self, trip: Trip) -> StoreResult<bool> {
         match self.try_trip(trip, true).await {
             Ok(_) => Ok(true),
+            // Any other class of error means that the rollback has failed too, so the outcome is unknown.
             Err(Failed { unexpected: true, error: StoreError::Permanent { .. } }) => Ok(false),
             Err(Failed { error, .. }) => Err(error),
         }
@@ -238,6 +241,7 @@ impl Writer {
         let mut answer = Answer::default();
         let failure = loop {
             match stream.try_next().await {
+                // sqlx yields a statement's rows, and then a summary that ends that statement's answer.
                 Ok(Some(Either::Right(row))) => answer.rows.push(Row(row)),
                 Ok(Some(Either::Left(done))) => {
                     answer.changes = done.rows_affected();
@@ -339,6 +343,7 @@ struct Failed {
     unexpected: bool,
 }
 
+/// The driver's error, with the text of the trip that caused it.
 struct SentError {
     sql: Arc<str>,
     source: sqlx::Error,

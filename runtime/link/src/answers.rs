@@ -1,4 +1,7 @@
-//! Reads the answers to a standing question.
+//! Reads the answers to a *standing question*: a request to another node that stays open, and may receive many answers.
+//!
+//! The answers share one HTTP/2 response body. Each is framed as an *item*: one byte for its kind, four bytes for its
+//! length, and its content.
 
 use crate::capacity::Permit;
 use crate::message::{self, ITEM_HEAD_BYTES, Kind};
@@ -11,8 +14,10 @@ use std::fmt;
 ///
 /// Unread answers pause their own handler's stream after about 1 MiB, and no other.
 pub struct Answers {
-    /// `None` after the end.
+    /// The response body, and the permit that counts this question against its channel's limit. It is `None` after the
+    /// end, which releases both.
     stream: Option<(RecvStream, Permit)>,
+    /// The bytes that have arrived, but have not been returned as an answer yet.
     unread: BytesMut,
 }
 
@@ -30,6 +35,7 @@ impl Answers {
         next
     }
 
+    /// Receives until one item is complete. Returns `None` if the stream ends between two items.
     async fn read(&mut self) -> Result<Option<Bytes>, Failure> {
         let Some((body, _)) = &mut self.stream else { return Ok(None) };
         loop {

@@ -1,4 +1,7 @@
 //! Limits the calls, bytes and standing questions that one channel has in flight.
+//!
+//! A *channel* is one connection to another node. Without limits, requests to a slow or frozen node would pile up in
+//! memory. A *call* has one response, while a *standing question* stays open and may receive many.
 
 use crate::{CALL_BYTES_MAX, CALLS_MAX, Endpoint, Failure, QUESTIONS_MAX};
 use bytes::Bytes;
@@ -27,7 +30,9 @@ impl Capacity {
 
     /// Takes the capacity for a call, waiting for at most `wait`.
     pub async fn for_call(&self, bytes: usize, endpoint: &Endpoint, wait: Duration) -> Result<Permit, Failure> {
+        // A request over the limit takes all of it, so it can still go alone.
         let bytes = bytes.min(CALL_BYTES_MAX) as u32;
+        // Try without waiting first, which needs no timer.
         if let Ok(call) = self.calls.clone().try_acquire_owned()
             && let Ok(bytes) = self.bytes.clone().try_acquire_many_owned(bytes)
         {
@@ -64,6 +69,7 @@ impl Permit {
 
     /// Keeps the permit taken while `body` is queued. Otherwise cancelled calls to a frozen peer would pile up.
     pub fn attach(&self, body: Bytes) -> Bytes {
+        // The bytes own a clone of the permit, which is dropped when HTTP/2 has sent or discarded them.
         struct Placed {
             body: Bytes,
             _place: Permit,

@@ -2,6 +2,9 @@
 //!
 //! Concurrent callers share one *attempt* to connect. A successful attempt stays in use until it is retired. A failed
 //! one gives its error to all callers for [`RETRY_PAUSE`], and is then replaced.
+//!
+//! A *link* connects this node to one other node, its *peer*, and has two *channels* with one HTTP/2 connection each.
+//! An attempt here has nothing to do with an execution's attempt.
 
 use crate::proof::{self, Refusal};
 use crate::settings::{self, CONNECT_LIMIT, RETRY_PAUSE};
@@ -45,8 +48,10 @@ struct State {
     tasks: JoinSet<()>,
 }
 
+/// The outcome of an attempt to connect, which all its callers can await.
 type Attempt = Shared<oneshot::Receiver<Result<SendRequest<Bytes>, Failed>>>;
 
+/// The error of an attempt, and the monotonic time from which the next attempt may start.
 #[derive(Clone)]
 struct Failed {
     text: String,
@@ -64,7 +69,7 @@ impl Connection {
         }
     }
 
-    /// Stops using a connection for new requests.
+    /// Stops using a connection for new requests, unless a later attempt has replaced it already.
     pub fn retire(&self, number: u64) {
         let mut state = lock(&self.0);
         if state.number == number {
@@ -79,6 +84,7 @@ impl Connection {
         state.tasks.abort_all();
     }
 
+    /// Returns the current attempt with its number, and starts a new one if there is none to share.
     fn attempt(&self, ends: &Arc<Ends>) -> Result<(u64, Attempt), Failure> {
         let mut state = lock(&self.0);
         if state.closed {
@@ -90,9 +96,11 @@ impl Connection {
             return Ok((state.number, attempt.clone()));
         }
 
+        // Remove the tasks that have ended.
         while state.tasks.try_join_next().is_some() {}
         let (report, attempt) = oneshot::channel();
         let attempt = attempt.shared();
+        // The connection must run on the node's runtime, even if the application's runtime makes this call.
         let _entered = ends.background.elsewhere().map(Handle::enter);
         state.tasks.spawn(run(ends.clone(), report));
         state.number += 1;
@@ -119,6 +127,7 @@ async fn run(ends: Arc<Ends>, report: oneshot::Sender<Result<SendRequest<Bytes>,
     let Ends { endpoint, peer, address, is_replaced, .. } = &*ends;
     match endpoint.within(CONNECT_LIMIT, connect(&ends)).await.unwrap_or(Err(Refusal::Silence)) {
         Ok((sender, connection)) => {
+            // Sending fails only if no caller waits any more.
             drop(report.send(Ok(sender)));
             if let Err(error) = connection.await {
                 tracing::debug!(%peer, address, %error, "a connection to another node ended");
@@ -132,6 +141,7 @@ async fn run(ends: Arc<Ends>, report: oneshot::Sender<Result<SendRequest<Bytes>,
     }
 }
 
+/// Opens a socket, proves the cluster's secret to the peer and checks its proof, and starts HTTP/2.
 async fn connect(ends: &Ends) -> Result<(SendRequest<Bytes>, h2::client::Connection<Box<dyn Duplex>>), Refusal> {
     let mut io = ends.endpoint.network.connect(&ends.address).await?;
     proof::offer(&ends.endpoint, ends.peer, &mut *io).await?;

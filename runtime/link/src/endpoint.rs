@@ -1,4 +1,7 @@
 //! Holds a node's identity, secret, network and clock, which both ends of a link need.
+//!
+//! A *link* carries one node's calls to another. An *incarnation* is the period in which a node has one id. The *proof*
+//! is the exchange at the start of a connection, in which both nodes show that they know the secret.
 
 use crate::Network;
 use leasehold_core::ids::NodeId;
@@ -26,7 +29,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Runs `work` for at most `limit`.
+    /// Runs `work` for at most `limit`, and returns `None` if the time runs out.
     pub(crate) async fn within<T>(&self, limit: Duration, work: impl Future<Output = T>) -> Option<T> {
         let until = self.clock.monotonic().saturating_add(limit);
         tokio::select! {

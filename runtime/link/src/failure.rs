@@ -1,4 +1,7 @@
-//! The ways in which a call fails.
+//! Defines the ways in which a call to another node fails.
+//!
+//! A command must not take effect twice, so the caller needs to know whether the other node's handler may have seen the
+//! request.
 
 use h2::Reason;
 use thiserror::Error;
@@ -9,7 +12,7 @@ pub enum Failure {
     /// The request certainly never reached the handler. The text names cause and remedy.
     #[error("{0}")]
     Unsent(String),
-    /// The channel had no room in time. The request was not sent.
+    /// The connection to that node had too many requests in flight, and none ended in time. The request was not sent.
     #[error("too many calls to the other node are pending; try again later")]
     Crowded,
     /// The handler answered with this error, or the request is over the size limit.
@@ -23,12 +26,14 @@ pub enum Failure {
 impl Failure {
     /// Classifies the error of a stream that has no response yet.
     pub(crate) fn unanswered(error: h2::Error) -> Self {
+        // HTTP/2 guarantees that a refused stream was not processed.
         if error.is_reset() && error.is_remote() && error.reason() == Some(Reason::REFUSED_STREAM) {
             return Self::Unsent("the other node has too many open requests; try again later".into());
         }
         Self::broken(error)
     }
 
+    /// Describes a stream or a connection that ended after the request may have reached the handler.
     pub(crate) fn broken(error: h2::Error) -> Self {
         Self::Broken(if error.is_reset() {
             format!("the other node dropped the request before its response was complete ({error})")
@@ -37,6 +42,7 @@ impl Failure {
         })
     }
 
+    /// Describes a request that was still waiting to be sent when its link was reset.
     pub(crate) fn reset() -> Self {
         Self::Unsent("the link was reset before the request was sent; send it again".into())
     }

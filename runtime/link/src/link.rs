@@ -1,4 +1,7 @@
-//! The caller's side: one node's calls to one other.
+//! Sends one node's calls to one other node of the cluster, its *peer*.
+//!
+//! A *call* has one response, while a *standing question* stays open and may receive many. A link belongs to one
+//! *incarnation* of the peer: the period in which the peer has one node id.
 
 use crate::capacity::{Capacity, Permit};
 use crate::connection::{Connection, Ends};
@@ -32,6 +35,7 @@ pub enum Channel {
 /// Concurrent requests may reach the handler in any order.
 pub struct Link {
     ends: Arc<Ends>,
+    /// The longest time that a call waits for room in its channel.
     wait: Duration,
     channels: [Mutex<Arc<ChannelState>>; 2],
 }
@@ -116,6 +120,8 @@ impl Link {
         lock(&self.channels[channel as usize]).clone()
     }
 
+    /// Sends a request, and returns the future of its response. `accept` tells the peer whether one answer or a stream
+    /// of them is expected.
     async fn send(
         &self,
         state: &ChannelState,
@@ -175,6 +181,7 @@ fn check_size(body: &Bytes) -> Result<(), Failure> {
     if body.len() > MESSAGE_BYTES_MAX { Err(Failure::Refused(message::too_large("request"))) } else { Ok(()) }
 }
 
+/// Builds the headers of a request. The host name is a placeholder, because the connection is open already.
 fn request(route: &str, accept: &'static str) -> Result<Request<()>, Failure> {
     Request::post(["http://node", PATH_PREFIX, route].concat())
         .header(CONTENT_TYPE, HeaderValue::from_static(MSGPACK))
@@ -185,6 +192,7 @@ fn request(route: &str, accept: &'static str) -> Result<Request<()>, Failure> {
         })
 }
 
+/// Reads a whole response, and turns its status into an answer or a failure.
 async fn read_outcome(response: Response<RecvStream>) -> Result<Bytes, Failure> {
     let kind = Kind::of_status(response.status());
     let body = message::read_body(response.into_body()).await.map_err(Failure::broken)?;

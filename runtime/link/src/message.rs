@@ -1,4 +1,7 @@
-//! The form of requests and answers in HTTP/2.
+//! Defines how the requests and answers between nodes look in HTTP/2.
+//!
+//! A *refusal* is an error that the handler has returned on purpose. A *fault* is any other failure of the answering
+//! node. A request that stays open receives its answers as *items* in one response body.
 //!
 //! | status | body |
 //! |---|---|
@@ -14,9 +17,12 @@ use h2::RecvStream;
 use http::StatusCode;
 
 pub(crate) const PATH_PREFIX: &str = "/internal/v1/";
+/// The content type of a request, and of a single answer.
 pub(crate) const MSGPACK: &str = "application/msgpack";
+/// The content type of a stream of items.
 pub(crate) const ITEMS: &str = "application/vnd.leasehold.items";
 pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
+/// The bytes before an item's content: its kind and its length.
 pub(crate) const ITEM_HEAD_BYTES: usize = 5;
 
 /// The meaning of a body or an item.
@@ -67,7 +73,8 @@ pub(crate) fn too_large(what: &str) -> String {
     format!("the {what} exceeds the limit of {} MiB for messages between nodes; split it", MESSAGE_BYTES_MAX >> 20)
 }
 
-/// Reads the next piece of a body and returns its window to the sender. It is cancel-safe.
+/// Reads the next piece of a body, and lets the sender use that share of the flow-control window again. It is
+/// cancel-safe.
 pub(crate) async fn read_chunk(body: &mut RecvStream) -> Result<Option<Bytes>, h2::Error> {
     let chunk = body.data().await.transpose()?;
     if let Some(chunk) = &chunk {
@@ -79,6 +86,7 @@ pub(crate) async fn read_chunk(body: &mut RecvStream) -> Result<Option<Bytes>, h
 /// Reads a whole body. Returns `None` for one over [`MESSAGE_BYTES_MAX`].
 pub(crate) async fn read_body(mut body: RecvStream) -> Result<Option<Bytes>, h2::Error> {
     let first = read_chunk(&mut body).await?.unwrap_or_default();
+    // A body that arrives in one piece needs no copy.
     let Some(second) = read_chunk(&mut body).await? else { return Ok(Some(first)) };
     let mut whole = [first, second].concat();
     while let Some(chunk) = read_chunk(&mut body).await? {

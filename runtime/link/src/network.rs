@@ -1,4 +1,7 @@
-//! The byte streams that links run on.
+//! Defines the byte streams over which nodes call each other.
+//!
+//! The network is a trait so that the same code runs on TCP in production, and on in-memory pipes with injected faults
+//! in tests.
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
@@ -10,7 +13,8 @@ pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Duplex for T {}
 
-/// An accepted connection. Awaiting it finishes a TLS handshake apart from the accept loop.
+/// An accepted connection. Awaiting it finishes the TLS handshake, so that a slow handshake does not block the accept
+/// loop.
 pub type Incoming = BoxFuture<'static, io::Result<Box<dyn Duplex>>>;
 
 /// One node's access to the others.

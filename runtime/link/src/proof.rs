@@ -27,9 +27,11 @@ const MAGIC: &[u8; 8] = b"LHLINK1\n";
 const CALLER: &[u8] = b"caller";
 const SERVER: &[u8] = b"server";
 const TAG_BYTES: usize = 32;
-/// The bytes that a server reads and discards after a refusal. With the proof's own, they stay below 4 KiB.
+/// The most bytes that a server reads and discards after a refusal. Together with the bytes of the proof, a stranger
+/// can thus make the server read less than 4 KiB.
 const DRAIN_BYTES: u64 = 3968;
 
+// The verdicts that a server can send.
 const ACCEPTED: u8 = 0;
 const OTHER_PROTOCOL: u8 = 1;
 const OTHER_STORE: u8 = 2;
@@ -83,7 +85,7 @@ fn describe(error: &io::Error) -> String {
     }
 }
 
-/// Runs the caller's side towards `peer`.
+/// Runs the caller's side of the proof: introduces this node, offers its tag, and checks the tag of `peer`.
 pub(crate) async fn offer(endpoint: &Endpoint, peer: NodeId, io: &mut dyn Duplex) -> Result<(), Refusal> {
     let ids = [endpoint.store, endpoint.node.as_uuid(), peer.as_uuid()].map(Uuid::into_bytes);
     let hello = [ids.as_flattened(), &endpoint.entropy.bytes()].concat();
@@ -108,11 +110,12 @@ pub(crate) async fn offer(endpoint: &Endpoint, peer: NodeId, io: &mut dyn Duplex
     tag(endpoint, SERVER, &hello, &nonce).verify_slice(&theirs).map_err(|_| Refusal::Secret)
 }
 
-/// Runs the server's side and returns the proven caller.
+/// Runs the server's side of the proof: demands the caller's tag, answers with its own, and returns the proven caller.
 pub(crate) async fn demand(endpoint: &Endpoint, io: &mut dyn Duplex) -> Result<NodeId, Refusal> {
     if let Err(refusal) = read_magic(io).await {
         return refuse(io, &[MAGIC, &[OTHER_PROTOCOL], &[0; 32]], refusal).await;
     }
+    // The hello has the ids of the store, the caller and the server, and the caller's nonce, with 16 bytes each.
     let hello: [u8; 64] = read(io).await?;
     let [store, caller, callee] = [0, 1, 2].map(|index| Uuid::from_bytes(hello.as_chunks().0[index]));
     let node = endpoint.node.as_uuid().into_bytes();
@@ -145,7 +148,8 @@ async fn refuse(io: &mut dyn Duplex, verdict: &[&[u8]], refusal: Refusal) -> Res
     Err(refusal)
 }
 
-/// Returns the state of a tag. Its `verify_slice` compares in constant time.
+/// Returns an HMAC that has consumed all inputs of a tag. `finalize` yields the tag, and `verify_slice` compares it
+/// with a received one in constant time.
 fn tag(endpoint: &Endpoint, label: &[u8], hello: &[u8], nonce: &[u8; 16]) -> Hmac<Sha256> {
     let mac = <Hmac<Sha256> as KeyInit>::new_from_slice(&endpoint.secret).expect("HMAC takes a key of any length");
     mac.chain_update(MAGIC).chain_update(label).chain_update(hello).chain_update(nonce)

@@ -1,4 +1,8 @@
-//! Passes one request to the handler and sends what it answers.
+//! Passes one request from another node to this node's handler, and sends back what it answers.
+//!
+//! A *call* gets one whole response. A *standing* request stays open, and gets each answer as an *item*: a head with
+//! its kind and length, followed by its content. A *refusal* is an error that the handler returns, and a *fault* is any
+//! other failure.
 
 use crate::MESSAGE_BYTES_MAX;
 use crate::message::{self, ITEMS, Kind, MSGPACK, PATH_PREFIX, TEXT};
@@ -29,6 +33,7 @@ pub enum Answer {
 /// Answers a request, given the proven caller, the route and the body.
 pub type Handler = Arc<dyn Fn(NodeId, &str, Bytes) -> Answer + Send + Sync>;
 
+/// The body of a response or of an item, with its meaning.
 type Content = (Kind, Bytes);
 
 /// Serves one stream. An error means that the caller is gone.
@@ -55,7 +60,7 @@ pub(crate) async fn respond(
         );
     }
 
-    // The head would pin the connection's read buffer for as long as the answer takes.
+    // The request's headers would keep the connection's read buffer alive for as long as the answer takes.
     drop(head);
     match answer {
         Answer::Many(answers) => send_items(reply, answers.map(|answer| content(Ok(answer)))).await,
@@ -65,6 +70,7 @@ pub(crate) async fn respond(
             Poll::Ready(failure) => send_whole(reply, failure),
             Poll::Pending => send_items(reply, answer.map(content).into_stream()).await,
         },
+        // Stop working on the answer if the caller cancels the request.
         Answer::One(answer) => tokio::select! {
             biased;
             reset = poll_fn(|cx| reply.poll_reset(cx)) => reset.map(drop),
@@ -73,6 +79,7 @@ pub(crate) async fn respond(
     }
 }
 
+/// Classifies a handler's outcome. One that is too large to send becomes a fault.
 fn content(outcome: Result<Bytes, String>) -> Content {
     let (kind, bytes) = match outcome {
         Ok(answer) => (Kind::Answer, answer),
@@ -93,12 +100,14 @@ fn send_whole(mut reply: SendResponse<Bytes>, (kind, body): Content) -> Result<(
     reply.send_response(response(kind, content_type), false)?.send_data(body, true)
 }
 
+/// Sends each item as soon as the caller has room for it, and ends the response after the last.
 async fn send_items(
     mut reply: SendResponse<Bytes>,
     mut items: impl Stream<Item = Content> + Unpin,
 ) -> Result<(), h2::Error> {
     let mut body = reply.send_response(response(Kind::Answer, ITEMS), false)?;
     loop {
+        // Ask for any room at all. `poll_item` waits for it, so a caller that does not read pauses the stream.
         body.reserve_capacity(1);
         let Some((kind, bytes)) = poll_fn(|cx| poll_item(&mut body, &mut items, cx)).await? else {
             return body.send_data(Bytes::new(), true);
@@ -111,6 +120,7 @@ async fn send_items(
             body.send_data([kind, length].concat().into(), false)?;
             body.send_data(bytes, false)?;
         }
+        // A stream that is always ready must still let other tasks run.
         tokio::task::coop::consume_budget().await;
     }
 }

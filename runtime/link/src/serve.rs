@@ -1,5 +1,8 @@
-//! The server's side: accepts connections, has each caller [prove](crate::proof) the cluster's secret, and reads its
-//! requests.
+//! Accepts connections from the other nodes of the cluster, has each caller [prove](crate::proof) that it knows the
+//! cluster's secret, and then reads its requests.
+//!
+//! Anybody who can reach the port can connect. So the number and the duration of unproven connections are limited, and
+//! so is the logging of their refusals.
 
 use crate::proof::{self, Refusal};
 use crate::respond::respond;
@@ -31,9 +34,11 @@ pub async fn serve(endpoint: Endpoint, handler: Handler) -> Infallible {
     let mut unproven: VecDeque<oneshot::Sender<Infallible>> = VecDeque::new();
     loop {
         let accepted = server.endpoint.network.accept().await;
+        // Remove the tasks that have ended.
         while connections.try_join_next().is_some() {}
         match accepted {
             Ok(incoming) => {
+                // A connection drops its receiver once its proof has succeeded or failed, and then no longer counts.
                 unproven.retain(|keep_open| !keep_open.is_canceled());
                 if unproven.len() == UNPROVEN_MAX {
                     unproven.pop_front();
@@ -66,12 +71,16 @@ struct Server {
 struct Logged {
     /// `None` stands for failures to accept.
     kind: Option<Discriminant<Refusal>>,
+    /// The earliest time for the next line.
     next_at: Duration,
+    /// The lines that were left out since the last one.
     unlogged: u64,
 }
 
 impl Server {
+    /// Authenticates one connection and serves it. `evicted` resolves if newer unproven connections have displaced it.
     async fn run(self: Arc<Self>, incoming: Incoming, evicted: oneshot::Receiver<Infallible>) {
+        // This is the cause to log if the time limit ends the proof.
         let mut refusal = Refusal::Silence;
         let proven = tokio::select! {
             biased;
@@ -104,6 +113,7 @@ impl Server {
         }
     }
 
+    /// Starts HTTP/2 on a proven connection, and answers each request in a task of its own.
     async fn answer(&self, caller: NodeId, io: Box<dyn Duplex>) -> Result<(), h2::Error> {
         let mut connection = settings::server().handshake(io).await?;
         let mut requests = JoinSet::new();

@@ -1,4 +1,9 @@
-//! The bounds of a link, and the HTTP/2 settings that follow from them.
+//! Defines the limits of a *link*, the connections from one node to another, and the HTTP/2 settings that follow from
+//! them.
+//!
+//! The limits keep a slow node from exhausting the caller's memory. A *channel* is one of a link's two connections. A
+//! *call* has one response, while a *standing question* stays open and may receive many. The *proof* is the exchange in
+//! which both nodes show that they know the cluster's secret.
 
 use std::time::Duration;
 
@@ -18,12 +23,14 @@ pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The bytes that an unread stream of answers holds at the caller.
 const ANSWER_WINDOW_BYTES: u32 = 1 << 20;
+/// The bytes of one request that may be on their way before the server reads them.
 const REQUEST_WINDOW_BYTES: u32 = 4 << 20;
 /// The largest window of HTTP/2. Only 2,048 full and unread streams together can use it up.
 const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
 const FRAME_BYTES: u32 = 128 << 10;
 const HEADER_BYTES: u32 = 16 << 10;
-/// Leaves room for streams whose reset is still on its way.
+/// The most open streams of a connection. It is twice the number of requests, to leave room for streams whose reset is
+/// still on its way.
 const STREAMS_MAX: u32 = 2 * (CALLS_MAX + QUESTIONS_MAX) as u32;
 /// The reset streams that a connection remembers. A late frame of a forgotten one costs one more reset.
 const RESETS_KEPT: usize = 1024;

@@ -1,4 +1,7 @@
-//! Reads typed values from a SQL row. An error names the table, row and column of the invalid value.
+//! Reads typed values from a SQL row, for both SQLite and PostgreSQL.
+//!
+//! A value that does not parse is never replaced by a default. It is reported as corruption, with its table, row and
+//! column, so that an operator can find it. Each getter takes the column's position and, only for that error, its name.
 
 use crate::{StoreError, StoreResult};
 use leasehold_core::codec;
@@ -13,7 +16,9 @@ pub trait Cells: Sync {
     /// Returns false for a missing column, so that reading it reports the error.
     fn is_null(&self, index: usize) -> bool;
     fn bool(&self, index: usize) -> Result<bool, String>;
+    /// Reads a 64-bit integer.
     fn int(&self, index: usize) -> Result<i64, String>;
+    /// Reads a 32-bit integer.
     fn small_int(&self, index: usize) -> Result<i32, String>;
     fn text(&self, index: usize) -> Result<&str, String>;
     fn bytes(&self, index: usize) -> Result<&[u8], String>;
@@ -34,6 +39,7 @@ pub struct Column<'r> {
 }
 
 impl<'r> Column<'r> {
+    /// Wraps a row. `table` and `key` only name the row in errors.
     pub fn of(row: &'r dyn Cells, table: &'static str, key: &'r (dyn Display + Sync)) -> Self {
         Self { row, table, key }
     }
@@ -86,12 +92,13 @@ impl<'r> Column<'r> {
         self.numbered(self.small_int(index, column)?.into(), column)
     }
 
+    /// Converts the number under which SQL stores a partition, which was read from `column`, to that partition.
     pub fn numbered(&self, number: i64, column: &str) -> StoreResult<Partition> {
         Partition::from_number(number)
             .ok_or_else(|| self.corrupt(column, format!("{number} is not a valid partition number")))
     }
 
-    /// Reads an index within a family of partitions, or their count.
+    /// Reads a partition's index among the partitions of its type (for executions, budgets or quotas), or their count.
     pub fn index(&self, index: usize, column: &str) -> StoreResult<u16> {
         u16::try_from(self.small_int(index, column)?).map_err(|error| self.corrupt(column, error))
     }
@@ -106,6 +113,7 @@ impl<'r> Column<'r> {
         u64::try_from(number).map_err(|error| self.corrupt(column, error))
     }
 
+    /// Reads a column of bytes, and decodes it as a record.
     pub fn decode<T: codec::Stored>(&self, index: usize, column: &str) -> StoreResult<T> {
         codec::decode(self.bytes(index, column)?).map_err(|error| self.corrupt(column, error))
     }

@@ -1,6 +1,9 @@
 //! Parses SQL rows into records and page entries. Each function lists the columns that its query must select.
 //!
 //! Those that decode a record are generic, so that the large decoders are compiled with the stores and not here.
+//!
+//! SQLite and PostgreSQL share these parsers. The third argument of `Column::of` only names the row in errors, and is
+//! `"?"` while the row's key is not known yet. *Kept* records are those that are stored as opaque bytes under a name.
 
 use super::column::{Cells, Column};
 use crate::upgrade::UpgradeBatch;
@@ -28,7 +31,7 @@ pub fn execution(row: &impl Cells, partition: Partition) -> StoreResult<Arc<Exec
     Ok(Arc::new(execution))
 }
 
-/// Reads (score, partition, id).
+/// Reads (score, partition, id). The score of an ended execution is the time at which it ended.
 pub fn ended(row: &dyn Cells) -> StoreResult<Ended> {
     let column = Column::of(row, "executions", &"ended");
     let execution_id = ExecutionId::from_parts(column.index(1, "partition")?, column.uuid(2, "id")?);
@@ -57,7 +60,8 @@ pub fn due(row: &dyn Cells) -> StoreResult<DueEntry> {
     Ok(DueEntry { due_at: TimestampMs(column.int(0, "due_at")?), execution: column.uuid(1, "id")? })
 }
 
-/// Reads a page of events from (epoch, number, record). A row holds several, and has the id of its last one.
+/// Reads a page of events from (epoch, number, record). A row holds several events, and has the id of its last one. The
+/// first row may therefore start with events up to `after`, which are skipped.
 pub fn events(
     rows: &[impl Cells],
     partition: Partition,
@@ -124,10 +128,13 @@ pub fn inbox_entry(row: &dyn Cells) -> StoreResult<InboxEntry> {
 
 /// The positions of the columns in the rows of a load. Different kinds of record may share a position.
 pub struct Layout {
+    /// The encoded execution, attempt or kept record.
     pub record: usize,
+    /// The execution that an idempotency key leads to. The next two fields also belong to idempotency keys.
     pub execution: usize,
     pub execution_partition: usize,
     pub expires_at: usize,
+    /// The state of a lane. The next field also belongs to lanes.
     pub state: usize,
     pub registered_at: usize,
 }

@@ -17,6 +17,7 @@ impl<T> Default for Recorder<T> {
 }
 
 impl<T> Recorder<T> {
+    /// Starts or stops recording. The store checks [`Self::is_on`] before it calls [`Self::push`].
     pub fn switch(&self, on: bool) {
         self.on.store(on, Relaxed);
     }

@@ -1,5 +1,8 @@
-//! Converts the waitpoints and signals of format 1. They were stored under the waitpoint's id, and later formats
-//! store them under their execution.
+//! Converts the waitpoints and signals of format 1. They were stored under the waitpoint's id, and later formats store
+//! them under their execution, so that retention can find everything that an execution has left.
+//!
+//! A *row* is the name and the bytes of one stored record. A *move* replaces such a row by one under a new name. A
+//! waitpoint's *owner* is the execution that it belongs to.
 
 use super::{Move, Row};
 use crate::{Backend, StoreResult, kept_name, kept_row};
@@ -22,9 +25,11 @@ const SIGNAL: u8 = 3;
 const SIGNAL_BYTES: u8 = 4;
 const SIGNAL_DEDUP: u8 = 5;
 
-/// Waitpoints come first, because payloads and idempotency keys find their execution through them.
+/// The kinds of record that each pass over a partition converts. Waitpoints come first, because the payloads and
+/// idempotency keys of signals find their execution through them.
 pub(super) const PASSES: [RangeInclusive<u8>; 2] = [WAITPOINT..=WAITPOINT, SIGNAL..=SIGNAL_DEDUP];
 
+/// A signal's payload as format 1 stored it, without its execution.
 #[derive(bincode::Encode, bincode::Decode)]
 struct OldBytes(SignalKey, Vec<u8>);
 
@@ -32,6 +37,7 @@ impl Stored for OldBytes {
     const KIND: &'static str = SignalBytes::KIND;
 }
 
+/// A signal's idempotency key as format 1 stored it: the key, the signal and the expiry, without the execution.
 #[derive(bincode::Encode, bincode::Decode)]
 struct OldDedup(SignalDedupKey, SignalId, TimestampMs);
 
@@ -46,6 +52,7 @@ pub(super) async fn convert(store: &dyn Backend, partition: Partition, rows: &[R
     let owners = owners(store, partition, rows).await?;
     let mut moves = Vec::new();
     for (name, bytes) in rows {
+        // A damaged row gets no move, so it stays in place and does not stop the upgrade.
         let records = successors(name, bytes, &owners).unwrap_or_else(|error| {
             tracing::warn!(
                 %partition,

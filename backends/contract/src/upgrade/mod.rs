@@ -14,6 +14,11 @@
 //! Each batch is atomic and idempotent, and the remaining work is derived from the store's contents. An interrupted
 //! upgrade therefore continues at the next start, and several may run at once without a lock. An unreadable record is
 //! logged and left in place.
+//!
+//! # Terms
+//!
+//! *Kept* records are those that a store holds as opaque bytes under a name, whose first byte gives the record's kind.
+//! A store is *prepared* once `Lifecycle::prepare` has succeeded. A *turn* is another word for one batch.
 
 mod format_1;
 mod older_nodes;
@@ -31,7 +36,8 @@ pub const FORMAT: u32 = 7;
 /// The oldest format that a node serves. Any node [switches](switch) an older store before it starts.
 pub const OLDEST_SERVED_FORMAT: u32 = 6;
 
-/// The oldest format that needs only the [`switch`], and no conversion.
+/// The oldest format that needs only the [`switch`], and no conversion. Every format from this one up to the one before
+/// [`FORMAT`] can be switched.
 pub const FORMAT_BEFORE_SWITCH: u32 = 3;
 
 /// The number of records in one batch. Each has at most 64 KiB.
@@ -43,7 +49,7 @@ const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// The name and the bytes of a stored record.
 pub type Row = (Vec<u8>, Vec<u8>);
 
-/// The released name of [`UpgradeBatch`].
+/// The name that [`UpgradeBatch`] had in earlier releases, which stays for compatibility.
 pub type Turn = UpgradeBatch;
 
 /// One batch of records to convert.
@@ -56,7 +62,7 @@ pub struct UpgradeBatch {
 }
 
 impl UpgradeBatch {
-    /// Wraps a page that is in the order of names.
+    /// Wraps a page that is in the order of names. Only a full page gets a cursor, which is its last name.
     pub fn ordered(rows: Vec<Row>) -> Self {
         Self { next: rows.get(TURN_RECORDS - 1).map(|(name, _)| name.clone()), rows }
     }
@@ -68,7 +74,7 @@ pub struct Move {
     pub from: Vec<u8>,
     /// The new name and bytes.
     pub to: Row,
-    /// True if stores scan the new record's kind.
+    /// True if the new record's kind supports range scans. Redis must then also add its name to a sorted set.
     pub listed: bool,
 }
 
@@ -86,8 +92,9 @@ pub struct Remaining {
 pub trait Upgrade: Backend {
     /// Atomically marks all nodes of incompatible versions as dead, and locks those versions out.
     ///
-    /// Returns an empty list on success. If a node that is not yet marked has no identical row in `gone`, it may be
-    /// alive: nothing changes then, and all unmarked nodes are returned.
+    /// `gone` lists the nodes that the caller knows to have stopped. If it has an identical row for every node that is
+    /// not yet marked as dead, the call succeeds and returns an empty list. Otherwise one of those nodes may be alive,
+    /// so nothing changes and all of them are returned.
     async fn shut_out(&self, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>>;
 
     /// Returns the partitions with records to convert. No older program can write to them afterwards.
@@ -134,6 +141,7 @@ pub async fn switch_if_below(least: u32, store: &dyn Backend, clock: &dyn Clock)
 /// Runs or resumes the conversion, and logs its progress.
 pub async fn run(store: &dyn Upgrade, config: &PartitionConfig, clock: &dyn Clock) -> StoreResult<()> {
     let mut older = OlderNodes::default();
+    // Step 1: wait until the older nodes have stopped, and lock them out.
     loop {
         let nodes = store.shut_out(&older.gone).await?;
         if nodes.is_empty() {
@@ -146,6 +154,7 @@ pub async fn run(store: &dyn Upgrade, config: &PartitionConfig, clock: &dyn Cloc
     tracing::info!(partitions = partitions.len(), "upgrading the store");
     let mut records = 0;
     let mut reported_at = clock.monotonic();
+    // Step 2: convert the records of each partition, batch by batch.
     for (done, &partition) in partitions.iter().enumerate() {
         for kinds in format_1::PASSES {
             let mut cursor = None;
@@ -172,6 +181,7 @@ pub async fn run(store: &dyn Upgrade, config: &PartitionConfig, clock: &dyn Cloc
         store.finish_partition(partition).await?;
     }
 
+    // Step 3: build the indexes that span partitions.
     tracing::info!(records, "all records are converted; completing the indexes");
     store.finish().await?;
     tracing::info!("the store is upgraded");

@@ -1,4 +1,7 @@
 //! Waits for nodes of older versions to stop, because they block an upgrade of the store.
+//!
+//! An older node would not understand the data of the new format. A node counts as stopped once its own lease, which
+//! its heartbeats renew, has expired.
 
 use crate::{Backend, Clock, NodeRow, StoreResult, StretchedLeases};
 use leasehold_core::ids::NodeId;
@@ -17,6 +20,7 @@ pub(super) struct OlderNodes {
     pub gone: Vec<NodeRow>,
     /// The live nodes for which a warning has been logged.
     warned: Vec<NodeId>,
+    /// Detects stopped nodes whose lease seems to go on only because the store's clock has jumped back.
     stretched_leases: StretchedLeases,
 }
 
@@ -25,6 +29,7 @@ impl OlderNodes {
     pub async fn wait(&mut self, nodes: Vec<NodeRow>, store: &dyn Backend, clock: &dyn Clock) -> StoreResult<()> {
         let now = store.now().await?;
         let silent = self.stretched_leases.dead(&nodes, now, clock.monotonic(), OLDER_LEASE);
+        // Having an exclusive store open, such as a SQLite file, proves that no other node runs.
         let is_gone = |row: &NodeRow| store.exclusive() || row.expires_at <= now || silent.contains(&row.node);
         let living: Vec<NodeRow>;
         (self.gone, living) = nodes.into_iter().partition(is_gone);

@@ -1,4 +1,7 @@
-//! Reads the inbox entries of outside writers.
+//! Reads the *inbox*, the table into which applications insert submits inside their own database transactions.
+//!
+//! A node reads each entry and creates its execution, and the same commit deletes the entry. The column `create_bytes`
+//! holds the encoded submit. In SQL texts, `@inbox` is that table in the store's schema.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -7,7 +10,11 @@ use leasehold_backend::{Hints, INBOX_PAGE_BYTES, Inbox, InboxEntry, StoreResult}
 use leasehold_core::ids::ExecutionId;
 use leasehold_macros::async_impl;
 
-/// Entries by number, as many as fit into a page, but at least one.
+/// Reads a page of entries in the order of their numbers, limited by count and by bytes.
+///
+/// `number >= ? AND (? OR number <> ?)` means "after the cursor". The flag is true on the first page, which has no
+/// cursor and must include even the lowest possible number. `total` is the running sum of the sizes, so `total = size`
+/// keeps the first entry even if it alone exceeds the limit.
 const INBOX: &str = "\
     SELECT number, partition, execution, create_bytes FROM ( \
         SELECT i.*, octet_length(create_bytes) AS size, \
@@ -15,7 +22,7 @@ const INBOX: &str = "\
         FROM (SELECT * FROM @inbox WHERE number >= ? AND (? OR number <> ?) ORDER BY number LIMIT ?) AS i) AS j \
     WHERE total <= ? OR total = size ORDER BY number";
 
-/// The first entry about an execution.
+/// Reads the first entry that would create a given execution, by that execution's partition and UUID.
 const INBOX_OF: &str = "SELECT number, partition, execution, create_bytes FROM @inbox \
     WHERE partition = ? AND execution = ? ORDER BY number LIMIT 1";
 
@@ -48,10 +55,13 @@ impl Inbox for PostgresBackend {
         rows.first().map(|row| parse::inbox_entry(row)).transpose()
     }
 
+    /// Subscribes to the `NOTIFY` messages by which applications and other nodes report new entries. Each one arrives
+    /// as a *hint* to read the inbox now, instead of at the next poll.
     fn watch(&self) -> Option<Hints> {
         Some(self.pools.watch.hints())
     }
 
+    /// Sends a `NOTIFY` that tells the other nodes of this store to read the inbox.
     fn announce(&self) {
         self.pools.watch.announce();
     }

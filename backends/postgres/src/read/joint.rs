@@ -1,4 +1,9 @@
 //! Reads the first pages of many partitions in one statement. Each page is an index scan of its own.
+//!
+//! A node that takes hundreds of partitions would otherwise need minutes on a distant server. A partition's *head* here
+//! means those first pages. A *group* is the queue of one lane and one set of required capabilities, ordered by *rank*.
+//! *Kept* records are stored as bytes under a name. `packed_in!` adds the executions whose claim is so far stored only
+//! in a *pack*, one row for many claims. In SQL texts, `@name` is an object in the store's schema.
 
 use super::group_text;
 use super::ready::{GroupColumns, group, jump};
@@ -16,7 +21,8 @@ use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use std::sync::Arc;
 
-/// The values of the column `list` in [`HEADS`]. A positive one is the number of a kind of kept records.
+/// The values of the column `list` in [`HEADS`], which says which page a row belongs to. A positive value is a position
+/// in [`HeadLimits::kept`], counted from 1.
 const ACTIVE: i64 = 0;
 const GROUPS: i64 = -1;
 const DUE: i64 = -2;

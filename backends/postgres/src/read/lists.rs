@@ -1,7 +1,8 @@
 //! Implements the paged lists that the API, retention and the consistency checker read.
 //!
-//! The row of an open execution can be overridden by a claim in a pack (see `write::packs`), so these queries read the
-//! packs too.
+//! A *pack* is one row that holds many recent claims of a partition (see `write::packs`). Its entries override the rows
+//! of those executions, so these queries read the packs too. Finished executions are in `executions_done`, where
+//! `score` is the time of completion. In SQL texts, `@name` is a table in the store's schema.
 
 use super::scans::bind_after;
 use crate::PostgresBackend;
@@ -84,7 +85,7 @@ const EVENTS: &str = "WITH f AS MATERIALIZED (SELECT epoch, number FROM @events 
 const LAST_EVENT: &str =
     "SELECT epoch, number FROM @events WHERE partition = ? AND epoch < ? ORDER BY epoch DESC, number DESC LIMIT 1";
 
-/// The index columns of one execution.
+/// Reads the index columns of one execution from both tables. An entry in the pack makes it active.
 const INDEX: &str = concat!(
     "SELECT CASE WHEN expiry IS NULL THEN queue ELSE 'active' END, lane, coalesce(expiry, score), due_at \
     FROM @executions LEFT JOIN ",

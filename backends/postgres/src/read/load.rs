@@ -2,6 +2,9 @@
 //!
 //! One statement looks up keys of several kinds and partitions, so that all come from one snapshot in one round trip.
 //! It has one `SELECT` for each kind. Each key is sent with its position in the request, which the result row repeats.
+//!
+//! A *blob* is a payload or a result, and a *kept* record is one that is stored as bytes under a name. In SQL texts,
+//! `@name` is a table in the store's schema.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -34,6 +37,7 @@ enum Kind {
 impl Kind {
     const ALL: [Self; 6] = [Self::Execution, Self::Attempt, Self::Idempotency, Self::Lane, Self::Blob, Self::Kept];
 
+    /// Returns this kind's bit in the mask that identifies a statement.
     const fn bit(self) -> u32 {
         1 << self as u32
     }
@@ -110,6 +114,7 @@ struct Keys<'k> {
 }
 
 impl<'k> Keys<'k> {
+    /// Adds the keys and blobs of one load. `load` is its index in the call.
     fn add(&mut self, load: usize, wanted: &'k Wanted) -> StoreResult<()> {
         for (index, key) in wanted.keys.iter().enumerate() {
             let at = self.places.len();

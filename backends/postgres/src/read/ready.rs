@@ -2,6 +2,10 @@
 //!
 //! A *group* is a lane together with a set of required capabilities. Each group is one queue, ordered by *rank*, lowest
 //! first.
+//!
+//! A *pack* is one row that holds many recent claims of a partition. The rows of those executions still look ready, so
+//! `ready_in!` leaves them out. An index entry has a limited size, so the SQL function `group_key` shortens a very long
+//! set of capabilities to a prefix and a hash.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;

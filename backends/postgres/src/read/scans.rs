@@ -1,4 +1,7 @@
-//! Timers, active executions and kept records of a partition.
+//! Scans one partition's timers, active executions, kept records and idempotency keys, a page at a time.
+//!
+//! A partition's owner uses these scans to load its leases and to find work that is due. *Kept* records are those that
+//! are stored as bytes under a name. In SQL texts, `@name` is a table in the store's schema.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -18,7 +21,8 @@ use uuid::Uuid;
 const DUE: &str = "SELECT due_at, id FROM @executions \
     WHERE due_at IS NOT NULL AND partition = ? AND (due_at, id) > (?, ?) ORDER BY due_at, id LIMIT ?";
 
-/// Active executions by id.
+/// Active executions by id. The second half adds those whose claim is so far stored only in the partition's *pack*, one
+/// row for many recent claims.
 const ACTIVE: &str = concat!(
     "(SELECT id, record FROM @executions \
         WHERE queue = 'active' AND partition = $1 AND id >= $2 AND ($3 OR id <> $4) ORDER BY id LIMIT $5) \

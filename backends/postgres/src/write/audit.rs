@@ -2,6 +2,9 @@
 //!
 //! An audit makes one pass over each of [`TABLES`]. In the two tables of executions, it compares the derived columns
 //! with the records. In the other two, it looks for *orphans*: rows whose execution no longer exists.
+//!
+//! The *derived* columns are those that a commit computes from an execution's encoded record, such as its queue. Damage
+//! or a manual edit can make them disagree with it. In SQL texts, `@name` is a table in the store's schema.
 
 use super::form::Form;
 use super::rows::{EncodedExecution, InPartition};
@@ -21,6 +24,7 @@ use leasehold_macros::async_impl;
 use std::sync::Arc;
 use uuid::Uuid;
 
+/// The table of finished executions.
 const DONE: &str = "executions_done";
 
 /// The table of each pass.
@@ -50,6 +54,7 @@ impl Audits for PostgresBackend {
         let sql = format!(
             "SELECT {columns}, partition FROM @{table} AS t WHERE ({order}) > ({place}) ORDER BY {order} LIMIT $3"
         );
+        // A pass without a cursor starts before the first partition.
         let (partition, id) = Uuid::from_slice(&from.after).map_or((-1, Uuid::nil()), |id| (from.partition, id));
         let binds = || {
             let mut binds = Binds::default();
@@ -69,6 +74,7 @@ impl Audits for PostgresBackend {
                     flaws.push(Flaw::of(FlawKind::Orphan, table, key(row, table)?));
                 }
             }
+            // An execution can have several orphaned rows, which are adjacent.
             flaws.dedup();
         }
 
@@ -114,6 +120,8 @@ impl PostgresBackend {
         for row in page {
             let key = key(row, table)?;
             match parse::execution(row, key.0) {
+                // A record that is in the wrong one of the two tables counts as unreadable, because no update of
+                // columns can repair it.
                 Ok(found) if found.vector().is_terminal() == (table == DONE) => {
                     expected.push((key.0, encoded(found, record(row)?)));
                 }
@@ -151,12 +159,14 @@ impl Derived {
         };
         let stored = list("e.");
         let values = list("x.").replace("x.requirements", GROUP);
+        // `ctid` is the row's physical address. Looking it up first keeps the planner on the primary key.
         let place = row_of!("{table}", "o.ctid", "x.partition", "x.id").replace("{table}", table);
         let differs = format!("e.ctid = {place} AND e.record = x.record AND ({stored}) IS DISTINCT FROM ({values})");
         Self { rows: Form::Many.rows(&columns), names: list(""), values, differs }
     }
 }
 
+/// Binds the expected values, in the order of the columns in [`Derived::of`].
 fn bind(table: &str, rows: &[InPartition<EncodedExecution>]) -> Binds {
     let mut binds = Binds::default();
     bind_keys(rows, &mut binds);
@@ -169,6 +179,7 @@ fn bind(table: &str, rows: &[InPartition<EncodedExecution>]) -> Binds {
     binds
 }
 
+/// Returns an execution with the index entries that a commit would derive from it.
 fn encoded(execution: Arc<Execution>, record: Vec<u8>) -> EncodedExecution {
     EncodedExecution {
         entries: index::index_entries(&execution),
@@ -179,6 +190,7 @@ fn encoded(execution: Arc<Execution>, record: Vec<u8>) -> EncodedExecution {
     }
 }
 
+/// Reads the partition and the execution's id from a row of an audit's query.
 fn key(row: &Row, table: &'static str) -> StoreResult<(Partition, Uuid)> {
     let column = Column::of(row, table, &"?");
     Ok((column.partition(2, "partition")?, column.uuid(0, "id")?))

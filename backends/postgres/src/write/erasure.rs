@@ -1,4 +1,8 @@
-//! Blanks the values of one event for an erasure, using a reader's connection.
+//! Removes the reasons from one stored event, which is called *blanking* it, for an *erasure* of an execution's
+//! personal data.
+//!
+//! It uses a reader's connection and needs no ownership, because commits only append and trim events. A row holds
+//! several events, and is stored under the number of its last one.
 
 use super::number;
 use crate::PostgresBackend;
@@ -12,6 +16,7 @@ use leasehold_core::partition::Partition;
 const ROW: &str = "SELECT epoch, number, record FROM @events \
     WHERE partition = ? AND epoch = ? AND number >= ? ORDER BY number LIMIT 1";
 
+/// Replaces a row's bytes if they are still as they were read.
 const REPLACE: &str = "UPDATE @events SET record = $4 \
     WHERE partition = $1 AND epoch = $2 AND number = $3 AND record = $5 RETURNING 1";
 

@@ -1,7 +1,9 @@
-//! Advances the head of a commit, which is its committer's row in `heads`.
+//! Builds the first query of every commit, which rejects the commit unless the node still owns its partitions. It does
+//! so by advancing the *head*, which is the committer's row in `heads`.
 //!
-//! The head must have the expected sequence number and fence. A batch updates one head, however many partitions it
-//! covers. Only takeovers write the rows of partitions.
+//! The head must have the expected sequence number, which counts the committer's batches, and the expected *fence*.
+//! This fence is a counter that a takeover raises whenever the node gains or loses a partition. A batch updates one
+//! head, however many partitions it covers. Only takeovers write the rows of partitions.
 
 use super::rows::number;
 use crate::binds::Binds;
@@ -12,7 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The most committers of a node.
 pub(crate) const COMMITTERS: usize = 4;
 
-/// The number of rows that a node has in `heads`: one for each committer, and a last one for `unpack`.
+/// The number of rows that a node has in `heads`: one for each committer, and a last one for the background task in
+/// `unpack`, which writes batched claims to their own rows.
 pub(super) const HEADS: usize = COMMITTERS + 1;
 
 /// The first query of a commit. A batch can depend on commits of other committers or nodes, which a failover may have
@@ -55,6 +58,7 @@ impl Advance<'_> {
         let mut least: BTreeMap<_, _> = others.map(|other| ((own, other), self.reached[other])).collect();
         for cause in self.causes {
             let seq = least.entry((cause.node.as_uuid(), cause.committer)).or_default();
+            // A head that has applied the batch with the number `n` stands at `n + 1`.
             *seq = number("commit sequence", cause.batch.saturating_add(1))?.max(*seq);
         }
 

@@ -1,4 +1,8 @@
 //! Determines from a committer's head which parts of a batch were applied, after an unknown outcome.
+//!
+//! A *batch* has one *part* for each partition that it changes, and a part has *landed* if it was applied. A
+//! committer's *head* is its row in `heads`, whose `seq` each commit increments. After a lost response, the engine must
+//! know what was applied before it can answer its callers.
 
 use super::rows::number;
 use crate::PostgresBackend;

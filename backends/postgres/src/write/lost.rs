@@ -2,6 +2,9 @@
 //!
 //! A committer whose head is behind can never commit again, and the heads of a dead node stay for a week. So they
 //! still show the loss after other nodes have taken the partitions.
+//!
+//! A committer's *head* is its row in `heads`, which counts its commits. The batch with the number `n` is lost if that
+//! count is not above `n`.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -9,9 +12,11 @@ use leasehold_backend::sql::Column;
 use leasehold_backend::{Acknowledged, StoreResult};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Reads the commit count of each committer of the given nodes.
 const HEADS: &str =
     "SELECT node, committer::int8, max(seq) FROM @heads AS h WHERE node = ANY (?::uuid[]) GROUP BY 1, 2";
 
+/// Returns true for each acknowledged part, one partition's share of a batch, that the store no longer has.
 pub(super) async fn find_lost(store: &PostgresBackend, parts: &[Acknowledged]) -> StoreResult<Vec<bool>> {
     let nodes: BTreeSet<_> = parts.iter().map(|part| part.node.as_uuid()).collect();
     let binds = || {

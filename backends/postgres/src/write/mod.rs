@@ -2,15 +2,17 @@
 //!
 //! # Model
 //!
-//! A batch is one statement. On a direct connection it is its own transaction and takes one round trip.
-//! Refused parts are left out, and the committer's head records which ones. Up to four batches run side by side.
+//! A *batch* has one *part* for each partition that it changes, and is one statement. On a direct connection it is its
+//! own transaction and takes one round trip. Each committer has a *head*, a row that counts its commits. Refused parts
+//! are left out, and the head records which ones. Up to four batches run side by side.
 //!
 //! # Authority
 //!
-//! A takeover changes the partition and the `fence` in the previous owner's heads in one transaction. A node
-//! can therefore cache its ownership while its fence is unchanged (`ownership_cache`). A commit advances its
-//! head only under the cached fence. The server checks the newest version of that row, waiting for its lock if
-//! necessary. An earlier takeover thus fails the statement, and a later one waits for the commit.
+//! A node's *fence* is a counter that each of its heads has a copy of. A takeover changes the partition and the fence
+//! in the previous owner's heads in one transaction. A node can therefore cache its ownership while its fence is
+//! unchanged (`ownership_cache`). A commit advances its head only under the cached fence. The server checks the newest
+//! version of that row, waiting for its lock if necessary. An earlier takeover thus fails the statement, and a later
+//! one waits for the commit.
 //!
 //! # Failures
 //!
@@ -22,6 +24,9 @@
 //! On a slow server the store's own takeover or unpacking can hold a row for longer than the lock timeout. A failed
 //! commit would need a takeover, which would fail the next commit. So after a lock timeout the batch is sent once
 //! more, while neither runs.
+//!
+//! *Unpacking* is the background task that writes claims to their executions' rows, after a commit has stored them
+//! together in one row, a *pack*.
 
 mod audit;
 mod erasure;
@@ -63,6 +68,8 @@ const TRIES_MAX: usize = 16;
 
 #[async_impl]
 impl Commits for PostgresBackend {
+    /// Returns 1, as the contract requires of a store that counts each committer's batches. `committers_max` has the
+    /// real number.
     fn committers(&self) -> usize {
         1
     }
@@ -129,6 +136,7 @@ impl Commits for PostgresBackend {
                 Advance { committer, batch, refused: &refused, fence: cached.fence, reached, causes: &causes };
             let Err(error) = send(self, &advance, &rows).await else {
                 // The commit has succeeded. Only now may the caches reflect it.
+                // A batch whose parts were all refused is not counted by its committer.
                 if refused.len() < batch.parts.len() {
                     self.ownership_cache().note_applied(committer, batch);
                 }
@@ -157,6 +165,8 @@ impl Commits for PostgresBackend {
             // A head that does not advance looks like damaged data. If the fence has changed, the cause was a takeover.
             ownership = self.ownership_cache().reload(self, committer, batch).await?;
             if ownership.as_ref().is_some_and(|now| now.fence == cached.fence) {
+                // It was no takeover. The head also does not advance if a failover has lost a commit that this batch
+                // depends on.
                 let is_lost = !causes.is_empty() && lost::find_lost(self, &causes).await?.contains(&true);
                 return Err(if is_lost { Prerequisite::lost() } else { error });
             }

@@ -2,6 +2,10 @@
 //!
 //! A takeover changes the partitions and the fences of the affected nodes in one transaction. The cache is
 //! therefore valid while the fence is unchanged, and a commit need not check each partition.
+//!
+//! This *fence* is a counter in the node's row, and not the fence of a worker's lease. Each committer has a copy of it
+//! in its *head*, the row that counts its commits. The cache also remembers those counts. A head that is behind its
+//! remembered count shows that the store has lost a commit.
 
 use super::head::HEADS;
 use super::rows::number;
@@ -79,7 +83,8 @@ impl CachedOwnership {
 #[derive(Debug, Default)]
 pub(crate) struct OwnershipCache {
     latest: Mutex<Option<Arc<CachedOwnership>>>,
-    /// The number of each head after its last batch that wrote something. It has one entry for each incarnation.
+    /// The commit count of each head after its last batch that wrote something. It has one entry for each node id that
+    /// this process has used.
     reached: Mutex<HashMap<NodeId, [i64; HEADS]>>,
 }
 

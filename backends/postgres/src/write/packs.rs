@@ -1,4 +1,7 @@
-//! Writes the claims of one partition as one row of `claims`, its pack. Most claims end before they need their own row.
+//! Writes the recent claims of one partition as one row of `claims`, called its *pack*.
+//!
+//! A claim would otherwise rewrite the execution's row and its index entries, which a short task deletes moments later.
+//! Most claims end before they need their own row. The module `unpack` writes the others to their rows after a second.
 //!
 //! # Model
 //!
@@ -25,13 +28,14 @@ use uuid::Uuid;
 /// The fewest claims that are packed. For fewer, updating their own rows is cheaper.
 const CLAIMS_MIN: usize = 4;
 
-/// The most members. In a backlog one partition fills all free slots of a worker. The ids must fit into a page.
+/// The most members of a pack. It is this high because, in a backlog, one partition fills all free slots of a worker.
+/// The ids must fit into one page of the database.
 const MEMBERS_MAX: usize = 256;
 
 /// The most running members that may be rewritten per new claim. Above that, new claims go to their own rows.
 const CARRIED_MAX: usize = 4;
 
-/// The most bytes of entries. Beyond a page the server compresses them, and expands all to read one.
+/// The most bytes of entries. Beyond one page the server compresses them, and must decompress all to read one.
 const BYTES_MAX: usize = 160 * 1024;
 
 /// The bytes of an entry beside its record and its worker: id, expiry, two lengths and their padding.
@@ -66,6 +70,7 @@ impl Pack {
 #[derive(Default)]
 pub(crate) struct Packs(Mutex<Known>);
 
+/// The packs as they are stored, and whether a task is running to unpack them.
 #[derive(Default)]
 pub(super) struct Known {
     pub(super) packs: HashMap<OwnershipTerm, Arc<Pack>>,
@@ -93,9 +98,11 @@ impl Packs {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Moves the claims among a batch's rows into packs, and the members of outdated packs to their rows.
+    /// Moves the claims among a batch's rows into packs, and the members of outdated packs to their rows. Returns the
+    /// changed packs, which the caller passes to [`Self::note`] once the commit has succeeded.
     pub(super) fn plan(&self, batch: &Batch, rows: &mut Rows, now: Duration) -> Planned {
         let mut planned = Vec::new();
+        // `hot` has the changes to the table of open executions, and `done` those to the table of finished ones.
         let mut all_updated = std::mem::take(&mut rows.hot.updated).into_iter().peekable();
         let mut all_inserted = &rows.hot.inserted[..];
         let mut all_deleted = &rows.hot.deleted[..];
@@ -114,7 +121,8 @@ impl Packs {
 
             // A pack is outdated if the batch writes a member's row, because the entry would override the new record.
             let written: HashSet<_> = updated.iter().chain(inserted).map(|(_, row)| row.execution.id.uuid()).collect();
-            // Retention and an erasure must leave no copy of a record behind.
+            // Retention and an erasure of personal data must leave no copy of a record behind. The pack still has the
+            // entries of finished members, so it is outdated if one of those is deleted or erased.
             let is_removed = front(&mut all_removed, partition).iter().any(|(_, id)| pack.listed.contains(id));
             let mut ended = front(&mut all_ended, partition).iter().map(|(_, row)| &row.execution);
             let is_erased = ended.any(|ended| ended.is_erased() && pack.listed.contains(&ended.id.uuid()));
@@ -154,6 +162,7 @@ impl Packs {
             if pack.listed.is_empty() {
                 known.packs.remove(&term);
             } else if known.packs.insert(term, Arc::new(pack)).is_none() {
+                // This is the first pack of its epoch, so forget the partition's packs from earlier epochs.
                 known.packs.retain(|other, _| other.partition != term.partition || other.epoch >= term.epoch);
             }
         }
@@ -161,7 +170,8 @@ impl Packs {
     }
 }
 
-/// Moves the first claims that fit into a pack. Returns false and changes nothing if those are too few.
+/// Moves the first claims that fit from `updated` into the pack. Returns false and changes nothing if those are too
+/// few.
 fn add_claims(pack: &mut Pack, updated: &mut Vec<InPartition<EncodedExecution>>, now: Duration) -> bool {
     let mut size: usize = pack.running.iter().map(|(_, row)| bytes(row)).sum();
     let fitting = updated.iter().filter(|(_, row)| row.is_plain_claim).take_while(|(_, row)| {

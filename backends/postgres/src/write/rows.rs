@@ -1,4 +1,8 @@
 //! Encodes the changes of a batch and groups the rows by table.
+//!
+//! A *batch* is the changes of many partitions, which one statement commits. That statement has a section for each
+//! table and kind of change, and takes its rows from [`Rows`]. A *pack* is one row that holds many recent claims of a
+//! partition. A *blob* is a payload or a result. *Kept* records are those that are stored as bytes under a name.
 
 use leasehold_backend::{Batch, Part, StoreError, StoreResult, kept_name, kept_row, log, replaces_execution};
 use leasehold_core::codec;
@@ -86,8 +90,11 @@ pub(super) struct Rows {
 /// The table that holds an execution.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Table {
+    /// The execution does not exist.
     Nowhere,
+    /// The table `executions`, for open executions.
     Hot,
+    /// The table `executions_done`, for finished executions.
     Done,
 }
 
@@ -99,7 +106,8 @@ fn table_of(record: Option<&Record>) -> Table {
     }
 }
 
-/// Returns true if a pack can hold a change: it is a claim, and alters no column that an entry lacks.
+/// Returns true if a pack can hold a change: the change is a claim, and leaves the lane, the priority and the timer as
+/// they are. A pack's entry has no columns for those.
 fn is_plain_claim(old: &Execution, new: &Execution, entries: &IndexEntries) -> bool {
     matches!((index::queue(old), &entries.queue), (Queue::Ready { .. }, Queue::Active { lease_expires_at: Some(_) }))
         && (&old.lane_id, old.priority, index::stored_due(old)) == (&new.lane_id, new.priority, entries.due_at)
@@ -175,7 +183,8 @@ impl Rows {
     fn add_execution(&mut self, partition: Partition, id: Uuid, change: &Change) -> StoreResult<()> {
         let from = table_of(change.old.as_ref());
         let to = table_of(change.new.as_ref());
-        // The statement counts its deletes before it inserts, so a row may be replaced within one table.
+        // A new execution that replaces a deleted one of the same id needs a delete and an insert, because an update
+        // does not write the fixed columns. The statement counts its deletes, and so runs them, before it inserts.
         let stays = from == to && !replaces_execution(change);
         if !stays {
             match from {
@@ -201,6 +210,7 @@ impl Rows {
         Ok(())
     }
 
+    /// Adds the change of any record that is not an execution.
     fn add_other(&mut self, partition: Partition, change: &Change) -> StoreResult<()> {
         match (&change.new, &change.key) {
             (Some(Record::Attempt(attempt)), _) => {

@@ -1,7 +1,12 @@
 //! Defines the sections of the commit statement, one per table and kind of change.
 //!
-//! All sections see the same snapshot, and no row appears in two of them. None runs before the head has advanced.
-//! `lookup` explains the form of their conditions.
+//! The commit statement writes a whole batch in one round trip, and includes only the sections that have rows. All
+//! sections see the same snapshot, and no row appears in two of them. None runs before the *head*, the committer's row
+//! that proves its ownership, has advanced.
+//!
+//! Conditions such as `= ANY (ARRAY[x])` and lookups by `ctid` force the planner to use the right index, as `lookup`
+//! explains. A *pack* is one row of `claims` that holds many recent claims of a partition. A *blob* is a payload or a
+//! result, and *kept* records are stored as bytes under a name. `@name` is a table in the store's schema.
 
 use super::form::Column;
 use super::rows::Rows;
@@ -24,7 +29,8 @@ pub(super) struct Section {
     pub(super) change: &'static str,
     /// If set, every input row must match a stored row. Otherwise the commit fails, and reports this table as damaged.
     pub(super) finds: Option<&'static str>,
-    /// The most rows that it can have in a small batch, where each row gets its own copy of the query.
+    /// The most rows that the section can have in a *small* batch, where each row gets its own copy of the query, with
+    /// plain values instead of arrays. With 0, a batch that uses the section is never small.
     pub(super) few: usize,
     /// Returns the number of its rows in a batch.
     pub(super) count: fn(&Rows) -> usize,
@@ -40,7 +46,7 @@ pub(super) static SECTIONS: [Section; 23] = [
     Section {
         name: "packs_replaced",
         takes: &[KEYS, PACKED],
-        // `>=` also finds the version that `unpack` writes meanwhile.
+        // `>=` also finds a newer version of the pack, which the background task in `unpack` may write meanwhile.
         change: concat!(
             "UPDATE @claims AS e SET seq = e.seq + 1, ids = n.ids, expiries = n.expiries, workers = n.workers, \
                 records = n.records FROM (SELECT partition, array_agg(id) AS ids, array_agg(expiry) AS expiries, \

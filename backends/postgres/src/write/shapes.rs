@@ -1,9 +1,10 @@
 //! Bounds the number of different commit statements.
 //!
-//! A *shape* is the combination of sections that a batch needs, and mixed work has many hundreds of them. The server
-//! plans each one for each connection, and keeps some 400 KB for it. So only the first shapes of a period get their own
-//! statement, and the frequent ones are likely to be among them. Any other uses a wider statement, and passes empty
-//! arrays to the sections that it does not need.
+//! A commit statement has one *section* for each table and kind of change. A *shape* is the combination of sections
+//! that a batch needs, and mixed work has many hundreds of them. The server plans each one for each connection, and
+//! keeps some 400 KB for it. So only the first shapes of a period get their own statement, and the frequent ones are
+//! likely to be among them. Any other uses a wider statement, and passes empty arrays to the sections that it does not
+//! need.
 
 use super::statement::Shape;
 use std::sync::{Mutex, PoisonError};
@@ -18,10 +19,11 @@ const PERIOD: u32 = 20_000;
 #[derive(Default)]
 pub(crate) struct Shapes(Mutex<Period>);
 
+/// The shapes that were sent since the last reset, which comes every [`PERIOD`] commits.
 #[derive(Default)]
 struct Period {
     commits: u32,
-    /// Beyond [`OWN_MAX`], each is wider than the one before.
+    /// The shapes in the order of their first use. Each one after the first [`OWN_MAX`] is wider than the one before.
     used: Vec<Shape>,
 }
 

@@ -1,6 +1,10 @@
 //! Builds the commit statement from the head, the required sections and the final checks.
 //!
-//! The text depends on the sections and on the form of their rows. `shapes` bounds the combinations.
+//! The *head* is the committer's row in `heads`, which advances only while the node owns its partitions. A *section* is
+//! the query for one table and kind of change. The text depends on the sections, and on whether their rows are passed
+//! as arrays or, in a *small* batch, as plain values. `shapes` bounds the combinations.
+//!
+//! The SQL functions `damaged` and `exists_already` raise an error, which is how a check fails the statement.
 //!
 //! The server runs a data-modifying `WITH` query when it is first read, and unread ones at the end. The final
 //! `SELECT` reads the head first. If the head did not advance, the statement fails before touching another
@@ -49,6 +53,7 @@ static DUPLICATE_CHECKS: [DuplicateCheck; 2] = [
 ];
 
 impl DuplicateCheck {
+    /// Returns the number of new executions that the batch inserts into `table`.
     fn count(&self, rows: &Rows) -> usize {
         (self.rows)(rows).iter().filter(|(_, row)| row.is_new).count()
     }
@@ -104,6 +109,7 @@ impl Shape {
         let counts: Vec<_> = several.enumerate().map(|(position, section)| (section.name, position)).collect();
         self.sections().flat_map(move |section| {
             let position = counts.iter().find(|(name, _)| *name == section.name).map(|(_, position)| *position);
+            // The rows beyond the first, which the shape stores in this section's two bits.
             let more = |position| self.0 >> (COUNTS + position * COUNT_BITS) & (FEW as u32 - 1);
             let more = if self.has(SMALL) { position.map_or(0, more) } else { 0 };
             (0..=more).map(move |row| (format!("{}_{row}", section.name), section))
@@ -158,6 +164,7 @@ impl Shape {
         let form = self.form();
         for section in self.sections() {
             let count = (section.count)(rows);
+            // A small batch has one query for each row. Otherwise one query takes all rows.
             let (changes, each) = if form == Form::One { (count, 1) } else { (1, count) };
             for from in 0..changes {
                 form.bind(binds, |binds| (section.bind)(rows, from..from + each, binds));

@@ -1,5 +1,9 @@
 //! Writes the members of [packs](super::packs) back to their rows: after a second, and in a takeover.
 //!
+//! A *pack* is one row of `claims` that holds many recent claims of a partition, and its *members* are the claimed
+//! executions. Their own rows in `executions` still look ready until they are *unpacked*. A *head* is a row in `heads`
+//! that counts a writer's commits, and a *fence* is the check that rejects a former owner's commits.
+//!
 //! Unpacking changes the result of no read, so it needs no fence, and may run late or twice. It holds the pack's lock,
 //! which a commit also needs to write a member's row.
 //!
@@ -28,7 +32,8 @@ const AGE_MAX: Duration = Duration::from_secs(1);
 /// The least time between two statements. Each also takes the packs that would become too old before the next.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Writes each member whose row it can lock, and empties each pack whose members were all written.
+/// Writes each member whose row it can lock, and empties each pack whose members were all written. `{lock}` is the
+/// locking clause, and `{rest}` is the statement's final query.
 const UNPACK: &str = concat!(
     "WITH seen AS MATERIALIZED (SELECT p.partition, n.seq, n.is_filled FROM unnest({partitions}) AS p (partition) \
         LEFT JOIN LATERAL ",
@@ -81,11 +86,13 @@ struct ByAge {
     packs: Arc<Packs>,
     ownership_cache: Arc<OwnershipCache>,
     counters: Arc<Counters>,
+    /// Held in shared mode during each statement, so that a commit that has timed out on its locks can wait for it.
     upkeep: Arc<RwLock<()>>,
     text: Arc<str>,
 }
 
 impl ByAge {
+    /// Sleeps until the oldest claim is due, unpacks, and repeats. It holds the pool weakly, so it ends with the store.
     async fn run(self, pool: Weak<Pool>, clock: Arc<dyn Clock>) {
         let mut next = Duration::ZERO;
         while let Some(since) = self.oldest() {
@@ -123,6 +130,7 @@ impl ByAge {
             let mut binds = Binds::default();
             binds.partitions(partitions.iter().copied());
             binds.uuid(node.as_uuid());
+            // The head after those of the committers belongs to this task.
             binds.small_int(COMMITTERS as i32);
             binds.int(self.ownership_cache.reached(node)[COMMITTERS]);
             binds
@@ -130,7 +138,8 @@ impl ByAge {
 
         let mut passed_over = BTreeSet::new();
         let _upkeep = self.upkeep.read().await;
-        // Without a row the head is behind, so the node commits no more.
+        // If no row comes back, the head is behind what this node has written. The node can then commit no more, so its
+        // packs are forgotten too.
         if let Some(row) = pool.repeatable(&self.text, binds).await?.first() {
             let column = Column::of(row, "heads", &node);
             self.ownership_cache.note_reached(node, COMMITTERS, column.int(0, "seq")?);

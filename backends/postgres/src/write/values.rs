@@ -1,4 +1,9 @@
 //! Binds row values column by column, in the order that the sections of the commit statement expect.
+//!
+//! A *section* is the query for one table and kind of change. Each constant here lists columns with their SQL types,
+//! and the function after it binds the same columns in the same order. An execution's `score` orders it within its
+//! queue, and `rank` repeats that score while it is ready. A *blob* is a payload or a result, a *kept* record is stored
+//! as bytes under a name, and a *pack* is one row that holds many recent claims of a partition.
 
 use super::form::Column;
 use super::rows::{EncodedExecution, InPartition};
@@ -130,6 +135,7 @@ pub(super) fn bind_packed(packs: &[InPartition<Vec<Arc<EncodedExecution>>>], bin
     let rows = || packs.iter().flat_map(|(_, entries)| entries);
     binds.partitions(packs.iter().flat_map(|(partition, entries)| entries.iter().map(|_| *partition)));
     binds.uuids(rows().map(|row| row.execution.id.uuid()));
+    // The score of an active execution is the expiry of its lease.
     binds.ints(rows().map(|row| row.entries.queue.score()));
     binds.maybe_texts(rows().map(|row| row.entries.held_by.as_ref().map(WorkerInstanceId::as_str)));
     binds.byte_strings(rows().map(|row| &row.record[..]));

@@ -1,6 +1,10 @@
 //! Groups the arguments of a function call by key and command.
 //!
 //! A commit has thousands of short arguments. Each group packs them into one buffer, which is reused for the next part.
+//!
+//! A *part* is one partition's share of a commit, and is written by one call of a Lua function. A *group* is the
+//! arguments of one Redis command on one of that partition's keys, which a [`Kind`] names. Grouping lets the function
+//! write many records with one command.
 
 use crate::keys::Kind;
 use leasehold_backend::StoreResult;
@@ -115,6 +119,7 @@ impl Groups {
     /// Adding one long member converts the set permanently, and the same call removes that member again. Returns the
     /// number of these extra writes.
     pub(crate) fn unpack_busy_sets(&mut self) -> usize {
+        // Each member takes two arguments: its score and itself.
         let is_busy =
             |verb: Verb, arguments: &Arguments| verb == Verb::ZAdd && arguments.ends.len() >= 2 * BUSY_MEMBERS;
         let busy = self.filled().filter(|(_, verb, arguments)| is_busy(*verb, arguments)).map(|(kind, ..)| kind);
@@ -133,6 +138,7 @@ impl Groups {
         self.0.values_mut().for_each(Arguments::clear);
     }
 
+    /// Returns the groups that have arguments. The others are only buffers that an earlier part has left.
     fn filled(&self) -> impl Iterator<Item = (Kind, Verb, &Arguments)> {
         let groups = self.0.iter().filter(|(_, arguments)| !arguments.ends.is_empty());
         groups.map(|((kind, verb, _), arguments)| (*kind, *verb, arguments))
@@ -147,6 +153,7 @@ impl Groups {
     /// Returns the number of arguments and their approximate size in bytes.
     pub(crate) fn size(&self) -> (usize, usize) {
         self.filled().fold((0, 0), |(count, bytes), (_, _, arguments)| {
+            // Each group adds three arguments of its own (see `write`), of about 12 bytes together.
             (count + 3 + arguments.ends.len(), bytes + 12 + arguments.bytes.len())
         })
     }

@@ -1,4 +1,8 @@
 //! Determines from each partition's head which parts the store has, after an unknown outcome or a failover.
+//!
+//! A *part* is one partition's share of a commit, and has *landed* if it was applied. A partition's *head* is the hash
+//! with its epoch, its owner's nonce and `seq`, the number of commits in that epoch. A takeover copies these to the
+//! fields `previous_*`. So a part has landed if one of the two heads is from its epoch and has a higher `seq`.
 
 use crate::RedisBackend;
 use crate::connection::{Call, SendOptions};
@@ -51,6 +55,7 @@ async fn read_heads(
         let values = origin.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
         let numbers = HEAD_FIELDS.iter().zip(&values).map(|(name, value)| origin.maybe_number(name, value));
         let numbers: Vec<Option<u64>> = numbers.collect::<StoreResult<_>>()?;
+        // Three consecutive fields form one head. It is missing if any of them is.
         let head = |first: usize| match *numbers.get(first..first + 3)? {
             [Some(epoch), Some(nonce), Some(seq)] => Some(Expected { partition, epoch, nonce, seq }),
             _ => None,

@@ -2,8 +2,10 @@
 //!
 //! A node runs two commits at a time on each primary, or one if commits wait for the disk or for replicas.
 //!
+//! A *batch* has one *part* for each partition that it changes, and the Lua function `lua/commit.lua` applies one part.
 //! The function writes each key with as few commands as possible, each with up to 4,000 arguments. When it adds eight
-//! or more members to a sorted set, it briefly adds a long member too, which makes the server use a skip list.
+//! or more members to a sorted set, it briefly adds a long member too, which makes the server use a skip list. In the
+//! diagram, *shape* is the check that the function's arguments add up.
 //!
 //! # Model
 //!
@@ -56,6 +58,7 @@ impl Commits for RedisBackend {
         if self.commits_are_cheap() { 2 } else { 1 }
     }
 
+    /// Each primary has its own committers. `committers_of` gives each primary a consecutive range of their numbers.
     fn committers_max(&self) -> usize {
         self.committers() * self.connections.topology().primaries.len().max(1)
     }
@@ -83,6 +86,8 @@ impl Commits for RedisBackend {
         self.commit_if(0, batch, &[]).await
     }
 
+    /// Sends one function call for each part. The heads count commits per partition, so the committer's number is not
+    /// needed.
     async fn commit_if(
         &self,
         _: usize,
@@ -108,6 +113,7 @@ impl Commits for RedisBackend {
             operations.push(one);
         }
 
+        // A commit without a response may have been applied, so it must not be sent again.
         let how = SendOptions { channel: Channel::Writes, repeatable: false, wait: self.wait() };
         let answers = self.connections.calls(&how, calls).await;
         let outcomes: Vec<StoreResult<PartOutcome>> = answers
@@ -181,7 +187,9 @@ fn of_part(error: &ServerError, part: &Part, operations: &Operations) -> StoreEr
             "record",
             "known to the engine but missing in the store",
         ),
+        // A failover has lost an earlier commit that this part depends on.
         "LOST" => Prerequisite::lost(),
+        // A write has failed after others were made, in an earlier commit or in this one.
         "BROKEN" | "HALFDONE" => errors::half_written(partition, &errors::text(error)),
         _ => errors::of_server(error),
     }

@@ -2,6 +2,10 @@
 //!
 //! A [`Writer`] turns the changes into writes of hashes, sorted sets and the stream, and collects them in [`Groups`].
 //! [`Operations::call`] then adds the checks that the function makes before it writes.
+//!
+//! A *part* is one partition's share of a commit. Redis knows no rules and cannot roll back, so this module derives
+//! every write in advance, including those to the indexes. A partition's *head* is the hash with its epoch, its owner's
+//! nonce and its commit count. A [`Kind`] names one of a partition's keys, and a *blob* is a payload or a result.
 
 use super::groups::{Groups, Verb};
 use crate::keys::{self, Keys, Kind};
@@ -62,7 +66,8 @@ impl Operations {
         writer.blobs(part);
         writer.events(part)?;
 
-        // Old events can be in the stream, or in the set of entries that an erasure has blanked.
+        // Trim the event log up to `last`. Old events can be in the stream, or in the sorted set to which an erasure of
+        // personal data moves the entries that it rewrites.
         if let Some(last) = part.changes.trim_log {
             let trim = writer.groups.of(Kind::Event, Verb::XTrim);
             trim.push(b"MINID");
@@ -80,12 +85,15 @@ impl Operations {
     /// have.
     pub(super) fn call(&self, part: &Part, keys: &Keys, groups: &Groups, needed: &[Expected]) -> Cmd {
         let expected = &part.expected;
+        // The function expects the head and the hash of executions as its first two keys, even if it writes no
+        // execution.
         let mut kinds = Vec::with_capacity(Kind::ALL.len());
         kinds.extend([Kind::Head, Kind::Execution]);
         kinds.extend(groups.kinds().filter(|kind| !matches!(kind, Kind::Head | Kind::Execution)));
         let function = if self.grows { Function::Commit } else { Function::CommitFinishing };
         let ids = self.created.len() + self.known.len();
         let (arguments, bytes) = groups.size();
+        // The constants are rough room for the keys and the fixed arguments.
         let mut call = Cmd::with_capacity(32 + ids + arguments, 512 + ids * 16 + bytes);
         function.begin(&mut call, kinds.len() + needed.len());
 
@@ -150,6 +158,7 @@ impl Writer<'_> {
         self.groups.of(kind, Verb::HDel).push(field);
     }
 
+    /// Adds a member to a sorted set. All scores are 0, so the members are ordered by their bytes.
     fn put_member(&mut self, kind: Kind, member: &[u8]) {
         self.operations.members += 1;
         let group = self.groups.of(kind, Verb::ZAdd);
@@ -201,6 +210,8 @@ impl Writer<'_> {
         Ok(())
     }
 
+    /// Writes or deletes an execution and its index entries, and notes whether the function must find it already
+    /// stored.
     fn execution(&mut self, id: Uuid, old: Option<&Execution>, new: Option<&Execution>) -> StoreResult<()> {
         let field = id.as_bytes();
         match (old, new) {
@@ -284,6 +295,8 @@ impl Writer<'_> {
             let group = self.groups.turn(Kind::Event, Verb::XAdd, turn);
             group.push_entry_id(part.expected.epoch, last);
             for event in events {
+                // A stream entry consists of fields and values. Every event has the same field name, which readers
+                // skip.
                 group.push(b"e");
                 group.push_with(|bytes| encode_into(event, bytes))?;
             }

@@ -1,7 +1,8 @@
-//! Opens a connection and logs in.
+//! Opens one connection to a Redis or Valkey server and logs in.
 //!
-//! The `redis` crate can open sockets itself. But it then fails on any unreadable authority of the system, even if
-//! the address names its own. It also drops the error with which a server closes a new connection.
+//! The `redis` crate can open sockets itself. But it then fails if any of the system's certificate authorities is
+//! unreadable, even if the address names its own. It also drops the error with which a server closes a new connection,
+//! such as that it has too many clients. This module reads that error, and calls it the server's *greeting*.
 
 use super::pipeline_error::PipelineError;
 use crate::address::Endpoint;

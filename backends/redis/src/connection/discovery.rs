@@ -6,6 +6,9 @@
 //! | Sentinels | their answer, queried with every heartbeat |
 //! | a list | the first primary that holds this store |
 //! | one address | a new connection to it |
+//!
+//! The result of a survey is a *topology*: the primaries, and the hash slots that each of them serves. The *seeds* are
+//! the servers that the store's URLs name.
 
 use super::{Channel, Connections, PipelineError, Primary, Topology};
 use crate::values;
@@ -37,7 +40,8 @@ impl Connections {
         Err(failure)
     }
 
-    /// Records the store's identity and the key that holds it.
+    /// Records the store's identity and the key that holds it, by which a survey recognises the primary that has this
+    /// store.
     pub(crate) fn set_identity(&self, key: Vec<u8>, store_id: Uuid) {
         self.identity.get_or_init(|| (key, store_id.to_string()));
     }
@@ -50,6 +54,7 @@ impl Connections {
     /// Looks for the primaries again. Keeps the known ones if it finds none.
     pub(super) async fn rediscover(&self) {
         let is_one_address = self.topology_builder.address.seeds.len() == 1 && self.sentinels.is_none();
+        // A single server has no successor to find. Its links simply reconnect.
         if is_one_address && !self.topology().clustered {
             return;
         }
@@ -73,6 +78,7 @@ impl Connections {
     pub(crate) async fn check_primaries(&self) {
         let topology = self.topology();
         if topology.clustered {
+            // A ping reopens a connection that has closed, and a new connection notices that its server has restarted.
             let ping = redis::cmd("PING");
             let met =
                 join_all(topology.primaries.iter().map(|primary| primary.send(Channel::Ownership, [&ping]))).await;
@@ -88,7 +94,8 @@ impl Connections {
         }
     }
 
-    /// Makes a new connection if the last login was refused, which old connections would hide.
+    /// Tries a new connection to each primary if the last login was refused. The open connections still work, so a
+    /// health check would otherwise miss the problem.
     pub(crate) async fn check_login(&self) -> Result<(), PipelineError> {
         if !self.topology_builder.address.credentials.are_refused() {
             return Ok(());
@@ -102,6 +109,7 @@ impl Connections {
         Ok(())
     }
 
+    /// Replaces the known topology.
     fn put(&self, topology: Topology) {
         *self.topology.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(topology);
     }
@@ -123,6 +131,7 @@ impl Connections {
 
         *outcome = found.map(|topology| {
             if topology.differs_from(&before) {
+                // The new primary may lack recent commits, so the node must reload its partitions.
                 self.topology_builder.runs.replaced();
             }
             self.put(topology);
@@ -170,6 +179,7 @@ impl Connections {
     }
 }
 
+/// Returns the topology of a store that is not a Cluster.
 fn single(primary: Arc<Primary>) -> Topology {
     Topology { primaries: vec![primary], ..Topology::default() }
 }

@@ -1,6 +1,8 @@
 //! Groups calls into pipelines, and maps the replies back to the calls.
 //!
-//! A call is identified by its index in the caller's list, which is also the index of its answer.
+//! A *call* is a list of commands for one hash slot. Sending all calls for one primary as one pipeline takes a single
+//! round trip, and needs only one wait for the disk or for replicas. A call is identified by its index in the caller's
+//! list, which is also the index of its answer.
 
 use super::pipeline_error::PipelineError;
 use super::topology::{Channel, Primary, Topology};
@@ -140,6 +142,7 @@ impl Group {
 
             Ok(Ok(sent)) => {
                 for (&(at, _), values) in self.members.iter().zip(sent.values) {
+                    // An error has a remedy if the server did not start the command, so the call is safe to send again.
                     let remedy = values.iter().find_map(error_of).and_then(errors::remedy);
                     if let Some(remedy) = remedy {
                         again.load |= remedy == Remedy::Load;

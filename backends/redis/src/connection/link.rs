@@ -1,7 +1,8 @@
 //! A *link* is one connection that is opened on demand, and reopened after it was lost.
 //!
-//! Each new connection checks that it leads to the right kind of server, and reports that server's identity to
-//! [`Runs`].
+//! Each new connection checks that it leads to the right kind of server. It also reports that server's identity to
+//! [`Runs`], which detects restarts and failovers. `Runs` then starts a new *generation*, and every link replaces its
+//! older connection.
 
 use super::dial::{Connection, dial};
 use super::pipeline_error::PipelineError;
@@ -44,7 +45,9 @@ pub(crate) struct Link {
     role: Role,
     timeouts: Timeouts,
     counters: Arc<Counters>,
+    /// Detects restarted or replaced servers.
     runs: Arc<Runs>,
+    /// Knows the store's latency, by which the timeout of a login is extended.
     heartbeats: Arc<Heartbeats>,
     state: Mutex<State>,
     closed: AtomicBool,
@@ -58,10 +61,12 @@ struct State {
     made: u64,
     /// The generation of [`Runs`] in which the connection was made.
     generation: u64,
+    /// The time of the last call, which is compared with [`IDLE_MAX`].
     used_at: Option<Instant>,
 }
 
 impl State {
+    /// Returns the connection, unless it has closed, has been idle for too long or is from an earlier generation.
     fn usable(&self, generation: u64) -> Option<&Connection> {
         let is_current = self.generation == generation && self.used_at.is_some_and(|at| at.elapsed() < IDLE_MAX);
         self.connection.as_ref().filter(|connection| is_current && !connection.has_closed())
@@ -147,6 +152,7 @@ impl Link {
         Ok((connection, state.made))
     }
 
+    /// Opens a connection, checks that the server has the expected [`Role`], and reports its identity to [`Runs`].
     async fn connect(&self) -> Result<Connection, PipelineError> {
         let address = self.endpoint.address();
         let failed = |error| PipelineError::of_connect(&address, &error);
@@ -188,6 +194,7 @@ impl Link {
         let credentials = &self.endpoint.credentials;
         match failure {
             None if credentials.set_refused(false) => tracing::info!("the store accepts new connections again"),
+            // Before the first successful connection, the refusal fails the start of the node, which reports it.
             Some(PipelineError::Denied(cause)) if self.runs.any_met() && credentials.set_refused(true) => {
                 tracing::error!(
                     cause,
@@ -199,6 +206,7 @@ impl Link {
         }
     }
 
+    /// Discards the connection with the number `made`, unless it has been replaced already.
     async fn drop_connection(&self, made: u64) {
         let mut state = self.state.lock().await;
         if state.made == made {

@@ -1,4 +1,8 @@
-//! Sends each call to the primary that serves its hash slot.
+//! Sends each *call*, a list of commands for one hash slot, to the primary that serves that slot.
+//!
+//! The store does this itself because the `redis` crate's Cluster client hides its connections, and a wait for replicas
+//! applies only to the connection that wrote. The *library* is the store's Lua functions, which each server must have
+//! loaded.
 //!
 //! Each primary gets one pipeline, and all are sent at once. If the server did not start a command, because the slot
 //! has moved or the library is missing, the cause is fixed and the command is resent. A pipeline without a response may
@@ -41,7 +45,7 @@ use tokio::sync::Mutex;
 /// The most commands of one pipeline.
 const COMMANDS_MAX: usize = 512;
 
-/// Maximum tries of a call whose refusals have a remedy.
+/// The most tries of a call that the server rejects for a cause that can be fixed, such as a moved slot.
 const TRIES: usize = 4;
 
 /// Commands for one slot, answered together.
@@ -52,7 +56,7 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// Commands for the slot of a tag.
+    /// Returns a call for the slot of a hash tag, which is the part of a key's name between braces.
     pub(crate) fn new(tag: &str, commands: Vec<Cmd>) -> Self {
         Self { slot: slot_of(tag), commands }
     }
@@ -146,7 +150,7 @@ pub(crate) struct Connections {
     topology_builder: TopologyBuilder,
     topology: RwLock<Arc<Topology>>,
     sentinels: Option<Sentinels>,
-    /// The key of the store's description and the identity in it, once the store is prepared.
+    /// The key of the store's metadata and the store id in it, once the store is prepared.
     identity: OnceLock<(Vec<u8>, String)>,
     /// The outcome of the last *survey*, a search for the primaries. The lock admits one survey at a time.
     survey: Mutex<Result<(), PipelineError>>,
@@ -192,7 +196,8 @@ impl Connections {
         &self.topology_builder.runs
     }
 
-    /// Returns the runtime for work that a heartbeat starts on other connections.
+    /// Returns the runtime for work that a heartbeat starts on other connections. Heartbeats may have a runtime of
+    /// their own, and the runtime that opens a connection also drives it.
     pub(crate) fn home(&self) -> Handle {
         self.home.read().unwrap_or_else(PoisonError::into_inner).clone()
     }

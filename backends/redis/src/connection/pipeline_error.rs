@@ -1,4 +1,7 @@
-//! The reasons for which a pipeline has no answer.
+//! Classifies the reasons for which a pipeline of Redis commands got no answer.
+//!
+//! The class tells the caller whether the commands may have run, and whether a retry can succeed without an operator's
+//! help.
 
 use redis::{ErrorKind, RedisError};
 
@@ -18,7 +21,7 @@ pub(crate) enum PipelineError {
 }
 
 impl PipelineError {
-    /// Sorts the failure of a connection attempt.
+    /// Classifies the failure of a connection attempt.
     pub(super) fn of_connect(address: &str, error: &RedisError) -> Self {
         let text = format!("{address}: {error}");
         if error.kind() == ErrorKind::AuthenticationFailed
@@ -29,7 +32,7 @@ impl PipelineError {
                  a password that changes, use password_file or password_command."
             ));
         }
-        // The errors of rustls come as errors of input and output.
+        // The errors of rustls arrive as I/O errors, so only their text identifies them.
         let of_tls = ["peer certificate", "fatal alert", "corrupt message"].iter().any(|part| text.contains(part));
         if of_tls || error.kind() == ErrorKind::InvalidClientConfig {
             return Self::Denied(format!(
@@ -45,7 +48,7 @@ impl PipelineError {
         Self::Unreached(text)
     }
 
-    /// Sorts the error that a server sends before it closes a new connection.
+    /// Classifies the error that a server sends before it closes a new connection.
     pub(super) fn of_greeting(address: &str, error: &str) -> Self {
         let text = format!("{address} refuses new connections: {}", error.trim_end_matches('.'));
         if error.contains("max number of clients") {
@@ -57,7 +60,8 @@ impl PipelineError {
         }
     }
 
-    /// Returns the more helpful of two servers' failures.
+    /// Returns the more helpful of two servers' failures. `Denied` is the most helpful, then `Crowded`, then `Replica`.
+    /// Of two equal ones, the later is returned, except that the first `Denied` stays.
     pub(super) fn or(self, later: Self) -> Self {
         match (&self, &later) {
             (Self::Denied(_), _)

@@ -1,4 +1,8 @@
 //! Tracks how far each replica of a Cluster's primary has got, and for how long it has been behind.
+//!
+//! A node waits for the replicas before it passes a commit's effects on to another partition, because a failover could
+//! still lose that commit. A replica that stays behind must not block this for ever, so it becomes *overdue*. One such
+//! wait, which several callers can share, is a *round*.
 
 use super::link::Link;
 use crate::values::{field, text};
@@ -12,23 +16,27 @@ use tokio::sync::Mutex;
 /// A replica that is behind for this long is *overdue*: nobody waits for it until it has caught up.
 pub(super) const LAG_MAX: Duration = Duration::from_secs(60);
 
-/// The interval at which such a replica is polled, and the time limit of each poll.
+/// The interval at which an overdue replica is polled.
 const RECHECK_EVERY: Duration = Duration::from_secs(5);
+/// The time limit of each poll of an overdue replica.
 const RECHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A position in a replication stream.
 pub(super) struct Position {
+    /// The replication id. Offsets can only be compared within one stream.
     pub stream: String,
     pub offset: u64,
 }
 
 impl Position {
+    /// Reads the position of a replica or a primary from its reply to `INFO replication`.
     pub fn parse(info: &str) -> Option<Self> {
         let offset = field(info, "slave_repl_offset").or_else(|| field(info, "master_repl_offset"))?;
         Some(Self { stream: field(info, "master_replid")?.to_owned(), offset: offset.parse().ok()? })
     }
 }
 
+/// The connection to one replica, and what is known of its lag.
 pub(super) struct Replica {
     link: Link,
     /// The offset that it has failed to reach, and since when.
@@ -36,6 +44,7 @@ pub(super) struct Replica {
     polled_at: Duration,
 }
 
+/// The result of polling a replica.
 pub(super) enum Progress {
     CaughtUp,
     Behind,
@@ -50,6 +59,7 @@ impl Replica {
 
     /// Polls the replica, and compares its position with `wanted`. An overdue replica is polled only occasionally.
     pub async fn progress(&mut self, wanted: &Position, now: Duration) -> Progress {
+        // The replica counts as behind from now on, until a poll shows that it has caught up.
         let (missed, since) = *self.behind.get_or_insert((wanted.offset, now));
         let is_overdue = now >= since + LAG_MAX;
         if is_overdue && now < self.polled_at + RECHECK_EVERY {
@@ -70,6 +80,7 @@ impl Replica {
             self.behind = Some((wanted.offset, since));
             Progress::Overdue
         } else {
+            // An overdue replica that has reached the offset it had missed is waited for again, with a new minute.
             self.behind.take_if(|_| is_overdue);
             Progress::Behind
         }
@@ -81,11 +92,13 @@ impl Replica {
     }
 }
 
+/// The replicas of one primary, by host and port.
 pub(super) type Replicas = BTreeMap<(String, u16), Replica>;
 
 /// The result of one [round](super::replication) of waiting, and the slots for which it holds.
 pub(super) type Round = StoreResult<(Replication, Vec<RangeInclusive<u16>>)>;
 
+/// The state that a round keeps locked while it runs.
 #[derive(Default)]
 pub(super) struct State {
     pub replicas: Replicas,
@@ -95,6 +108,7 @@ pub(super) struct State {
 
 /// Follows the replicas of one primary.
 pub(super) struct ReplicaWatch {
+    /// The connection to the primary, on which a round reads its offset and its list of replicas.
     pub link: Link,
     pub clock: SystemClock,
     /// The number of the next round that starts.

@@ -59,6 +59,8 @@ impl Connections {
         round
     }
 
+    /// Runs one round: polls the replicas until each has the offset that the primary had at the start, or has been
+    /// behind for so long that it is given up.
     async fn round(&self, primary: &Primary, replicas: &mut Replicas) -> Round {
         let clock = &primary.replicas.clock;
         let mut first_offset = None;
@@ -67,9 +69,11 @@ impl Connections {
             // Each poll reads the shard again, because the Cluster may have marked a replica as failed.
             let (current, shard) = match self.read_shard(primary).await? {
                 Ok(found) => found,
+                // The server does not reveal its slots either, so this result holds for all of them.
                 Err(reason) => return Ok((Replication::Unconfirmed(reason), vec![0..=u16::MAX])),
             };
-            // The stream gets a new id when the first replica attaches, but the offsets go on.
+            // The target is the first offset that was read, but in the current stream. The stream gets a new id when
+            // the first replica attaches, but the offsets go on.
             let wanted =
                 Position { offset: current.offset.min(*first_offset.get_or_insert(current.offset)), ..current };
             replicas.retain(|address, _| shard.replicas.contains(address));
@@ -118,6 +122,7 @@ impl Connections {
         Ok(found.ok_or_else(|| format!("The server {address} does not report its replicas or its replication offset")))
     }
 
+    /// Creates the link to one replica, with the primary's login.
     fn replica(&self, primary: &Primary, host: &str, port: u16) -> Replica {
         let endpoint = primary.endpoint.at(host.to_owned(), port);
         // The restart of a replica loses nothing, so it must not count as a changed server.

@@ -18,18 +18,21 @@ pub(crate) struct Run {
     id: String,
     /// The replication id of a server that was promoted.
     ///
-    /// The id of any other server is no sign: it also changes when the first replica attaches.
+    /// Any other server's replication id says nothing about a failover, because it also changes when the first replica
+    /// attaches.
     promotion: Option<String>,
 }
 
 impl Run {
     /// Reads two sections of `INFO`.
     pub(crate) fn read(server: &str, replication: &str) -> Option<Self> {
+        // `master_replid2` is all zeros until a server is promoted.
         let was_promoted = field(replication, "master_replid2").is_some_and(|id| id.bytes().any(|digit| digit != b'0'));
         let promotion = field(replication, "master_replid").filter(|_| was_promoted).map(str::to_owned);
         Some(Self { id: field(server, "run_id")?.to_owned(), promotion })
     }
 
+    /// Returns true if this is the same process as `before`, and it has not been promoted since.
     fn continues(&self, before: &Self) -> bool {
         self.id == before.id && (self.promotion.is_none() || self.promotion == before.promotion)
     }
@@ -38,7 +41,7 @@ impl Run {
 /// The latest run at each address, and whether any has changed.
 #[derive(Debug, Default)]
 pub(crate) struct Runs {
-    /// By address.
+    /// The latest run that was seen at each address.
     met: Mutex<HashMap<String, Run>>,
     changed: AtomicBool,
     generation: AtomicU64,

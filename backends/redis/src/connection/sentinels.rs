@@ -1,7 +1,8 @@
 //! Finds the primary through Sentinels.
 //!
-//! The Sentinel that last named a working primary is queried first. A primary
-//! counts only if it calls itself one.
+//! Redis Sentinels monitor a primary and promote a replica when it fails, so the primary's address can change. The
+//! Sentinel that last named a working primary is queried first. A Sentinel's answer may be out of date, so a server is
+//! accepted only if it also reports that it is a primary.
 
 use super::link::{Link, Role};
 use super::topology::{Channel, Primary, Topology, TopologyBuilder};
@@ -24,6 +25,7 @@ pub(super) struct Sentinels {
 }
 
 impl Sentinels {
+    /// Returns the Sentinels of the store's address, or `None` if it names none.
     pub(super) fn of(topology_builder: &TopologyBuilder) -> Option<Self> {
         let sentinel = topology_builder.address.sentinel.as_ref()?;
         let link = |endpoint| topology_builder.link(endpoint, Role::Sentinel, topology_builder.timeouts.reads);
@@ -32,7 +34,8 @@ impl Sentinels {
         Some(Self { name: sentinel.name.clone(), links: links.collect(), next: 0.into(), login: 0.into() })
     }
 
-    /// Returns the primary, with its connections if it is known.
+    /// Asks each Sentinel in turn, and returns the first working primary. If `before` has that server, its open
+    /// connections are reused.
     pub(super) async fn primary(
         &self,
         topology_builder: &TopologyBuilder,
@@ -45,6 +48,7 @@ impl Sentinels {
             let found = async {
                 let (host, port) = self.query(&self.links[at]).await?;
                 let primary = topology_builder.primary(&topology_builder.address.seeds[0].at(host, port), before);
+                // A new connection fails if the server is a replica.
                 primary.send(Channel::Reads, [&redis::cmd("PING")]).await.map(|_| primary)
             };
             match found.await {

@@ -1,6 +1,7 @@
 //! Reads a primary's slots and replicas from its response to `CLUSTER NODES`.
 //!
-//! `CLUSTER SLOTS` would not do: it leaves out a replica until gossip has brought that replica's offset.
+//! A *shard* is one primary of a Cluster with its replicas. A node needs the list of replicas to wait until they have a
+//! commit. `CLUSTER SLOTS` would not do: it leaves out a replica until gossip has brought that replica's offset.
 
 use std::ops::RangeInclusive;
 
@@ -20,6 +21,7 @@ struct Node<'a> {
     port: u16,
     hostname: Option<&'a str>,
     flags: Vec<&'a str>,
+    /// The id of the primary that this node replicates.
     primary: &'a str,
     slots: Vec<RangeInclusive<u16>>,
 }

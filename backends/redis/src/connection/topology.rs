@@ -1,4 +1,8 @@
-//! Maps hash slots to a single server or to the primaries of a Cluster.
+//! Maps hash slots to a single server or to the primaries of a Cluster, and holds the connections to each primary.
+//!
+//! Redis answers a connection's commands in order, so one slow command delays all later ones. Each primary therefore
+//! has separate connections for separate purposes, which a [`Channel`] selects. A *link* is one connection that reopens
+//! on demand. A *burial* marks a node as dead, and an *urgent* read is one that the node cannot work without.
 
 use super::link::{Link, Role, Timeouts};
 use super::pipeline_error::PipelineError;
@@ -29,10 +33,11 @@ pub(crate) fn slot_of(tag: &str) -> u16 {
 pub(crate) struct Primary {
     pub(crate) address: String,
     pub(super) endpoint: Endpoint,
-    /// Each primary has its own, so that a silent one holds up no other.
+    /// Limits the concurrent reads. Each primary has its own gate, so that an unresponsive one holds up no other.
     pub(super) gate: ReadGate,
     /// The first one carries the urgent reads, which must not stand behind large answers for callers.
     reads: Vec<Link>,
+    /// Counts the reads that are not urgent, which take turns on the other links.
     next_read: AtomicUsize,
     /// Commits have their own link, because a wait for the disk or for replicas blocks the whole connection.
     writes: Link,
@@ -40,6 +45,7 @@ pub(crate) struct Primary {
     ownership: Link,
     /// Opened by the first heartbeat, so the runtime of heartbeats drives it.
     heartbeats: Link,
+    /// Follows how far this primary's replicas have got.
     pub(super) replicas: ReplicaWatch,
 }
 
@@ -106,7 +112,8 @@ impl Primary {
         let lacks_login =
             matches!(answers, Err(PipelineError::Unreached(_) | PipelineError::Crowded(_) | PipelineError::Denied(_)));
         if channel == Channel::Heartbeats && lacks_login && self.ownership.is_open() {
-            // The node has registered over that connection. If it fails too, the login's failure names the cause.
+            // The heartbeat cannot open its own connection, so it borrows the one over which the node has registered.
+            // If that fails too, the first error is returned, because it names the cause.
             return Box::pin(self.ownership.send(pipeline)).await.or(answers);
         }
         if channel == Channel::Reads && matches!(answers, Err(PipelineError::Lost(_))) {
@@ -188,10 +195,13 @@ impl Topology {
 /// Makes topologies, keeping the connections to servers that stay.
 pub(crate) struct TopologyBuilder {
     pub(crate) address: Address,
+    /// The kind of server that the links to primaries accept.
     pub(crate) role: Role,
+    /// The number of connections for reads to each primary.
     pub(crate) readers: usize,
     pub(crate) timeouts: ChannelTimeouts,
     pub(crate) counters: Arc<Counters>,
+    /// Detects restarted or replaced servers.
     pub(crate) runs: Arc<Runs>,
     pub(crate) heartbeats: Arc<Heartbeats>,
 }

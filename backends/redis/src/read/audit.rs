@@ -4,6 +4,9 @@
 //! An audit makes all [`PASSES`] over one partition after another. Each call reads a page of one key, and derives the
 //! *suspects*: repairs that might be needed. `lua/audit.lua` then reports which of them would change something. It
 //! skips a record that a commit has changed meanwhile.
+//!
+//! A sorted set is an index of a hash's records, so damage can leave an entry missing or stale. A [`Kind`] names one of
+//! a partition's keys. A suspect is stored as a [`Flaw`], whose `evidence` holds the arguments of its repair.
 
 use super::scans::ID_BYTES;
 use super::{guarded, of_partition, scan_call};
@@ -61,6 +64,7 @@ enum Mode {
 #[async_impl]
 impl Audits for RedisBackend {
     async fn audit(&self, from: &AuditCursor) -> StoreResult<AuditPage> {
+        // The cursor names a partition, a pass over one of its keys, and a position in that key.
         let mut left = self.config()?.all().skip_while(|partition| partition.number() != from.partition);
         let Some((partition, &(key, hash))) = left.next().zip(PASSES.get(usize::from(from.pass))) else {
             return Ok(AuditPage::default());
@@ -89,6 +93,7 @@ impl Audits for RedisBackend {
         if !suspects.is_empty() {
             let needed = guarded(self, partition, self.repairs(partition, Mode::Check, &suspects)).await?;
             let needed = Origin::new("audit", &partition).list(needed)?;
+            // The server returns the positions of the repairs that would change something.
             flaws.extend((0..).zip(suspects).filter(|(at, _)| needed.contains(&Value::Int(*at))).map(|(_, flaw)| flaw));
         }
 
@@ -171,6 +176,8 @@ impl RedisBackend {
             let record = origin.maybe_bytes(record)?;
             let field = if tail == 0 { &member[..] } else { &member[member.len().saturating_sub(tail)..] };
             let seen = &Seen { hash, field, bytes: record.as_deref().unwrap_or_default() };
+            // Only the members of an execution depend on its record's contents. The others need only the record to
+            // exist.
             let stale = tail > 0 && members(partition, seen).is_some_and(|due| !due.contains(&(set, member.clone())));
             if record.is_none() || stale {
                 suspects.push(repair(partition, seen, "ZREM", set, &member));
@@ -200,6 +207,7 @@ fn members(partition: Partition, &Seen { hash, field, bytes }: &Seen<'_>) -> Opt
     })
 }
 
+/// Returns a flaw in `key` without a repair. It names an execution if the record's field starts with an execution's id.
 fn flaw(kind: FlawKind, partition: Partition, &Seen { hash, field, .. }: &Seen<'_>, key: Kind) -> Flaw {
     let id = field.first_chunk().filter(|_| matches!(hash, Kind::Execution | Kind::Attempt));
     Flaw { kind, table: key.as_str(), partition, execution: id.copied().map(Uuid::from_bytes), evidence: Vec::new() }
@@ -207,6 +215,7 @@ fn flaw(kind: FlawKind, partition: Partition, &Seen { hash, field, .. }: &Seen<'
 
 /// Returns a flaw whose evidence is the arguments of its repair.
 fn repair(partition: Partition, seen: &Seen<'_>, command: &str, key: Kind, member: &[u8]) -> Flaw {
+    // The function gets all keys in the order of `Kind::ALL`, and Lua counts from 1.
     let number = |kind: Kind| (kind as usize + 1).to_string().into_bytes();
     let &Seen { hash, field, bytes } = seen;
     let evidence = vec![number(hash), field.into(), bytes.into(), command.into(), number(key), member.into()];

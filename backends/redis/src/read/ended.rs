@@ -1,6 +1,9 @@
 //! Merges the ended executions of all partitions by time of completion.
 //!
 //! Each partition is first read for a small share of the page. Only those that may hold more of it are read again.
+//!
+//! Each partition has its own sorted set of ended executions, because a commit can write only the keys of one hash
+//! slot. A list over the whole store must therefore merge them.
 
 use super::{guarded_answer, guarded_call};
 use crate::RedisBackend;
@@ -14,6 +17,7 @@ use leasehold_core::time::TimestampMs;
 use std::cmp::Ordering;
 use uuid::Uuid;
 
+/// Returns the first `limit` ended executions after the cursor, ordered by time, partition and UUID.
 pub(super) async fn list(store: &RedisBackend, after: Option<Ended>, limit: usize) -> StoreResult<Vec<Ended>> {
     // The partitions that may have more entries for this page, each with its cursor.
     let mut open: Vec<_> = store.config()?.flows().map(|partition| (partition, after)).collect();
@@ -37,6 +41,7 @@ pub(super) async fn list(store: &RedisBackend, after: Option<Ended>, limit: usiz
                     entry(partition, member).ok_or_else(|| origin.corrupt("entry", "expected a time and an id"))?,
                 );
             }
+            // A partition that has filled its share may have more. Its cursor is the entry that was just added.
             if members.len() == share {
                 open.push((partition, found.last().copied()));
             }

@@ -1,4 +1,8 @@
 //! Implements the paged lists that the API, retention and the consistency checker read.
+//!
+//! Each list is a range of a sorted set, read together with the records of its members. Redis has no index across
+//! partitions, so a list over the whole store reads every partition and merges the results. The checker compares a
+//! store's indexes with its records. A *guarded* command fails if a commit has left the partition half written.
 
 use super::scans::{ID_BYTES, executions, id_of};
 use super::{guarded, guarded_answer, guarded_call, log, page, scan_call, scanned};
@@ -21,7 +25,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Number of bytes in a member that identify an attempt.
+/// The length of an attempt's member: 16 bytes for its execution's id and 4 for its index.
 const ATTEMPT_BYTES: usize = 20;
 
 #[async_impl]
@@ -58,6 +62,7 @@ impl Lists for RedisBackend {
         limit: usize,
     ) -> StoreResult<Vec<ExpiredLease>> {
         let mut found = Vec::new();
+        // The partitions that may have more active executions, each with its cursor.
         let mut open: Vec<(Partition, Option<Uuid>)> =
             self.config()?.flows().map(|partition| (partition, None)).collect();
         while !open.is_empty() {
@@ -158,8 +163,8 @@ impl Lists for RedisBackend {
 
     /// Reads one execution's entries from the sorted sets, regardless of its record.
     ///
-    /// All ready, active and timer entries are read, so that a stale one is found. The other queues
-    /// share one kind of entry; their name comes from the record.
+    /// All ready, active and timer entries are read, so that a stale one is found. Delayed, blocked and suspended
+    /// executions share one kind of entry, so the name of their queue comes from the record.
     async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
         let partition = execution.home();
         let id = execution.uuid();

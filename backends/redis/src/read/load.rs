@@ -1,4 +1,7 @@
 //! Loads records and blobs by key, with one function call that reads several hashes.
+//!
+//! A partition loads what a command needs and its cache lacks. Each kind of record has its own hash, and so have the
+//! *blobs*, which are payloads and results. A Lua function runs atomically, so all values come from one snapshot.
 
 use crate::RedisBackend;
 use crate::connection::{Call, SendOptions};
@@ -37,6 +40,7 @@ impl Loads for RedisBackend {
         }
 
         let wanted = wanted(record_keys, blobs)?;
+        // The function gets the partition's head first, and then each hash with its number of fields and the fields.
         let mut names = vec![self.keys.of(partition, Kind::Head)];
         names.extend(wanted.iter().map(|hash| self.keys.of(partition, hash.kind)));
         let names: Vec<&[u8]> = names.iter().map(Vec::as_slice).collect();

@@ -1,7 +1,8 @@
-//! Reads a partition's log, and blanks an event for an erasure.
+//! Reads a partition's event log. It also *blanks* an event, that is, removes its reasons, for an *erasure* of an
+//! execution's personal data.
 //!
-//! An entry holds the events of one commit. It lies in the stream until an erasure moves it to the sorted set of
-//! blanked entries, and never moves back.
+//! An entry holds up to 64 events of one commit. A Redis stream's entries cannot be changed, so an erasure moves the
+//! entry from the stream to the sorted set of blanked entries. It never moves back, and every read merges the two.
 
 use super::{guarded, of_partition};
 use crate::RedisBackend;
@@ -23,7 +24,7 @@ pub(super) struct Entry {
     member: Vec<u8>,
 }
 
-/// Returns the entries that hold at least the next `limit` events after a place, in order.
+/// Returns the entries that hold at least the next `limit` events after the event `after`, in order.
 pub(super) async fn entries(
     store: &RedisBackend,
     partition: Partition,
@@ -85,6 +86,7 @@ pub(super) async fn last_before(
 /// Blanks the values of an event. A stream's entries cannot be changed, so the entry moves to the sorted set. Retries
 /// if another erasure has changed the same entry meanwhile.
 pub(super) async fn blank_event(store: &RedisBackend, partition: Partition, id: EventId) -> StoreResult<()> {
+    // The first entry after the previous event is the one that holds this event.
     let before = EventId { number: id.number.saturating_sub(1), ..id };
     for _ in 0..log::BLANK_TRIES {
         let Some(entry) = entries(store, partition, Some(before), 1).await?.into_iter().next() else { return Ok(()) };
@@ -96,6 +98,7 @@ pub(super) async fn blank_event(store: &RedisBackend, partition: Partition, id: 
         command.arg([keys::blanked_name(entry.last).as_bytes(), b":", &bytes].concat());
         let how = SendOptions { channel: Channel::Writes, repeatable: true, wait: store.wait() };
         let answer = store.connections.call(&how, Call::new(&tag_of(partition), vec![command])).await;
+        // Any other reply means that the entry has changed since it was read.
         if answer.write()?.pop() == Some(Value::Int(1)) {
             return Ok(());
         }
@@ -103,6 +106,7 @@ pub(super) async fn blank_event(store: &RedisBackend, partition: Partition, id: 
     Err(log::contended())
 }
 
+/// Parses an event id of the form `epoch-number`.
 fn id_of(origin: &Origin<'_>, name: &[u8]) -> StoreResult<EventId> {
     let numbers = str::from_utf8(name).ok().and_then(|name| name.split_once('-'));
     let id =
@@ -119,7 +123,7 @@ fn of_set(origin: &Origin<'_>, member: Vec<u8>) -> StoreResult<Entry> {
     Ok(Entry { last, events, member })
 }
 
-/// Reads an entry of the stream: the id of its last event, and a list of a letter and an event, repeated.
+/// Reads an entry of the stream: the id of its last event, and pairs of a field name, which is ignored, and an event.
 fn of_stream(origin: &Origin<'_>, entry: Value) -> StoreResult<Entry> {
     let mut parts = origin.list(entry)?.into_iter();
     let (Some(id), Some(fields)) = (parts.next(), parts.next()) else {

@@ -3,6 +3,9 @@
 //! A Lua function reads anything that spans several keys, such as a range of a sorted set with its records. Other reads
 //! are plain commands, which are *guarded*: sent together with a check that the partition is not marked `broken`. A
 //! list over all partitions reads each of them, with one pipeline per primary, and merges the results.
+//!
+//! A partition is marked `broken` when a commit fails after its first write. Redis cannot roll back, so its data must
+//! not be trusted until an operator has repaired it.
 
 mod audit;
 mod ended;
@@ -66,10 +69,12 @@ async fn guarded(store: &RedisBackend, partition: Partition, command: Cmd) -> St
     guarded_answer(partition, answer)
 }
 
+/// Returns a call that reads the `broken` mark and then runs `command`.
 fn guarded_call(store: &RedisBackend, partition: Partition, command: Cmd) -> Call {
     Call::new(&tag_of(partition), vec![read_broken_mark(store, partition), command])
 }
 
+/// Returns the command's reply from the answer to a [`guarded_call`], or an error if the partition is `broken`.
 fn guarded_answer(partition: Partition, answer: Answer) -> StoreResult<Value> {
     let mut values = of_partition(partition, answer)?;
     let value = values.pop().unwrap_or(Value::Nil);

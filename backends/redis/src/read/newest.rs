@@ -3,6 +3,9 @@
 //! The list is ordered by *place*: the time of completion or creation, and then the id. [`merge`] finds the highest
 //! places from the sorted sets, and [`list`] then reads only the records of those. A ready execution's place is derived
 //! from its rank, which may not reflect its creation time. The record reveals such a false place, which is skipped.
+//!
+//! A *rank* is a ready execution's position in its queue. It normally follows from the priority and the creation time,
+//! so most ready executions need no separate index entry by creation time. A *fair* lane ranks by another time.
 
 use super::ended::entry;
 use super::{guarded_answer, guarded_call};
@@ -28,6 +31,8 @@ type At = (TimestampMs, ExecutionId);
 /// The most places that are read beyond a page, to make up for false ones.
 const FURTHER_MAX: usize = 4096;
 
+/// Returns up to `limit` executions before the place `before`, newest first. `ended` selects the finished or the open
+/// ones.
 pub(super) async fn list(
     store: &RedisBackend,
     ended: bool,
@@ -73,6 +78,7 @@ async fn merge(store: &RedisBackend, ended: bool, before: At, limit: usize) -> S
     let mut open: Vec<_> = store.config()?.flows().map(|partition| (partition, before)).collect();
     let mut found = BTreeSet::new();
     while !open.is_empty() {
+        // Ask for twice the even share, so that one round is usually enough.
         let share = (2 * limit).div_ceil(open.len()).min(limit);
         let calls = open.iter().map(|&(partition, before)| call(store, ended, partition, before, share)).collect();
         let answers = store.connections.calls(&SendOptions::READ, calls).await;

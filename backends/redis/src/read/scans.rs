@@ -1,4 +1,9 @@
 //! Scans one partition's timers, queues, active executions and kept records, as ranges of its sorted sets.
+//!
+//! A partition's owner uses these scans to find work that is ready or due. A *kept* record is one that is stored as
+//! opaque bytes under a name. A *group* is the queue of one lane and one set of required capabilities, ordered by
+//! *rank*. A *window* is a range of a sorted set. A *guarded* command fails if a commit has left the partition half
+//! written.
 
 use super::{guarded, page, scan_call, scanned};
 use crate::RedisBackend;
@@ -97,6 +102,7 @@ impl Scans for RedisBackend {
     ) -> StoreResult<Vec<Record>> {
         let names = kept_bounds(range, after)?;
         let window = Window::between(&names.start, &names.end);
+        // The last argument, 0, says that the whole member is the record's name.
         let call = |partition| scan_call(self, partition, (Kind::Listed, Kind::Kept), &window, page(limit), 0);
         let answers = self.connections.calls(&SendOptions::READ, partitions.iter().copied().map(call).collect()).await;
 

@@ -2,6 +2,9 @@
 //!
 //! One statement looks up keys of several kinds, so that all come from one snapshot. Each key is sent with its position
 //! in the request, which the result row repeats. `CROSS JOIN` makes SQLite loop over the keys, not over the table.
+//!
+//! A *blob* is a payload or a result, and a *kept* record is one that is stored as bytes under a name. `VALUES` calls
+//! its columns `column1`, `column2` and so on.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;
@@ -133,7 +136,7 @@ fn statement(partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> Sto
     let mut binds = Binds::with_capacity(1 + (keys.len() + blobs.len()) * 6);
     binds.partition(partition);
     let mut sql = String::new();
-    // Every value is numbered, since the partition is used many times.
+    // Every placeholder is numbered, because the partition, `?1`, is used many times.
     let mut next = 2;
     for kind in Kind::ALL {
         let count = match kind {

@@ -119,6 +119,7 @@ impl Queues for SqliteBackend {
     }
 }
 
+/// Parses a row of (lane, requirements). The requirements are separated by commas.
 fn group(row: &Row) -> StoreResult<ReadyGroup> {
     let column = Column::of(row, "executions", &"ready");
     let lane_id = column.lane(0)?;

@@ -2,6 +2,9 @@
 //!
 //! An audit makes one pass over each of [`TABLES`]. In `executions`, it compares the derived columns with the records.
 //! In the others, it looks for *orphans*: rows whose execution no longer exists.
+//!
+//! The *derived* columns are those that a commit computes from an execution's encoded record, such as its queue. Damage
+//! or a manual edit can make them disagree with it.
 
 use super::executions::bind_all_columns;
 use super::rows::EncodedExecution;
@@ -22,6 +25,7 @@ use uuid::Uuid;
 /// The table of each pass.
 const TABLES: [&str; 4] = ["executions", "blobs", "attempts", "blob_rows"];
 
+/// Reads a page of executions in the order of their keys.
 const PAGE: &str = "SELECT id, record, partition FROM executions \
     WHERE (partition, id) > (?1, ?2) ORDER BY partition, id LIMIT ?3";
 
@@ -41,6 +45,8 @@ macro_rules! derived {
     };
 }
 
+/// Finds the executions whose derived columns differ from the expected ones. The last of the 17 values is the record,
+/// so a row that has changed since it was read is skipped.
 static DIFFERING: Shape = Shape {
     name: "compare executions",
     head: "SELECT id, record, partition FROM (VALUES ",
@@ -51,6 +57,7 @@ static DIFFERING: Shape = Shape {
     ),
 };
 
+/// Rewrites the derived columns of an execution whose record has not changed since it was read.
 static MEND: Shape = Shape {
     name: "mend executions",
     head: concat!("UPDATE executions SET ", derived!("="), " FROM (VALUES "),
@@ -83,6 +90,7 @@ impl Audits for SqliteBackend {
                     flaws.push(Flaw::of(FlawKind::Orphan, table, key(row, table)?));
                 }
             }
+            // An execution can have several orphaned rows, which are adjacent.
             flaws.dedup();
         }
 
@@ -147,6 +155,7 @@ impl SqliteBackend {
     }
 }
 
+/// Reads the partition and the execution's id from a row of an audit's query.
 fn key(row: &Row, table: &'static str) -> StoreResult<(Partition, Uuid)> {
     let column = Column::of(row, table, &"?");
     Ok((column.partition(2, "partition")?, column.uuid(0, "id")?))

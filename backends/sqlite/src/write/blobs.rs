@@ -1,4 +1,7 @@
-//! Writes payloads and results.
+//! Writes and deletes *blobs*, the payloads and results that are stored apart from their executions.
+//!
+//! Blobs are written to `blob_rows`. Those from before format 5 are still in `blobs`, so a delete covers both tables. A
+//! statement's unused rows are `NULL`, and are skipped.
 
 use super::rows::InPartition;
 use crate::binds::Binds;

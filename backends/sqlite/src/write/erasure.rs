@@ -1,4 +1,7 @@
-//! Blanks the values of one event for an erasure.
+//! Removes the reasons from one stored event, which is called *blanking* it, for an *erasure* of an execution's
+//! personal data.
+//!
+//! A row holds several events, and is stored under the number of its last one.
 
 use super::number;
 use crate::SqliteBackend;
@@ -13,9 +16,11 @@ use leasehold_core::partition::Partition;
 const ROW: &str = "SELECT epoch, number, record FROM events \
     WHERE partition = ? AND epoch = ? AND number >= ? ORDER BY number LIMIT 1";
 
+/// Replaces a row's bytes if they are still as they were read.
 const REPLACE: &str =
     "UPDATE events SET record = ?4 WHERE partition = ?1 AND epoch = ?2 AND number = ?3 AND record = ?5";
 
+/// Binds the first three values of both statements: the partition, the epoch and the event's number.
 fn place(partition: Partition, id: EventId) -> StoreResult<Binds> {
     let mut binds = Binds::default();
     binds.partition(partition);

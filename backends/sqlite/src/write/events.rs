@@ -1,4 +1,7 @@
-//! Appends to and trims the events table.
+//! Appends to and trims the table `events`, which holds each partition's event log.
+//!
+//! A row holds up to 64 events of one commit, and its columns describe the last of them. A statement's unused rows are
+//! `NULL`, and are skipped.
 
 use super::rows::{InPartition, LogRow};
 use crate::texts::Shape;
@@ -23,7 +26,7 @@ pub(super) fn append(writer: &mut Writer, rows: Vec<InPartition<LogRow>>) -> Vec
     })
 }
 
-/// Deletes the old end of logs.
+/// Deletes each given partition's events up to an epoch and number.
 pub(super) static TRIM: Shape = Shape {
     name: "trim events",
     head: "DELETE FROM events WHERE rowid IN (SELECT e.rowid FROM (VALUES ",

@@ -1,4 +1,8 @@
 //! Writes the rows of the executions table.
+//!
+//! The column `record` holds the encoded execution. All other columns are derived from it, for indexes and for people's
+//! own queries. Each function returns *trips*, the messages that carry a statement to the writer's thread. A
+//! statement's unused rows are `NULL`, and are skipped.
 
 use super::rows::{EncodedExecution, InPartition};
 use crate::binds::Binds;
@@ -58,6 +62,7 @@ pub(super) fn bind_all_columns((partition, row): InPartition<EncodedExecution>, 
     binds.bytes(row.record);
 }
 
+/// Updates executions. Each must exist, because the engine has read it, so a missing row means damage.
 pub(super) fn update(writer: &mut Writer, rows: Vec<InPartition<EncodedExecution>>) -> Vec<Trip> {
     writer.trips(&UPDATE, rows, RowCount::Exact, |(partition, row), binds| {
         binds.partition(partition);

@@ -1,7 +1,12 @@
 //! Advances the head of a commit and checks the ownership of its partitions.
 //!
-//! The head is the node's row. The rows of partitions are only compared, by epoch and nonce. A batch thus
-//! writes one head, however many partitions it covers.
+//! This is the first step of every commit, and keeps a former owner from writing. A *batch* has one *part* for each
+//! partition that it changes. The *head* is the node's row, which counts its commits. The rows of partitions are only
+//! compared, by epoch and by *nonce*, the random number that their owner drew when it registered. A batch thus writes
+//! one head, however many partitions it covers.
+//!
+//! A *program* is a trigger that runs all statements of a small commit at once. It cannot leave out a refused part, so
+//! it rolls back instead.
 
 use super::rows::number;
 use crate::binds::Binds;
@@ -96,6 +101,7 @@ pub(super) async fn advance(writer: &mut Writer, batch: &Batch) -> StoreResult<O
     Ok(Some(refused))
 }
 
+/// Binds the values of `head!`: the batch's latest time, the node, and its expected commit count.
 fn bind_node(batch: &Batch, binds: &mut Binds) -> StoreResult<()> {
     binds.int(batch.parts.iter().map(|part| part.time.0).max().unwrap_or(0));
     binds.uuid(batch.node.as_uuid());
@@ -115,6 +121,7 @@ pub(super) fn bind_expected(batch: &Batch, binds: &mut Binds) -> StoreResult<()>
     bind_parts(&batch.parts, size_for(batch.parts.len()), binds)
 }
 
+/// Binds each part's partition, epoch and nonce, and pads the rows to `size`.
 fn bind_parts(parts: &[Part], size: usize, binds: &mut Binds) -> StoreResult<()> {
     for part in parts {
         binds.partition(part.expected.partition);
@@ -125,6 +132,7 @@ fn bind_parts(parts: &[Part], size: usize, binds: &mut Binds) -> StoreResult<()>
     Ok(())
 }
 
+/// Adds the partitions that the answers list to `refused`.
 fn collect(answers: Vec<crate::writer::Answer>, refused: &mut HashSet<Partition>) -> StoreResult<()> {
     for row in answers.into_iter().flat_map(|answer| answer.rows) {
         refused.insert(Column::of(&row, "partitions", &"refused").partition(0, "partition")?);

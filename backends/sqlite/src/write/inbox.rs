@@ -1,4 +1,7 @@
-//! Deletes rows from the inbox table. Commits never insert there.
+//! Deletes rows from the inbox, the table into which applications insert submits.
+//!
+//! The commit that creates an entry's execution also deletes the entry, so each takes effect once. Commits never insert
+//! there.
 
 use super::rows::InPartition;
 use crate::texts::Shape;

@@ -1,4 +1,7 @@
-//! Writes the rows of the table of kept records.
+//! Writes the table of *kept* records: all records except executions, attempts, lanes and idempotency keys.
+//!
+//! Each is stored as opaque bytes under a name, so a new kind of record needs no new table. A statement's unused rows
+//! are `NULL`, and are skipped.
 
 use super::rows::InPartition;
 use crate::texts::Shape;

@@ -1,4 +1,8 @@
 //! Determines from the node's row which parts of a batch were applied, after an unknown outcome.
+//!
+//! A *batch* has one *part* for each partition that it changes, and a part has *landed* if it was applied. Each commit
+//! increments the sequence number in its node's row. After a commit with an unknown outcome, the engine must know what
+//! was applied before it can answer its callers.
 
 use super::rows::number;
 use crate::SqliteBackend;
@@ -39,9 +43,11 @@ pub(crate) async fn landed(store: &SqliteBackend, batch: &Batch) -> StoreResult<
 struct Landed {
     /// The lead of the node's sequence number over the batch's.
     steps: i64,
+    /// True for each part that was applied.
     parts: Vec<bool>,
 }
 
+/// Compares a row of [`HEAD`] with the batch, whose sequence number is `seq`.
 fn by_part(row: &Row, batch: &Batch, seq: i64) -> StoreResult<Landed> {
     let column = Column::of(row, "nodes", &batch.node);
     let steps = column.int(0, "commit_seq")?.saturating_sub(seq);

@@ -2,7 +2,8 @@
 //!
 //! # Model
 //!
-//! A batch is one transaction, sent in a few round trips to the writer's thread.
+//! A *batch* has one *part* for each partition that it changes. It is one transaction, sent in a few round trips to the
+//! writer's thread. The node's *head* is its row in `nodes`, which counts its commits.
 //!
 //! ```text
 //!  trip 1   BEGIN IMMEDIATE; advance the node's head; find parts whose head differs
@@ -24,7 +25,8 @@
 //! journal. A missing row that the engine expects also rolls it back, and is reported as corruption. The
 //! committer resolves an unknown outcome through `landed`.
 
-/// Starts a `SELECT` that rolls back a program's transaction if it yields a row.
+/// Starts a `SELECT` that rolls the transaction back if it yields a row. It works only inside a *program*, the trigger
+/// that runs all statements of a small commit.
 macro_rules! unexpected {
     () => {
         "SELECT RAISE(ROLLBACK, 'the store holds something else than expected')"
@@ -64,6 +66,7 @@ impl Commits for SqliteBackend {
         1
     }
 
+    /// Returns true while the write-ahead log is over its size limit and cannot be emptied.
     fn is_full(&self) -> bool {
         self.is_wal_over_limit()
     }

@@ -1,4 +1,8 @@
 //! Encodes the changes of a batch and groups the rows by table.
+//!
+//! A *batch* is the changes of many partitions, which one transaction commits. Grouping lets one statement write many
+//! rows, which matters because each *trip* to the writer's thread is expensive. A *blob* is a payload or a result.
+//! *Kept* records are those that are stored as bytes under a name.
 
 use super::{blobs, events, executions, inbox, kept, others};
 use crate::writer::{Trip, Writer};
@@ -46,7 +50,7 @@ pub(super) struct Rows {
     pub(super) deleted_idempotency: Vec<InPartition<IdempotencyKey>>,
     pub(super) lanes: Vec<InPartition<Arc<Lane>>>,
     pub(super) deleted_lanes: Vec<InPartition<LaneId>>,
-    /// Names and bytes.
+    /// The names and bytes of the kept records to write.
     pub(super) kept: Vec<InPartition<(Vec<u8>, Vec<u8>)>>,
     pub(super) deleted_kept: Vec<InPartition<Vec<u8>>>,
     /// The epoch and number up to which a log is trimmed.
@@ -104,6 +108,7 @@ impl Rows {
         match &change.new {
             Some(Record::Execution(execution)) => {
                 let row = EncodedExecution { execution: Arc::clone(execution), record: encode(&**execution)? };
+                // True if a new execution takes the id of one that this batch deletes.
                 let replaces = replaces_execution(change);
                 // An update cannot change the fixed columns, so such a row is deleted and inserted again.
                 if replaces {

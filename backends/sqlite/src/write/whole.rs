@@ -6,6 +6,9 @@
 //!
 //! The trigger checks the head, the ownership and the row counts itself. A mismatch rolls back the whole
 //! batch. The batch is then sent statement by statement, which identifies the cause.
+//!
+//! The *head* is the node's row, which counts its commits. A batch has one *part* for each partition that it changes,
+//! and its *kind* is its number of parts and its number of rows for each statement.
 
 use super::head;
 use super::rows::Rows;
@@ -65,6 +68,7 @@ pub(super) async fn commit(writer: &mut Writer, batch: &Batch, rows: &mut Option
 fn kind(batch: &Batch, rows: &Rows) -> Option<Kind> {
     let counts = rows.counts();
     let small = (1..=PARTS_MAX).contains(&batch.parts.len()) && counts.iter().sum::<usize>() <= ROWS_MAX;
+    // Row counts are rounded up to the statements' standard sizes, so that similar batches share a program.
     let size = |count: &usize| if *count == 0 { 0 } else { size_for(*count) };
     small.then(|| std::iter::once(batch.parts.len()).chain(counts.iter().map(size)).collect())
 }

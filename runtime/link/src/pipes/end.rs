@@ -1,4 +1,8 @@
 //! Reads and writes one end of a connection in memory.
+//!
+//! A connection consists of two *wires*, one for each direction, whose numbers differ only in the lowest bit. A wire
+//! queues each write as a *chunk* with the time at which it was sent. The *world* holds all wires and the injected
+//! faults, which decide when a chunk arrives.
 
 use super::Pipes;
 use crate::lock;
@@ -10,6 +14,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+/// The most unread bytes on a wire. Beyond that the writer waits, as it would on a full socket buffer.
 const WIRE_BYTES_MAX: usize = 1 << 20;
 
 pub(super) struct End {
@@ -32,13 +37,14 @@ impl AsyncRead for End {
         loop {
             let now = pipes.0.clock.monotonic();
             let mut world = lock(&pipes.0.world);
+            // The wires of a broken connection are removed.
             let wire = world.wires.get(id).ok_or(ErrorKind::ConnectionReset)?;
             let arrival = wire.chunks.front().and_then(|(sent, _)| world.arrival(&wire.from, &wire.to, *sent));
             let wire = world.wires.get_mut(id).ok_or(ErrorKind::ConnectionReset)?;
             if arrival.is_some_and(|at| at <= now) {
                 let chunk = &mut wire.chunks[0].1;
                 let taken = chunk.split_to(chunk.len().min(buffer.remaining()));
-                // The end of the stream stays in place for later reads.
+                // An empty chunk marks the end of the stream, and stays in place for later reads.
                 if chunk.is_empty() && !taken.is_empty() {
                     wire.chunks.pop_front();
                 }
@@ -66,7 +72,8 @@ impl AsyncWrite for End {
         let now = self.pipes.0.clock.monotonic();
         let mut world = lock(&self.pipes.0.world);
         let wire = world.wires.get_mut(&(self.wire ^ 1)).filter(|wire| !wire.ended).ok_or(ErrorKind::BrokenPipe)?;
-        // The writer learns of a closed end only by reading, so that a cut hides the close too.
+        // Writes to an end that has closed are discarded without an error. The writer learns of the close only by
+        // reading, so that a cut network hides the close too.
         if wire.reader_gone || bytes.is_empty() {
             return Poll::Ready(Ok(bytes.len()));
         }
@@ -100,6 +107,7 @@ impl Drop for End {
         let mut world = lock(&self.pipes.0.world);
         let Some(out) = world.wires.get_mut(&(self.wire ^ 1)) else { return };
         out.end(now);
+        // The second end to close removes both wires. The first only discards what it has not read.
         if out.reader_gone {
             world.disconnect(self.wire);
         } else if let Some(wire) = world.wires.get_mut(&self.wire) {

@@ -1,4 +1,6 @@
-//! A network in memory, with faults on demand.
+//! Simulates the network between nodes in memory, so that tests can cut, delay and break connections on demand.
+//!
+//! It uses only the given clock, so a simulation's seed reproduces a run.
 
 mod end;
 mod port;
@@ -22,6 +24,7 @@ pub struct Pipes(Arc<Inner>);
 
 struct Inner {
     clock: Arc<dyn Clock>,
+    /// The listeners, the faults and the bytes on their way.
     world: Mutex<World>,
     /// Wakes those who connect or accept.
     changed: Notify,

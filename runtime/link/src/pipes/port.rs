@@ -1,4 +1,7 @@
 //! Connects and accepts at one address of a network in memory.
+//!
+//! This is one node's view of the simulated network that tests use. A *wire* is one direction of a connection, and the
+//! *world* holds all wires, listeners and faults.
 
 use super::Pipes;
 use super::end::End;
@@ -10,6 +13,7 @@ use std::io::{self, ErrorKind};
 pub(super) struct Port {
     pub pipes: Pipes,
     pub address: String,
+    /// The number that tells this listener apart from earlier and later ones at the same address.
     pub life: u64,
 }
 
@@ -37,9 +41,11 @@ impl Port {
 #[async_trait]
 impl Network for Port {
     async fn connect(&self, address: &str) -> io::Result<Box<dyn Duplex>> {
+        // As in TCP, connecting takes one trip to the server and one back, and so does a refusal.
         self.travel(&self.address, address).await;
         let wire = {
             let mut world = lock(&self.pipes.0.world);
+            // A simulated kill has removed this port's process, so it can no longer connect.
             if world.removed.get(&self.address).is_some_and(|last| self.life <= *last) {
                 return Err(ErrorKind::NetworkDown.into());
             }
@@ -69,6 +75,7 @@ impl Network for Port {
 impl Drop for Port {
     fn drop(&mut self) {
         let mut world = lock(&self.pipes.0.world);
+        // A later listener may have taken over the address, and must stay.
         if world.listeners.get(&self.address).is_some_and(|listener| listener.life == self.life) {
             world.stop_listening(&self.address);
         }

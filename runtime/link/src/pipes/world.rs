@@ -12,11 +12,15 @@ pub(super) struct World {
     pub listeners: BTreeMap<String, Listener>,
     /// Wires `n` and `n ^ 1` form a connection. A broken connection has none.
     pub wires: BTreeMap<u64, Wire>,
+    /// The addresses whose traffic is held back in both directions.
     pub frozen: BTreeSet<String>,
     /// The last life of each address that was removed.
     pub removed: BTreeMap<String, u64>,
+    /// The faults, by the sender's address and then the receiver's.
     paths: BTreeMap<String, BTreeMap<String, Path>>,
+    /// The number of listeners so far, which is the life of the latest.
     lives: u64,
+    /// The number of connections so far, from which their wires are numbered.
     connections: u64,
 }
 
@@ -40,8 +44,11 @@ pub(super) struct Wire {
     pub to: String,
     /// Each write with its time. An empty one is the end of the stream.
     pub chunks: VecDeque<(Duration, Bytes)>,
+    /// The unread bytes in `chunks`.
     pub bytes: usize,
+    /// True once the writing end has closed.
     pub ended: bool,
+    /// True once the reading end was dropped.
     pub reader_gone: bool,
     pub reader: Option<Waker>,
     pub writer: Option<Waker>,
@@ -52,6 +59,7 @@ impl Wire {
         self.reader.take().into_iter().chain(self.writer.take()).for_each(Waker::wake);
     }
 
+    /// Closes the writing end. The reader sees the end of the stream after the bytes that were sent before.
     pub fn end(&mut self, now: Duration) {
         if !self.ended {
             self.ended = true;
@@ -70,6 +78,7 @@ impl World {
         self.lives
     }
 
+    /// Removes a listener, and breaks the connections that it has not accepted yet.
     pub fn stop_listening(&mut self, address: &str) {
         for wire in self.listeners.remove(address).into_iter().flat_map(|listener| listener.backlog) {
             self.disconnect(wire);
@@ -87,6 +96,7 @@ impl World {
         Some(out ^ 1)
     }
 
+    /// Breaks a connection by removing both its wires.
     pub fn disconnect(&mut self, wire: u64) {
         for id in [wire, wire ^ 1] {
             if let Some(mut wire) = self.wires.remove(&id) {
@@ -95,12 +105,14 @@ impl World {
         }
     }
 
+    /// Breaks all connections for whose two addresses `between` returns true.
     pub fn sever(&mut self, between: impl Fn(&str, &str) -> bool) {
         for (_, mut wire) in self.wires.extract_if(.., |_, wire| between(&wire.from, &wire.to)) {
             wire.wake();
         }
     }
 
+    /// Simulates that the process at an address was killed.
     pub fn remove(&mut self, address: &str) {
         self.stop_listening(address);
         self.sever(|from, to| from == address || to == address);

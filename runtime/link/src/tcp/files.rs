@@ -1,4 +1,7 @@
-//! Reads certificates and keys as people save them.
+//! Reads the TLS certificates and keys of a node from files.
+//!
+//! People save them in many forms, so this accepts DER, and PEM with a byte-order mark or in UTF-16. Each error names
+//! the file and says what is wrong with it.
 
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
@@ -12,6 +15,7 @@ fn certificates(role: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>,
     let bytes = read(role, path)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&ascii(&bytes)).collect();
     let mut found = found.map_err(|_| no_certificate(role, path))?;
+    // A file without any PEM section is taken as one certificate in DER, which the caller validates.
     if found.is_empty() {
         found.push(bytes.into());
     }
@@ -25,6 +29,7 @@ pub(super) fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, String>
     Ok(chain)
 }
 
+/// Reads the certificate authorities that the other nodes' certificates must be signed by.
 pub(super) fn authorities(path: &Path) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates("CA", path)? {
@@ -38,6 +43,7 @@ pub(super) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
     let bytes = read("key", path)?;
     let text = ascii(&bytes);
     let has = |word| String::from_utf8_lossy(&text).contains(word);
+    // These texts mark an encrypted key in PKCS #8 and in the older OpenSSL format.
     if has("BEGIN ENCRYPTED") || has("4,ENCRYPTED") {
         return Err(format!("the key file {} is encrypted; save the key without a password", path.display()));
     }
@@ -65,7 +71,8 @@ fn read(role: &str, path: &Path) -> Result<Vec<u8>, String> {
     })
 }
 
-/// PEM is ASCII, so this removes a byte-order mark and turns UTF-16 into UTF-8.
+/// Keeps only the ASCII bytes, without zeros. PEM is ASCII, so this removes a byte-order mark and turns UTF-16 into
+/// UTF-8.
 fn ascii(bytes: &[u8]) -> Vec<u8> {
     bytes.iter().copied().filter(|byte| (1..0x80).contains(byte)).collect()
 }

@@ -1,4 +1,4 @@
-//! The network of real sockets.
+//! Connects the nodes of a cluster over TCP, with or without mutual TLS.
 
 mod files;
 mod gather;
@@ -17,7 +17,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket}
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 
-/// The kernel probes an idle connection this often. A vanished caller then frees its standing questions.
+/// The kernel probes an idle connection this often. If a caller has vanished, its connection then closes, which ends
+/// the requests that it had left open.
 const KEEPALIVE: Duration = Duration::from_secs(10);
 
 /// TCP, with or without TLS. An address is `host:port`.
@@ -70,6 +71,7 @@ impl Network for Tcp {
     }
 }
 
+/// Turns off Nagle's algorithm, which would delay small messages, and turns on keepalive probes.
 fn tuned(socket: TcpStream) -> io::Result<TcpStream> {
     socket.set_nodelay(true)?;
     SockRef::from(&socket).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE))?;
@@ -83,6 +85,7 @@ pub fn local_address_towards(host_and_port: &str) -> io::Result<IpAddr> {
     let mut last = io::Error::new(ErrorKind::NotFound, "the host name has no address");
     for target in host_and_port.to_socket_addrs()? {
         let any: IpAddr = if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+        // Connecting a UDP socket sends nothing, but makes the kernel choose the route and the local address.
         match UdpSocket::bind((any, 0)).and_then(|socket| socket.connect(target).and_then(|()| socket.local_addr())) {
             Ok(local) => return Ok(local.ip()),
             Err(error) => last = error,

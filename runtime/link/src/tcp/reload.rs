@@ -1,10 +1,11 @@
-//! Loads TLS settings again when their files have changed.
+//! Loads TLS settings again when their files have changed, so that certificates can be renewed without a restart.
 
 use crate::lock;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
+/// A function that builds the settings from the files, or returns a message for the operator.
 type Load<T, const N: usize> = fn(&[PathBuf; N]) -> Result<T, String>;
 
 /// The settings that some files held when they were last usable. The first file is the certificate.
@@ -43,6 +44,7 @@ impl<T: Clone + Send + 'static, const N: usize> Reloading<T, N> {
     fn reload(&self) {
         // The lock is held throughout, so that a second caller waits for the new settings.
         let mut seen = lock(&self.seen);
+        // Remember the new contents, and stop if they are the same as the old ones.
         if std::mem::replace(&mut *seen, contents(&self.paths)) == *seen {
             return;
         }

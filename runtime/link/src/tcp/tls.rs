@@ -1,4 +1,5 @@
-//! Mutual TLS between nodes.
+//! Sets up mutual TLS between the nodes of a cluster, which encrypts their traffic and authenticates both ends. It also
+//! reads the certificate of the public HTTP server.
 
 use super::{Reloading, files};
 use crate::Duplex;
@@ -27,6 +28,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 #[derive(Clone, Debug)]
 pub struct Tls(Arc<Reloading<Sides, 3>>);
 
+/// The settings for the connections that this node opens, and for those that it accepts.
 #[derive(Clone)]
 struct Sides {
     connector: TlsConnector,
@@ -56,6 +58,8 @@ impl Tls {
             .with_protocol_versions(&[&TLS13])
             .and_then(|it| it.with_client_cert_verifier(clients).with_single_cert(chain.clone(), private.clone_key()))
             .map_err(unusable)?;
+        // Sessions are never resumed, here or in the client below, so each connection verifies the current
+        // certificates.
         server.send_tls13_tickets = 0;
         let mut client = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])
@@ -74,6 +78,7 @@ impl Tls {
     }
 
     pub(super) async fn connect(&self, socket: TcpStream) -> io::Result<Box<dyn Duplex>> {
+        // rustls requires a name, but `AnyName` ignores it.
         let name = ServerName::from(socket.peer_addr()?.ip());
         Ok(Box::new(self.sides().await.connector.connect(name, socket).await.map_err(explain)?))
     }
@@ -102,6 +107,7 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
+/// Describes a certificate and a key that rustls has rejected.
 fn unusable(cert: &Path, key: &Path, error: Error) -> String {
     let cert = cert.display();
     let key = key.display();
