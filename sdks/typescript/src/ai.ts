@@ -1,4 +1,5 @@
-// The package `leasehold/ai`: makes an agent of the Vercel AI SDK durable. It only sets hooks of that library.
+// The package `leasehold/ai`, which makes an agent of the Vercel AI SDK (*the library*) durable. It works only through
+// the library's hooks, with which it turns each model call and tool call into a step.
 import { type AgentOptions, Calls, checkOptions } from "./agents/calls.js";
 import { dataOf } from "./agents/context.js";
 import { durableModel, type Model, type Rules } from "./agents/model.js";
@@ -162,11 +163,13 @@ export function durable<T extends { readonly settings: object } | ((settings: ne
   const wrapped = (call: Settings) => {
     const calls = begin(call, options);
     const result = agent((calls ? hooked(calls, call) : call) as never);
+    // The returned promise depends on `located`, so that the caller's index in a `Promise.all` can be detected.
     return calls?.located && result instanceof Promise ? calls.located.then(() => result as unknown) : result;
   };
   return wrapped as unknown as T;
 }
 
+/** Returns a copy of an agent whose `prepareCall` makes each call durable. */
 function durableAgent(agent: Agent, options: AgentOptions): Agent {
   const settings = agent.settings!;
   const prepareCall = async ({ [CALL]: own, ...call }: Call) => {
@@ -191,7 +194,10 @@ function durableAgent(agent: Agent, options: AgentOptions): Agent {
   return copy;
 }
 
-/** The library gets a response only once it is stored, so the model's step applies the limits on chunks. */
+/**
+ * Removes the time limits on chunks. The library gets a response only once it is stored, so the model's step applies
+ * them.
+ */
 function withoutChunks(timeout: Timeout | undefined): Timeout | undefined {
   return typeof timeout === "object" ? { ...timeout, firstChunkMs: undefined, chunkMs: undefined } : timeout;
 }
@@ -203,6 +209,7 @@ function hasOwnStream(agent: object): boolean {
   return count > 1;
 }
 
+/** Begins an agent run, with the digests of its input by which a resumed handler finds its stored steps. */
 function begin(call: Settings, options: AgentOptions): Calls | undefined {
   return Calls.begin(options, call.id, call.toolsContext, () => ({
     prompt: digest(JSON.stringify(call.prompt ?? call.messages ?? null)),
@@ -227,6 +234,7 @@ function refuseUnsupported(calls: Calls, { experimental_steering, tools = {}, in
   }
 }
 
+/** Returns the settings with durable models and tools. `mayTransform` means that a subclass may filter the stream. */
 function hooked(calls: Calls, settings: Settings, mayTransform = false): Settings {
   refuseUnsupported(calls, settings);
   const { prepareStep, timeout, experimental_repairToolCall, repairToolCall = experimental_repairToolCall } = settings;

@@ -1,4 +1,4 @@
-// Finds the server's binary.
+// Finds the server's binary: the one in `LEASEHOLD_BINARY`, or else the one in this platform's npm package.
 import { createRequire } from "node:module";
 import { LeaseholdError } from "./core/errors.js";
 

@@ -73,7 +73,7 @@ export function watchActor<State = Record<string, unknown>>(options: WatchOption
   }>;
 }
 
-/** Throws for a proxy's own page, unless that is a 429. */
+/** Reads an error response. Throws if it is not JSON, such as a proxy's own page, unless its status is 429. */
 async function refusalOf(url: string, reply: Reply): Promise<Refused> {
   const body = new TextDecoder().decode(await reply.bytes());
   const isLimited = reply.status === 429;
@@ -88,6 +88,7 @@ async function refusalOf(url: string, reply: Reply): Promise<Refused> {
   }
 }
 
+/** Returns the opener of a stream. It keeps the token, and asks the `token` function for a new one after a 401. */
 function source({ url, token, signal }: WatchOptions, pathOf: (token: Token) => string): Source {
   const send = fetchTransport((input, init) => fetch(input, init));
   let held: Token | undefined;

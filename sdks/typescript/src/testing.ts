@@ -28,6 +28,7 @@ export interface EngineOptions {
   codec?: Codec;
 }
 
+/** The server's response to a request to skip time. */
 interface Advanced {
   outcome: "reached" | "ended" | "stuck" | "busy" | "limit";
   now_ms: number;
@@ -62,7 +63,7 @@ export async function startEngine({ now, db, codec }: EngineOptions = {}): Promi
 
   createInterface(server.stdout).once("line", ready.resolve);
   const { url } = JSON.parse(await ready.promise) as { url: string };
-  // The worker logs a failed execution itself.
+  // The server's lines about failed executions are dropped, because the worker logs those itself.
   const forward = (line: string) => line.includes("failure_log") || console.error(line);
   createInterface(server.stderr.off("data", collect)).on("line", forward);
   return new Engine(server, url, codec);
@@ -75,7 +76,9 @@ class Engine implements AsyncDisposable {
   readonly #server: ChildProcess;
   readonly #pools: Pool[] = [];
   readonly #stubs: Deployment["handlers"] = new Map();
+  /** The *poisons* that have been reported: the ids of failed messages that have paused their mailbox. */
   readonly #poisons = new Set<string>();
+  /** Rejects when a handler misuses steps, which ends any wait of the test. */
   readonly #misuse = deferred<never>();
   /** A misuse that no call has thrown yet. */
   #unseen?: Error;
@@ -146,7 +149,7 @@ class Engine implements AsyncDisposable {
     return new Date(await this.client[link].connection.now());
   }
 
-  /** Stops the workers and the server. It throws a misuse or a poison that no call has thrown. */
+  /** Stops the workers and the server. It throws if a misuse of steps or a paused mailbox has not been reported yet. */
   async stop(): Promise<void> {
     const server = this.#server;
     await this.#checkPoison().catch((error: Error) => (this.#unseen ??= error));
@@ -164,7 +167,10 @@ class Engine implements AsyncDisposable {
     return this.stop();
   }
 
-  /** Throws once for each message that has paused its mailbox. Nobody else may wait for it. */
+  /**
+   * Throws once for each message that has paused its mailbox. If nothing waits for that message, the test would miss
+   * it.
+   */
   async #checkPoison(): Promise<void> {
     if (!this.#pools.some((pool) => pool.hasMetMailboxes)) return;
     for (const { name, key, paused } of (await this.client.call("list_actors", { stuck: true })).items) {
@@ -175,6 +181,7 @@ class Engine implements AsyncDisposable {
     }
   }
 
+  /** Skips time until an execution has ended. Otherwise it throws with the server's explanation. */
   async #finish(id: string, timeoutMs = PATIENCE_MS): Promise<void> {
     const { outcome, message } = await this.#advance({ until: id }, timeoutMs);
     if (outcome === "ended") return;

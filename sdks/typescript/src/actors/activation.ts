@@ -1,4 +1,8 @@
-// Collects the changes of one run of a method, and notices its misuse.
+// Collects what one call of a durable actor's method changes: the state, its *tells* (messages that expect no reply)
+// and its reminders. All are stored together when the method returns.
+//
+// It also detects *misuse*, code that would behave differently when the method runs again. The main case is a change in
+// the body of a step, because a later run skips that body.
 import type { Wire } from "../api/types.js";
 import { checkSize, type Encoded, sizeOf, withValue } from "../core/codec.js";
 import { messageOf, Permanent } from "../core/errors.js";
@@ -26,9 +30,10 @@ export interface Ended {
 
 const storage = asyncScope<Activation>("activation");
 
+/** Returns the call of an actor's method in which the caller runs, if any. */
 export const currentActivation = (): Activation | undefined => storage.get();
 
-/** Returns the first frame outside this folder. In a bundle, which has no folders, it returns them all. */
+/** Returns the stack frame of the user's code that has called the SDK. In a bundle, it returns all frames. */
 function usersLine(): string {
   const frames = new Error().stack?.match(/(?<=^ +)at .*/gm) ?? [];
   const outside = frames.findIndex((frame) => !/[\\/]actors[\\/](activation|actor|handle|me)\.[jt]s:/.test(frame));
@@ -45,8 +50,10 @@ export class Activation {
   /** The addresses of its tells. */
   readonly #told = new Set<string>();
   #reminders: Wire["ReminderChange"][] = [];
+  /** Set once `me.delete()` has removed all reminders. */
   #forgetsAll?: true;
   #tellsItself = false;
+  /** True once the method has returned or thrown. */
   #isOver = false;
   /** A snapshot of the state, kept while only bodies run. Later runs skip a body, so a change is misuse. */
   #mark?: string;
@@ -68,6 +75,7 @@ export class Activation {
       );
   }
 
+  /** Calls the method, and returns its outcome. A misuse is thrown even if the method has caught it. */
   async run(execution_id: string, call: () => Promise<Encoded>): Promise<Ended> {
     const [settled] = await Promise.allSettled([storage.run(this, call)]);
     this.#isOver = true;
@@ -92,6 +100,7 @@ export class Activation {
     return { message, stored, items: tells.length + reminders.length, tellsItself: this.#tellsItself };
   }
 
+  /** Checks that the result and the state can be stored, and returns the state. */
   async #check(result: Encoded): Promise<Stored> {
     const { codec } = this.lease;
     let subject = "result";
@@ -113,6 +122,7 @@ export class Activation {
     }
   }
 
+  /** Records a misuse, and returns the first one. */
   misuse(reason: string, place = usersLine()): Permanent {
     return (this.fault ??= new Permanent(`${this.kind}, ${place}: ${reason}`, { category: "actor_misused" }));
   }
@@ -129,7 +139,9 @@ export class Activation {
     if (to) this.#told.add(`${to.actor.name}/${to.key}`);
   }
 
-  /** Warns of an ask that arrives before an earlier tell of this run. */
+  /**
+   * Warns of an ask that would overtake an earlier tell of this run, as tells are sent only when the method returns.
+   */
   checkAsk({ actor, key }: AnyAddress): void {
     if (!this.#told.has(`${actor.name}/${key}`)) return;
     this.lease.host.warnOnce(
@@ -155,14 +167,18 @@ export class Activation {
     return to?.key === this.address.key && to.actor.name === this.address.actor.name;
   }
 
+  /** Refuses a change from the body of a step, or after the method has returned. `deed` describes it for the error. */
   #checkCaller(deed: string): void {
-    // The body goes on, so that its result and its undo are stored.
+    // This does not throw. The body runs on, so that its result and its undo are stored.
     if (currentBody()) this.misuse(`the method ${deed} in the body of a step, ${OUTSIDE}`);
     else if (this.#isOver)
       throw new TypeError(`${this.kind} ${deed} after the method has returned; await that work in the method`);
   }
 
-  /** Refuses a client's send that would outlive a failure, or would wait for this very message. */
+  /**
+   * Refuses a message that the method sends through a `Client`. Outside a step, each run would send it again. An ask to
+   * the method's own actor would wait for this very message.
+   */
   checkSend(
     to: AnyAddress,
     { waits, namespace = this.lease.task.namespace }: { waits: boolean; namespace?: string },
@@ -187,6 +203,7 @@ export class Activation {
     this.#mark = undefined;
   }
 
+  /** Runs the body of a step, and fails the message if the body has changed the state. */
   async guardBody<T>(site: Site, body: () => Promise<T>): Promise<T> {
     this.mark();
     try {
@@ -208,11 +225,12 @@ export class Activation {
     return () => change(this.#lent.filter((other) => other !== objects));
   }
 
+  /** Returns the JSON of the state, without the objects that running bodies may change. */
   #snapshot(): string {
     try {
       return dump(this.draft.value, this.#lent);
     } catch (error) {
-      // Only the method's end must find a state that fits.
+      // The state need not be serialisable until the method ends. Until then, the error serves as the snapshot.
       return messageOf(error);
     }
   }

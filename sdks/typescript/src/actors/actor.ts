@@ -1,4 +1,6 @@
-// Declares durable actors, and builds their messages.
+// Declares durable actors, and builds the requests for their messages. Each method is a task of the kind
+// `ACTOR.METHOD`, and each message is an execution of that task in the actor's mailbox. An *ask* waits for the result,
+// and a *tell* does not.
 import type { Codec } from "../codec/envelope.js";
 import { checkSize, type Schema, sizeOf } from "../core/codec.js";
 import type { Logger } from "../core/log.js";
@@ -16,9 +18,10 @@ import {
   withoutUndefined,
 } from "../core/task.js";
 
+/** The largest argument or result of a method. */
 export const MESSAGE_BYTES_MAX = 192 << 10;
 
-/** The members of a handle and of `me`. With `then`, an `await` would send a message. */
+/** A method cannot have the name of a member of a handle or of `me`. With `then`, an `await` would send a message. */
 const RESERVED = "ask submit tell state watch readToken key remind forget delete ctx now at then".split(" ");
 
 /** The options of one message. Its mailbox is that of its actor. */
@@ -157,11 +160,12 @@ function schemaOf(state: object): Schema {
   return { "~standard": { version: 1, vendor: "leasehold.defaults", validate } };
 }
 
-/** Returns the lane of the messages that name none. */
+/** Returns the default lane of an actor's messages. A prefix of the actor's name up to a colon is kept. */
 export function laneOf({ name }: AnyActor): string {
   return `${name.slice(0, name.indexOf(":") + 1)}leasehold.actors`;
 }
 
+/** Returns the task behind a method. If only the actor's name is known, any method name is accepted. */
 export function taskOf({ name, state, tasks }: AnyActor, method: string): Task {
   const found = state ? tasks.get(method) : toTask(`${name}.${method}`);
   if (found && typeof method === "string") return found;
@@ -170,7 +174,7 @@ export function taskOf({ name, state, tasks }: AnyActor, method: string): Task {
   );
 }
 
-/** Returns a function of a method's name that also has each method as a member. */
+/** Returns a function that can be used both as `f("add", 1)` and as `f.add(1)`. Either form calls `call`. */
 export function calls<Typed, Options>(
   { tasks }: AnyActor,
   call: (method: string, argument: unknown, options: Partial<Options>) => unknown,
@@ -187,6 +191,7 @@ export function calls<Typed, Options>(
   return byName as Typed;
 }
 
+/** Checks a message, and returns the request for its execution. */
 export function message(
   { actor, key }: AnyAddress,
   method: string,
@@ -213,7 +218,7 @@ export function message(
   return { ...made, policy: { ...made.policy, mailbox } };
 }
 
-/** Refuses a payload that is too large to travel between partitions. */
+/** Returns the request, or throws if its payload is too large for a post, which carries it to another partition. */
 export function posted(made: Request, codec: Codec): Request {
   checkSize(
     `the argument of ${made.execution_kind}`,

@@ -1,4 +1,7 @@
-// Tracks the fields of a state that its schema has filled in, because no stored value stands behind them.
+// Tracks the fields of an actor's state that were filled in from defaults, because the stored state lacks them.
+//
+// A state that a method leaves unchanged is not written. But it must be written if a default is *unstable*, such as a
+// random id, or if the method has assigned such a field. The next message could otherwise see another value.
 import { isNow } from "../core/defaults.js";
 
 export type Members = Record<string, unknown>;
@@ -12,7 +15,10 @@ export function isPlain(value: unknown): value is Members {
 
 const hasNow = (json: unknown): boolean => (isObject(json) ? Object.values(json).some(hasNow) : isNow(json));
 
-/** Returns the top-level fields that `found` lacks, and that differ between two reads of it. All three are JSON. */
+/**
+ * Returns the top-level fields that the stored JSON `found` lacks, and whose defaults differ between the reads `first`
+ * and `second`, or look like the current time.
+ */
 export function unstableFields(found: Members, first: Members, second: Members): Members {
   const isUnstable = ([name, value]: [string, unknown]) =>
     !Object.hasOwn(found, name) && (hasNow(value) || JSON.stringify(value) !== JSON.stringify(second[name]));

@@ -1,4 +1,5 @@
-// The handle of one actor, for a client.
+// Builds the handle that `client.actor` returns, through which a client sends messages to one durable actor and reads
+// its state. An *ask* waits for the method's result, and a *tell* only waits until the message is stored.
 import { TicketHolder, TicketQueues } from "../api/tickets.js";
 import type { Wire } from "../api/types.js";
 import { ENDED, Execution, type Link, type WaitOptions } from "../client/execution.js";
@@ -31,9 +32,10 @@ import {
 import { Sends, type Sent } from "./sends.js";
 import { read, storedOf } from "./state.js";
 
-/** The life of the random key that makes any send safe to repeat. */
+/** The lifetime of the random idempotency key that makes a send without the user's own key safe to retry. */
 const REPEAT_WINDOW_MS = 3_600_000;
 
+/** Is added to the error of a duplicate ask, whose method has not run again. */
 const STORED_ERROR =
   "this is the stored error of an earlier call with this idempotency key; use a new key to try again";
 
@@ -95,7 +97,10 @@ function itemOf(made: Request, verb: Verb, method: string, key: string | undefin
   });
 }
 
-/** Returns the refusal that a submit gets from the server. A duplicate has stored nothing, so the client can decide. */
+/**
+ * Builds the error for `refuseDifferent`, like the one that the server gives to a submit. The client can decide this
+ * after the send, because a duplicate has stored nothing.
+ */
 function conflict(key: string, { id, differs }: Execution): Refused {
   const fault = `The idempotency key ${JSON.stringify(key)} belongs to ${id}, which differs in ${differs.join(", ")}`;
   return new Refused(`${fault}; use a new key for a different message.`, "idempotency_conflict", 409, { id, differs });
@@ -103,6 +108,7 @@ function conflict(key: string, { id, differs }: Execution): Refused {
 
 /** The actors of one client. */
 export class Actors {
+  /** Returns the batcher of messages. In an edge runtime, each incoming request needs its own. */
   readonly #sends: () => Sends;
 
   constructor(
@@ -160,6 +166,7 @@ export class Actors {
     const { execution, sent } = await unlessAborted(sending, signal);
     const { public_state: state, result, category, reason } = sent ?? {};
     try {
+      // The response to the send has the result only if the method has finished quickly.
       if (!state || !ENDED.includes(state)) return await execution.result({ timeout, signal });
       if (state !== "completed") {
         throw new ExecutionFailed(execution.id, state, category?.replace(REJECTED, "") ?? state, reason ?? "");
@@ -171,6 +178,7 @@ export class Actors {
     }
   }
 
+  /** Stores one message. `waitMs` is the time for which the caller would wait for its result. */
   async #send(
     to: AnyAddress,
     verb: Verb,
@@ -204,7 +212,7 @@ export class Actors {
     return { sent, execution };
   }
 
-  /** Returns the create that the server makes of a send. */
+  /** Returns the request that the server would build from a send, for a message that goes through the inbox instead. */
   #create(to: AnyAddress, verb: Verb, made: Request, idempotency_key?: string): Create {
     const mailbox = made.policy!.mailbox!;
     const on_failure = mailbox.on_failure ?? (verb === "tell" ? "pause" : "skip");

@@ -1,4 +1,5 @@
-// The first argument of a method: its actor's state, and the changes that are stored with it.
+// Builds `me`, the first argument of an actor's method. Through it the method changes the state, sends messages and
+// sets reminders. The `Activation` collects all of that, to be stored when the method returns.
 import type { Wire } from "../api/types.js";
 import { childPolicy, type Policy, request, type TaskLike } from "../core/task.js";
 import { type Duration, epochMs, ifNegative, toMs } from "../core/time.js";
@@ -58,6 +59,7 @@ export type MethodHandlers<State, M> = {
   ) => OutOf<M[Name]> | Promise<OutOf<M[Name]>>;
 };
 
+/** Checks the time of a reminder, and converts it to the fields of the HTTP API. */
 function timeOf(time: ReminderTime): Partial<Wire["ReminderChange"]> {
   const [word = "", ...more] = Object.keys(time ?? {});
   if (more.length === 1 && "every" in time && "at" in time) {
@@ -73,7 +75,10 @@ function timeOf(time: ReminderTime): Partial<Wire["ReminderChange"]> {
   return { [`${word}_ms`]: toMs(ifNegative(Object.values(time as Record<string, Duration>)[0] ?? {}, 0), word) };
 }
 
-/** Only a batch's first message has a lease, and so a `ctx`. Another that needs one leaves the batch. */
+/**
+ * Builds `me` for one message. Pure methods run in batches, where only the first message has a lease, and so a `ctx`. A
+ * later one that reads `ctx` fails in the batch, and then runs again as the first of its own.
+ */
 export function meOf(activation: Activation, sentAt: number | null | undefined, ctx?: Context): Me {
   const { address, draft, lease } = activation;
   const { now } = lease.task.actor!;

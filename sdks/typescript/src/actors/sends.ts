@@ -1,4 +1,7 @@
-// Sends a client's messages. Each key has its own order, and the keys of one actor share requests.
+// Sends a client's messages to durable actors, in few requests and in the order of the calls.
+//
+// There are two levels of batching. The messages to one actor key form a *turn*, and each key has only one turn under
+// way, which keeps its order. The turns of different keys of the same kind of actor then share a request.
 import { Batcher, type Item, type Line, Lines, type Ready } from "../api/batch.js";
 import { type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
 import { Feature } from "../api/feature.js";
@@ -35,7 +38,10 @@ interface Turn extends Item {
 
 type Answers = (Sent | Error)[];
 
-/** Keys that wait for no result share other requests, so that no slow ask delays them. */
+/**
+ * Selects the requests that a turn may share. Tells do not travel with asks, so that no slow ask delays them. `alone`
+ * gives a turn a request of its own.
+ */
 type Way = "tells" | "asks" | "alone";
 
 /** After an unknown outcome, a temporary refusal no longer proves that a message is not stored. */
@@ -49,9 +55,14 @@ const outcomeOf = (answers: Answers) => (answers.every(isServerDown) ? (answers[
 
 export class Sends {
   readonly #lines = new Lines();
+  /** The batcher that forms the turns of each key. */
   readonly #ofKeys = new WeakMap<Line, Batcher<Send, Sent>>();
-  /** Each answers with none for a turn that must go alone. */
+  /**
+   * The batcher of turns for each actor name and `Way`. It answers `undefined` for a turn that must be sent again
+   * alone.
+   */
   readonly #ofActors = new Map<string, Batcher<Turn, Answers | undefined>>();
+  /** Tracks whether the server accepts several keys in one request. */
   readonly #severalKeys = new Feature();
 
   constructor(
@@ -89,6 +100,7 @@ export class Sends {
     return new Batcher<Send, Sent>({ one, many }, ITEMS_MAX);
   }
 
+  /** Sends a turn with those of other keys if possible, and otherwise alone. */
   async #deliver(name: string, turn: Turn): Promise<Answers> {
     if (this.#severalKeys.isUsable) {
       const shared = await this.#batcherOfActor(name, turn.waitMs > 0 ? "asks" : "tells").add(turn);
@@ -117,7 +129,10 @@ export class Sends {
     return this.#ofActors.get(id)!;
   }
 
-  /** A failure may be that of one key, so its turns go again alone. Their idempotency keys make that safe. */
+  /**
+   * Sends several turns in one request. A failure may concern only one key, so the turns are then sent again alone.
+   * Their idempotency keys make that safe.
+   */
   async #share(name: string, turns: Turn[]): Promise<(Answers | Error | undefined)[]> {
     let answers: Answers;
     try {
@@ -130,13 +145,14 @@ export class Sends {
     return turns.map((turn) => {
       const own = answers.splice(0, turn.items.length);
       turn.mayBeStored ||= own.some((answer) => isRefused(answer, ...UNKNOWN_OUTCOMES));
-      // Alone, the request of a key whose partition moves is repeated until that is over.
+      // This key's partition may be moving. If the turn is sent alone, the connection retries until the move is over.
       return own.every((answer) => answer instanceof Refused && isOutage(answer) && !isBusy(answer))
         ? undefined
         : outcomeOf(own);
     });
   }
 
+  /** Sends one request. It is addressed to the first turn's key, and each message to another key names its own. */
   async #request(name: string, turns: Turn[]): Promise<Answers> {
     const { connection, namespace } = this;
     const key = turns[0]!.actorKey;

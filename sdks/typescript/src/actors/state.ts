@@ -1,4 +1,10 @@
-// Reads the stored state of an actor, and checks a new one. A state that does not fit is an error, never reset.
+// Reads the stored state of a durable actor for a method, and decides what to store once the method has returned.
+//
+// A state is stored as JSON, so a careless read or write could lose data without notice. A state that does not fit is
+// therefore an error, and is never reset.
+//
+// `actor.state` is the *validator*, such as a Zod schema, which also fills in defaults. `schema` is the version number
+// of the state's layout. A default is *unstable* if each read generates it anew, as with a random id or the time.
 import type { Wire } from "../api/types.js";
 import type { Codec } from "../codec/envelope.js";
 import { decode, sizeOf } from "../core/codec.js";
@@ -9,7 +15,7 @@ import { isObject, isPlain, type Members, unstableFields, watchDefaults } from "
 
 export const STATE_BYTES_MAX = 1_000_000;
 
-/** A state as JSON, or none. */
+/** A state as JSON with the version of its layout, or `undefined` if the actor has no stored state. */
 export type Stored = { text: string; schema: number } | undefined;
 
 /** This code cannot use a stored state. */
@@ -19,8 +25,9 @@ export function storedOf({ state, schema }: Wire["ActorSnapshot"]): Stored {
   return state ? { text: JSON.stringify(state), schema: schema ?? 1 } : undefined;
 }
 
-/** Refuses JSON with a whole number that another language has stored, and that would be written back rounded. */
+/** Refuses JSON with an integer that another language has stored, and that JavaScript would write back rounded. */
 export function checkNumbers({ name }: AnyActor, json: string): void {
+  // Only a number with at least 16 digits can exceed 2^53. The loop also matches strings, to skip digits inside them.
   if (!/[:,[]\s*-?\d{16}/.test(json)) return;
   for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|\d[\d.eE+-]*/g)) {
     if (/^\d{16,}$/.test(token) && String(Number(token)) !== token) {
@@ -51,8 +58,10 @@ async function migrated(actor: AnyActor, stored: Stored): Promise<string> {
   }
 }
 
+/** Passes `json` through the validator. `stored` only serves the error message. */
 async function parse<State>(actor: Actor<State, unknown>, stored: Stored, json: string): Promise<State> {
   try {
+    // "it" is the subject of the inner error, which `unreadable` wraps in a sentence that names the state.
     return unshared(await decode(json, actor.state, "it"));
   } catch (cause) {
     throw unreadable(actor, stored, cause);
@@ -67,29 +76,35 @@ function unreadable(actor: AnyActor, stored: Stored, cause: unknown): Unreadable
   return new Unreadable(`${subject} cannot be read (${messageOf(cause)}); ${remedy}`, { cause });
 }
 
-/** Copies arrays and plain objects. A schema may hand the same default to every key. */
+/** Copies arrays and plain objects, because a validator may give the same default object to all actors of its kind. */
 function unshared<T>(value: T): T {
   if (Array.isArray(value)) return value.map(unshared) as T;
   if (!isPlain(value)) return value;
   return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, unshared(member)])) as T;
 }
 
-/** Returns the JSON of a state without the objects `omitted`. A `bigint` becomes text, which `z.coerce.bigint()` reads. */
+/**
+ * Returns the JSON of a state. A `bigint` becomes a string, which `z.coerce.bigint()` reads.
+ *
+ * The objects in `omitted` are written as `null`. Each set belongs to one running step that is allowed to change those
+ * objects, and the check for forbidden changes must not see them.
+ */
 export function dump(state: unknown, omitted: Set<unknown>[] = []): string {
   function replacer(this: Members, key: string, value: unknown): unknown {
     if (omitted.some((objects) => objects.has(this[key]))) return null;
     return typeof value === "bigint" ? String(value) : value;
   }
   try {
+    // A replacer is slow, so it is left out if possible. A `bigint` then throws, and the second try converts it.
     return JSON.stringify(state, omitted.length > 0 ? replacer : undefined);
   } catch {
     return JSON.stringify(state, replacer);
   }
 }
 
-/** The state during one run of a method. */
+/** The working copy of an actor's state during one run of a method. */
 export class Draft {
-  /** The top-level members that other code has stored under this schema. */
+  /** The stored top-level fields that this code's validator drops. They are written back unchanged. */
   unknown: Members = {};
   /** The JSON of the defaults that another read would not repeat, such as a random id. */
   unstable: Members = {};
@@ -97,17 +112,21 @@ export class Draft {
   /** The JSON of the value before the method changed it. `reset` sets it again. */
   #original: string;
   #isDeleted = false;
-  /** True once the method has set a field that no stored value backs. A later default must not replace that choice. */
+  /** True once the method has replaced the state, or has assigned a field that was only filled in from a default. */
   #hasAssigned = false;
   /** False if a default at any depth is new at each read. */
   #isStable = true;
 
-  /** `drawn` has the unstable defaults that an earlier run of this message has used. */
+  /**
+   * Reads and migrates a stored state. `drawn` has the values that the unstable defaults had in an earlier run of this
+   * message. They are used again, because that run's stored steps may depend on them.
+   */
   static async open(actor: AnyActor, stored: Stored, drawn?: Members): Promise<Draft> {
     const json = await migrated(actor, stored);
     const filled = drawn ? JSON.stringify({ ...drawn, ...(JSON.parse(json) as Members) }) : json;
     // `reset` cannot wait for a schema, so the default is read now.
     const draft = new Draft(actor, stored, await parse(actor, stored, filled), await read(actor, undefined));
+    // The validator may have filled in defaults. A second read, without `drawn`, shows which of them are unstable.
     if (draft.#original !== json) draft.#trackDefaults(json, dump(await parse(actor, stored, json)));
     return draft;
   }
@@ -116,6 +135,7 @@ export class Draft {
     private readonly actor: AnyActor,
     private readonly stored: Stored,
     value: unknown,
+    /** The default state, for `reset`. */
     private readonly initial: unknown,
   ) {
     this.#value = value;
@@ -141,7 +161,10 @@ export class Draft {
     this.#hasAssigned = true;
   }
 
-  /** Finds the generated defaults by comparing two reads of `json`, and watches for assignments to any default. */
+  /**
+   * Finds the unstable defaults by comparing the first read of `json` with `reread`, the JSON of a second one. Also
+   * watches for assignments to any field that came from a default.
+   */
   #trackDefaults(json: string, reread: string): void {
     const found = JSON.parse(json) as Members;
     this.unstable = unstableFields(found, JSON.parse(this.#original) as Members, JSON.parse(reread) as Members);
@@ -159,7 +182,7 @@ export class Draft {
     watchDefaults(this.#value, undefined, () => (this.#hasAssigned = true));
   }
 
-  /** Returns what is to be stored. It throws unless that fits, and reads back as the same value. */
+  /** Returns the state to store. Throws if the state is too large, or would be read back as a different value. */
   async result(codec: Codec): Promise<Stored> {
     const { actor, stored, value, unknown } = this;
     if (!isObject(value) || Array.isArray(value)) throw new TypeError("the state must be an object");
@@ -190,7 +213,7 @@ export class Draft {
     if (this.#isDeleted) return this.#hasAssigned;
     // An assigned value that equals its default is stored, because a deployment may change the default.
     if (this.#hasAssigned && text !== stored?.text) return true;
-    // A generated default and the result of a migration are stored, so that the next message sees the same state.
+    // An unstable default and the result of a migration are stored, so that the next message sees the same state.
     const isMigrated = stored !== undefined && stored.schema !== actor.schema;
     return !this.#isStable || isMigrated;
   }
@@ -204,7 +227,10 @@ function tooLarge(state: Members, size: number): RangeError {
   );
 }
 
-/** Returns the path of a member that `kept` lacks. Languages differ on whether they write a null. */
+/**
+ * Returns the path of a field that `found` has and `kept` lacks. A missing `null` is no loss, because languages differ
+ * on whether they write it.
+ */
 function lost(found: unknown, kept: unknown): string[] | undefined {
   if (!isObject(found) || !isObject(kept)) return undefined;
   for (const [name, value] of Object.entries(found)) {

@@ -1,4 +1,6 @@
-// Identifies the branch of a handler that starts an agent, whatever the order in which the branches get there.
+// Identifies the *branch* of a handler that starts an agent: its index in a surrounding `Promise.all`. Parallel
+// branches may reach their agents in another order after a resume, but their indexes stay the same. So the index helps
+// to match each agent to its stored steps.
 
 /**
  * Returns the caller's index in each `Promise.all`, `allSettled` or `any` that awaits it.
@@ -7,7 +9,8 @@
  * another engine, or if a promise on the way has several consumers or is resolved by a callback.
  */
 export async function currentBranch(): Promise<string | undefined> {
-  // The callers must be waiting by then, also those that return a promise from an async function.
+  // An async stack trace shows only callers that already await this call. Two microtasks give them time to do so,
+  // including those that return a promise from an async function.
   await Promise.resolve().then();
 
   // eslint-disable-next-line @typescript-eslint/unbound-method -- It is only put back.

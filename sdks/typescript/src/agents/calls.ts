@@ -1,4 +1,8 @@
-// Turns the calls of one run of an agent into steps, and counts their tokens.
+// Turns the model calls and tool calls of an AI agent into steps, so that a resumed handler neither pays for them nor
+// runs them again. It also counts tokens against a budget, and waits for approvals.
+//
+// An *agent run* is one call of `generate` or `stream`, with all the calls that it leads to. *The library* is the
+// Vercel AI SDK. An *inner agent* runs in the body of a step, where its calls cannot be steps; see `inner.ts`.
 import { sizeOf } from "../core/codec.js";
 import { Permanent, refuseUnknown } from "../core/errors.js";
 import { deferred } from "../core/time.js";
@@ -18,10 +22,10 @@ import { Tries } from "./tries.js";
 
 const SUBJECT_BYTES_MAX = 4096;
 
-/** With the default backoff, they last ten minutes. */
+/** The default retries of a model call. With the default backoff, they last ten minutes. */
 const MODEL_RETRIES = 15;
 
-/** The least pauses of an inner agent, whose outer step has only three retries. */
+/** The least pauses before each retry of an inner agent. They are long, as its outer step has only three retries. */
 const INNER_PAUSES_MS = [1000, 30_000, 300_000];
 
 /** The options of `durable`. */
@@ -85,27 +89,37 @@ export function checkOptions(options: AgentOptions): void {
     throw new RangeError("reserve must be at least 1 token, or the agent would not stop when its budget runs out");
 }
 
-/** Makes one call of a model. It reports the tokens of each response, and writes its text if it gets `words`. */
+/**
+ * Makes one call of a model. It passes each response's tokens to `count`, and streams the text to `words`, if given.
+ */
 export type Ask<T> = (count: (tokens: number) => void, words?: Words) => Promise<T>;
 
-/** The state that all agents in one run of a handler share. An execution suspends for one approval at a time. */
+/**
+ * The state that all agents in one run of a handler share. `runs` matches agent runs to stored steps, for each agent
+ * name. `asking` queues the approvals, because an execution can suspend for only one at a time.
+ */
 const shared = new WeakMap<Context, { runs: Map<string, Runs>; asking: Promise<unknown> }>();
 
-/** One run of an agent. */
+/** The calls of one agent run. */
 export class Calls {
-  /** An error of the engine that the library has swallowed. The next call of the model throws it. */
+  /** An error that must end the agent, but that the library has swallowed. The next model call throws it. */
   failure?: Error;
-  /** True if 0.3.0 has stored the latest response. It bound no vote to its arguments. */
+  /** True if version 0.3.0 has stored the latest response. It did not store the arguments that an approver saw. */
   isLegacy = false;
   /** Resolves once this run knows the names of its steps. */
   readonly claimed?: Promise<unknown>;
-  /** Resolves once this run knows its branch. Only the promise that the application awaits may depend on it. */
+  /**
+   * Resolves once this run knows its branch. Only the promise that the application awaits may depend on it, because
+   * `currentBranch` cannot follow a promise with several consumers. That is why `claimed` waits on a separate one.
+   */
   readonly located?: Promise<void>;
   readonly #names = new Names();
   readonly #state: RunState;
+  /** The handler's steps. An inner agent has none, and has `#inner` instead. */
   readonly #steps?: Steps;
   readonly #inner?: Inner;
   readonly #runs: Runs;
+  /** The prefix of this run's step names. It gains the run's number once `claimed` resolves. */
   #name: string;
   /** True if the text of the latest response has not been written, because it must pass a check first. */
   #isHeld = false;
@@ -136,11 +150,11 @@ export class Calls {
       if (this.#inner) this.#inner.locate(input.branch, options.name);
       else this.#name = await this.#runs.claim(input, options.name !== undefined);
     });
-    // The first model call awaits it, which may be several turns later.
+    // This prevents an unhandled rejection. The first model call awaits the promise, but perhaps several turns later.
     void Promise.allSettled([this.claimed]);
   }
 
-  /** Returns none outside a handler. Refuses a handler that cannot store the calls. */
+  /** Begins an agent run. Returns `undefined` outside a handler, and throws in a handler that takes no steps. */
   static begin(
     options: AgentOptions,
     id: string | undefined,
@@ -158,7 +172,7 @@ export class Calls {
     this.handler.lease.host.warnOnce(`${this.handler.ctx.kind} ${message}.`);
   }
 
-  /** Adds the signal of the running body to others. */
+  /** Combines the abort signal of the running step with others. */
   signal(...others: (AbortSignal | undefined)[]): AbortSignal {
     return AbortSignal.any([this.handler.ctx.signal, ...others.filter((other) => other !== undefined)]);
   }
@@ -169,6 +183,9 @@ export class Calls {
     return !!this.#steps && (kind === "result" || kind === "failed");
   }
 
+  /**
+   * Runs one call as a step that is named after this agent run and `label`. An inner agent stores it in its own way.
+   */
   async run<T>(label: string, body: () => Promise<T>, options?: RunOptions<unknown>): Promise<T> {
     const name = this.#names.take(label);
     await this.claimed;
@@ -188,7 +205,10 @@ export class Calls {
     return this.#inner ? this.#inner.keyed(name, argumentsText(), run) : run();
   }
 
-  /** Stores the response of `ask`. With `isChecked` its text is left to `publish`, unless the options say otherwise. */
+  /**
+   * Runs a model call as a step. `isChecked` means that a transform may still filter the text. The text is then not
+   * streamed here but by `publish`, unless the option `stream` says otherwise.
+   */
   async model<T>(ask: Ask<T>, isChecked: boolean): Promise<T> {
     if (this.failure) throw this.failure;
     const { stream } = this.options;
@@ -203,6 +223,7 @@ export class Calls {
 
     const body = async () => {
       const words = isShown && !isHeld ? new Words(this.handler.lease) : undefined;
+      // The input is stored with the response, so that a later run can tell which agent run these steps belong to.
       return { ...this.input, isHeld: isHeld || undefined, response: await this.#counted(ask, words) };
     };
     const options = { retries: this.#state.settings.stepDefaults?.retries ?? MODEL_RETRIES };
@@ -219,6 +240,7 @@ export class Calls {
     return stored.response;
   }
 
+  /** Makes a model call within the budget, and classifies its error. Tokens are counted even if the call fails. */
   async #counted<T>(ask: Ask<T>, words?: Words): Promise<T> {
     const { budget, reserve: least = 1 } = this.options;
     const reserved = budget === undefined ? undefined : await reserve(this.handler.lease, budget, { tokens: least });
@@ -242,6 +264,7 @@ export class Calls {
     if (this.#isHeld && text) await this.run("text", () => new Words(this.handler.lease).write(text));
   }
 
+  /** Suspends the execution until a person has voted on a tool call, after any earlier approvals of this handler. */
   async isApproved(tool: string, id: string, input: unknown): Promise<boolean> {
     const steps = this.#steps;
     const { approval = Wait.approval(), showArguments } = this.options;

@@ -1,10 +1,14 @@
-// Finds the changes that a tool makes to its context, so that a later run can make them without the tool.
+// Finds the changes that an AI agent's tool makes to its *context*, the object that the application passes to its
+// tools. A resumed handler skips the tools whose steps are stored, so their changes are stored too, and applied again.
+//
+// A *member* is a field or an array item. An *inner agent* runs inside a tool. Its changes are *relative*: they record
+// how much a number has grown or which items were appended, instead of only the final value.
 import { isWatched } from "../actors/defaults.js";
 import { messageOf } from "../core/errors.js";
 import { digest } from "./names.js";
 import { isPlain, pack, type Packed, typed, unpack } from "./values.js";
 
-/** A member's new value. Without one it was deleted, and `lost` says why it cannot be stored. */
+/** One changed member. Without `value` it was deleted, unless `lost` says why its new value cannot be stored. */
 export interface Change {
   path: string[];
   value?: Packed;
@@ -19,7 +23,10 @@ export interface Change {
   appends?: true;
 }
 
-/** The state of a value. An object that is no data has neither `members` nor `content`, and counts by its identity. */
+/**
+ * A value at one moment. A data object has `members`, and a `Map`, a `Date` or the like has its JSON as `content`. Any
+ * other object, such as a database client, has neither, and is compared only by identity.
+ */
 export interface Snapshot {
   value: unknown;
   members?: Map<string, Snapshot>;
@@ -28,9 +35,15 @@ export interface Snapshot {
 
 const FROZEN = "this run's context is frozen";
 
-/** A client or a pool changes its fields all the time, and another process must not get them. */
+/**
+ * An object with one of these methods is taken for a client or a pool. Its fields change all the time, and must not be
+ * restored in another process.
+ */
 const SIGNS_OF_A_CLIENT = ["on", "addEventListener", "then", "close", "destroy", "end"];
 
+/**
+ * Returns an object's own data fields. Getters are skipped, except those that stand for defaults of an actor's state.
+ */
 export function fieldsOf(object: object): Map<string, unknown> {
   const fields = Object.entries(Object.getOwnPropertyDescriptors(object));
   return new Map(fields.filter(([, one]) => isField(one)).map(([key]) => [key, Reflect.get(object, key)]));
@@ -47,12 +60,14 @@ export function setField(holder: object, key: string, value: unknown): boolean {
   return Reflect.defineProperty(holder, key, { value, writable: true, enumerable: true, configurable: true });
 }
 
+/** Returns true for an object whose fields are worth storing, as opposed to a client or another service. */
 function isData(object: object): boolean {
   if (isPlain(object)) return true;
   if (ArrayBuffer.isView(object) || SIGNS_OF_A_CLIENT.some((name) => name in object)) return false;
   return [...fieldsOf(object).values()].every((value) => typeof value !== "function");
 }
 
+/** Returns the JSON of a `Map`, a `Date` or the like, or `undefined` if it cannot be stored. */
 function contentOf(value: object): string | undefined {
   try {
     return JSON.stringify(pack(value, true));
@@ -62,6 +77,7 @@ function contentOf(value: object): string | undefined {
   }
 }
 
+/** Captures a value. An object that occurs several times has its members only at its first occurrence. */
 export function snapshot(value: unknown, seen = new Set<object>()): Snapshot {
   if (typeof value !== "object" || value === null || seen.has(value)) return { value };
   seen.add(value);
@@ -81,12 +97,15 @@ function describe({ value, members, content }: Snapshot): unknown {
 const digestOf = (state?: Snapshot) =>
   state?.value === undefined ? undefined : digest(JSON.stringify(describe(state)));
 
-/** Returns true if a member has the value that the tool found there. */
+/** Returns true if the member that a change sets still has the value that the tool found there. */
 export function fits(context: unknown, { path, before }: Change): boolean {
   return digestOf(snapshot(path.reduce(fieldOf, context))) === before;
 }
 
-/** The changes of an inner `agent` are relative, and their ids begin with the id of that agent. */
+/**
+ * Returns the changes since a snapshot. With the id of an inner `agent`, they are relative, and each gets an id that
+ * begins with that one, so that it is not applied twice.
+ */
 export function changesSince(before: Snapshot, agent?: string): Change[] {
   const changes = Array.from(differences(before, [], !!agent), (change) => {
     const old = change.path.reduce<Snapshot | undefined>((holder, key) => holder?.members?.get(key), before);
@@ -95,6 +114,7 @@ export function changesSince(before: Snapshot, agent?: string): Change[] {
   return agent ? changes.map((change) => ({ ...change, id: agent + crypto.randomUUID() })) : changes;
 }
 
+/** Yields the changes between a snapshot and the present state of the same object. */
 function* differences({ value, members, content }: Snapshot, path: string[], isRelative: boolean): Generator<Change> {
   if (content && content !== contentOf(value as object)) yield changeTo(value, path);
   if (!members) return;
@@ -153,6 +173,7 @@ export function restore(context: unknown, change: Change): string | undefined {
     return "the context itself cannot be replaced";
   } else {
     const key = path.at(-1)!;
+    // If another tool has changed the number since, this adds the difference instead of overwriting it.
     const sum = from !== undefined && typeof old === "number" && old !== from ? old + ((next as number) - from) : next;
     if (!(value ? setField(holder, key, sum) : Reflect.deleteProperty(holder, key))) return FROZEN;
   }

@@ -1,4 +1,7 @@
-// Copies the data of a context, so that it can be put back in place.
+// Copies the data of a *context*, the object that an AI agent's tools share, so that a failed tool's changes can be
+// reverted. They are reverted in place, because the application and other tools hold the same objects.
+//
+// A *holder* is an object in the context, and its *members* are its fields, items or entries.
 import { toBase64 } from "../core/codec.js";
 import { fieldsOf, setField, type Snapshot, snapshot } from "./context.js";
 
@@ -13,8 +16,10 @@ export interface Edit {
   after: unknown;
 }
 
+/** The value of a member that does not exist, as opposed to one that is `undefined`. */
 export const ABSENT = Symbol("absent");
 
+/** Returns the members of an object. A `Date`, a `URL` and a byte array each count as having a single member. */
 export function membersOf(holder: object): Map<unknown, unknown> {
   if (holder instanceof Map || holder instanceof Set) return new Map(holder.entries());
   if (holder instanceof Date) return new Map([["time", holder.getTime()]]);
@@ -61,14 +66,15 @@ export function editsSince(copy: Copy): Edit[] {
   });
 }
 
-/** Gives each edited member its value of that time. */
+/** Sets each edited member to its value before or after the edit, which reverts or repeats the edits. */
 export function put(edits: Edit[], time: "before" | "after"): void {
   for (const edit of edits) write(edit.holder, edit.key, edit[time]);
 }
 
-/** The edits that have been made since a copy, up to now. */
+/** The edits between a copy and the creation of this object. */
 export class Patch {
   readonly edits: Edit[];
+  /** A copy of the objects that the edits have put into the context. */
   readonly #added: Copy;
 
   constructor(copy: Copy) {
@@ -76,7 +82,7 @@ export class Patch {
     this.#added = copyOf(...this.edits.map(({ after }) => after));
   }
 
-  /** True unless something has built on these edits. */
+  /** True if nothing has changed the edited members or the added objects since, so that reverting the edits is safe. */
   get isIntact(): boolean {
     const now = new Map([...new Set(this.edits.map(({ holder }) => holder))].map((one) => [one, membersOf(one)]));
     const isKept = ({ holder, key, after }: Edit) => Object.is(memberOf(now.get(holder)!, key), after);

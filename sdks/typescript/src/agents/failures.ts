@@ -1,6 +1,8 @@
-// Decides which errors of a model are retried, and gives a stored error its class back.
+// Decides which errors of a language model are retried, and restores the class of a stored error. The application can
+// then catch the errors of the Vercel AI SDK (*the library*) in the same way before and after a resume.
 //
-// A step stores only the text of its error, so the last line of that text describes the class.
+// A step stores only the text of its error, so `judged` appends a line of JSON that describes the error, and `revive`
+// reads it. A *mark* is a symbol by which the library's `isInstance` recognises a class.
 import { fitted, sizeOf } from "../core/codec.js";
 import { Delay, isRejection, LeaseholdError, messageOf, Permanent, StepFailed, Transient } from "../core/errors.js";
 import { isLockout } from "../worker/lease.js";
@@ -9,10 +11,10 @@ import type { Input } from "./runs.js";
 const MESSAGE_BYTES_MAX = 1600;
 const RETRY_AFTER_MS_MAX = 86_400_000;
 
-/** Words in the code of an error that no retry can mend. */
+/** Matches the error codes of providers for which a retry is useless. */
 const FINAL = /insufficient_quota|context_length|invalid_|authentication|permission|not_found|content_(filter|policy)/;
 
-/** The library replaces an error that has this mark with one that is no `StepFailed`. */
+/** This mark is not restored. The library would replace such an error with a new one, which is no `StepFailed`. */
 const REPLACED = "GatewayAuthenticationError";
 
 interface Fields {
@@ -34,7 +36,9 @@ interface Detail {
   input?: Input;
 }
 
-/** Returns true for an error that must reach the engine, where a library would show it to the model. */
+/**
+ * Returns true for a tool's error that must retry, delay or fail the step, instead of going to the model as a result.
+ */
 export function isOfEngine(error: unknown): boolean {
   if (error instanceof Permanent) return !isRejection(error);
   return error instanceof Transient || error instanceof Delay || isLockout(error);
@@ -70,7 +74,10 @@ function retryAfterMs({ responseHeaders, cause }: Fields): number {
   return Math.min(times.find((ms) => ms >= 0) ?? 0, RETRY_AFTER_MS_MAX);
 }
 
-/** Returns the error with which a call's step fails. The least pause before a retry is `leastMs`. */
+/**
+ * Turns a model's error into a `Transient` or a `Permanent`. `leastMs` is the least pause before a retry. `input` is
+ * stored too, so that a later run can tell which agent run has failed.
+ */
 export function judged(cause: unknown, input: Input, leastMs: number): unknown {
   if ([Permanent, Transient, Delay, LeaseholdError].some((Class) => cause instanceof Class)) return cause;
   const error = Object(cause) as Fields;
@@ -78,12 +85,13 @@ export function judged(cause: unknown, input: Input, leastMs: number): unknown {
   const message = fitted(messageOf(cause), MESSAGE_BYTES_MAX);
   const symbols = Object.getOwnPropertySymbols(error).map((symbol) => Symbol.keyFor(symbol) ?? "");
   const marks = symbols.filter((key) => key.startsWith("vercel.ai.") && !key.endsWith(REPLACED));
-  // A reason is not encrypted, so it gets only codes and the texts that the message shows anyway.
+  // An error's text may be stored unencrypted, so it gets only codes and the strings that the message shows anyway.
   const readable = (_key: string, value: unknown) =>
     typeof value !== "string" || /^[\w.-]{0,80}$/.test(value) || message.includes(value) ? value : undefined;
   const lineOf = (fields: Fields) => JSON.stringify({ error: fields, marks, input }, readable);
   const brief = { name, statusCode, isRetryable };
   const whole = lineOf(marks.length > 0 && statusCode !== 200 ? { ...brief, code, type, data } : brief);
+  // A step's error is cut at 4096 bytes, so the line is shortened if it might not fit.
   const reason = `${message}\n${sizeOf(whole) <= 4096 - MESSAGE_BYTES_MAX - 256 ? whole : lineOf(brief)}`;
   const category = statusCode ? `model_error:${statusCode}` : "model_error";
   if (!isTransient(error)) return new Permanent(reason, { category, cause });
@@ -94,8 +102,10 @@ export function judged(cause: unknown, input: Input, leastMs: number): unknown {
   });
 }
 
+/** Matches the line that `judged` appends. */
 const DETAIL = /\n\{"error":.*"marks":\[.*\}$/;
 
+/** Reads the description that `judged` has appended to the text of an error. */
 export function detailOf(reason: string): Detail | undefined {
   try {
     return JSON.parse(DETAIL.exec(reason)?.[0] ?? "") as Detail;

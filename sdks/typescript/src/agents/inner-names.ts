@@ -6,6 +6,9 @@
 //
 // Two agents may make equal calls in a different order in the next try. A service would then give each agent the
 // other's response. So if a try may have several agents, the journal records the *owner* of each name.
+//
+// An agent's *branch* is its index in a surrounding `Promise.all`, and its *input* covers its prompt, settings and
+// context.
 import { INNER } from "../steps/journal.js";
 import type { RunState } from "../steps/state.js";
 import { digest, labelOf, numbered } from "./names.js";
@@ -21,6 +24,7 @@ export interface Agent {
   count: number;
 }
 
+/** Twins have the same input and branch, so only their starting order tells them apart. */
 const isTwin = (a: Agent, b: Agent) => a.input === b.input && a.branch === b.branch;
 
 const isSame = (a: Agent, b: Agent) => isTwin(a, b) && a.count === b.count;
@@ -29,7 +33,9 @@ const isSame = (a: Agent, b: Agent) => isTwin(a, b) && a.count === b.count;
 export class InnerNames {
   readonly starts = new Starts<Agent>();
   readonly #agents: Agent[] = [];
+  /** The names that calls in this try have received. */
   readonly #taken = new Set<string>();
+  /** The journal entries with the owners of new names, until `record` queues them. */
   readonly #unrecorded: { name: string; value: string }[] = [];
 
   constructor(
@@ -43,7 +49,7 @@ export class InnerNames {
     if (this.starts.add(agent).some((other) => isTwin(other, agent))) mark(this.state, this.#unordered(agent));
   }
 
-  /** Returns none if the name may be another agent's. */
+  /** Returns the name of a call, or `undefined` if that name may belong to another agent. */
   take(label: string, agent: Agent): string | undefined {
     const name = this.#choose(labelOf(label), agent);
     if (!name) return undefined;
@@ -53,7 +59,10 @@ export class InnerNames {
     return name;
   }
 
-  /** Queues the owners of the names for the journal. Returns the name of the last entry. */
+  /**
+   * Queues the owners of new names for the journal, and returns the name of the last entry. A single unnamed agent
+   * outside any branch cannot be confused with another, so nothing is written for it.
+   */
   record(): string | undefined {
     const maySwap = this.#agents.length > 1 || this.#agents.some(({ branch, name }) => branch ?? name);
     const entries = maySwap ? this.#unrecorded.splice(0) : [];
@@ -106,11 +115,13 @@ export class InnerNames {
     return this.#entry(input);
   }
 
+  /** Returns the agent that had this name in an earlier try, if the journal records one. */
   #owner(name: string): Agent | undefined {
     const step = this.state.journal.steps.get(this.#entry(name));
     return step?.kind === "result" ? (JSON.parse(step.value as string) as Agent) : undefined;
   }
 
+  /** Returns the name of the journal entry for a name within this outer step. */
   #entry(name: string): string {
     return `${INNER}key/${digest(`${this.outerKey}\n${name}`)}`;
   }

@@ -1,4 +1,10 @@
-// The calls of an agent that runs in the body of a step. They cannot be steps, because a body cannot wait.
+// Stores the calls of an *inner agent*, an AI agent that runs in the body of a step, which is its *outer* step.
+//
+// A body cannot call steps. So if the outer step is a tool, each call's result is written to the journal as an internal
+// entry, and a retry of the tool *resumes* the agent from those entries. In any other step, the agent starts over.
+//
+// One tool may start several agents. Here a *run* is one such start. Its *identity* is a digest of its name, prompt and
+// settings, and its *variant* a digest of its model and options. The *context* is the object that its tools share.
 import { sizeOf } from "../core/codec.js";
 import { Delay, Permanent } from "../core/errors.js";
 import { nextTurn } from "../core/time.js";
@@ -28,20 +34,26 @@ interface Used {
   runs: Map<string, Start & { identity: string; isResumed: boolean }>;
   /** The identities that several runs share, with nothing to tell them apart. */
   ambiguous: Set<string>;
+  /** Set if the tool must run again, because one run may have resumed the calls of another. */
   restart?: Delay;
 }
 
+/** The agents' shared state for each try of an outer step. */
 const used = new WeakMap<Step, Used>();
 
+/** The running steps that are tool calls. */
 const tools = new WeakSet<Step>();
 
-/** Marks the running step as a tool's. Another body may fail in order to get new responses, so it keeps none. */
+/**
+ * Marks the running step as a tool call. Inner agents resume only there, because any other body may fail on purpose, in
+ * order to get new responses.
+ */
 export function noteTool(): void {
   const step = currentStep();
   if (step) tools.add(step);
 }
 
-/** Throws if an agent of the running tool may have got another run's calls. The tool may have caught that error. */
+/** Throws again if the running tool must restart, in case the tool's own code has caught that error. */
 export function restartIfMixedUp(): void {
   const restart = used.get(currentStep()!)?.restart;
   if (restart) throw restart;
@@ -51,10 +63,11 @@ export class Inner {
   /** Is the same in each try for the runs with this name, prompt and settings. */
   readonly id: string;
   readonly #used: Used;
+  /** Describes this run to `InnerNames`, which assigns the idempotency keys of its tools. */
   readonly #agent: Agent;
-  /** None if the calls of this run are not stored. */
+  /** The key under which this run's calls are stored, or `undefined` if they are not stored. */
   readonly #run?: string;
-  /** The stored calls that have been asked for in this turn. */
+  /** The stored calls that were requested in this turn of the event loop, and wait to return in order. */
   readonly #found: { seq: number; resolve: () => void }[] = [];
 
   constructor(
@@ -84,6 +97,7 @@ export class Inner {
     this.#run = this.#isAmbiguous(identity, start) ? undefined : this.#claim(identity, start);
 
     const isResumed = this.#run && runs.get(this.#run)!.isResumed;
+    // Starting over would apply the earlier try's changes to the context a second time.
     if (isFirst && !isResumed && hasChangesOf(state, this.id, contexts)) {
       const fault = `the agent "${name}" must start over in "${outer.name}", but its changes to the context remain`;
       const remedy = "give each run its own name and the same context in each try";
@@ -96,7 +110,10 @@ export class Inner {
     this.#used.names.add(Object.assign(this.#agent, { branch, name }));
   }
 
-  /** A tool may start equal runs in any order, so they all start over in each try. */
+  /**
+   * Returns true if the tool starts several runs that nothing tells apart. They may start in any order, so none of them
+   * resumes. That is recorded in the journal for later tries.
+   */
   #isAmbiguous(identity: string, own: Start): boolean {
     const { runs, ambiguous } = this.#used;
     const equal = [...runs].filter(([run, other]) => {
@@ -114,6 +131,7 @@ export class Inner {
     return true;
   }
 
+  /** Chooses the key of this run, and stores the digests by which a later try finds it again. */
   #claim(identity: string, start: Start): string {
     const run = this.#choose(identity, start);
     this.#used.runs.set(run, { ...start, identity, isResumed: !!this.#stored("model", run) });
@@ -123,7 +141,10 @@ export class Inner {
     return run;
   }
 
-  /** Prefers the stored run that began with this context, and then one whose context only tools have changed since. */
+  /**
+   * Returns the key of the stored run that began with this context, or else of one whose context only tools have
+   * changed since, or else an unused key.
+   */
   #choose(identity: string, { variant, start, initial }: Start): string {
     let changed: string | undefined;
     for (let count = 1; ; count++) {
@@ -147,12 +168,16 @@ export class Inner {
     return step?.kind === "result" ? (JSON.parse(step.value as string) as string) : undefined;
   }
 
+  /** Returns the name of the journal entry in which a run stores one call or one digest. */
   #nameOf(label: string, run: string): string {
     const { outer } = this;
     return `${INNER}${labelOf(`${outer.name}/${label}`)}/${digest(`${outer.key()}\n${run}\n${label}`)}`;
   }
 
-  /** Gives a tool a key of its own. It depends on the arguments, because a model that is asked again may differ. */
+  /**
+   * Runs a tool with an idempotency key of its own. The key depends on the arguments and not on the call's id, because
+   * a model that is asked again may answer differently.
+   */
   async keyed<T>(tool: string, argumentsText: string, work: () => Promise<T>): Promise<T> {
     const { outer } = this;
     const own = this.#used.names.take(`${tool}/${digest(argumentsText)}`, this.#agent);
@@ -165,6 +190,7 @@ export class Inner {
     return asStep({ name, key, idempotencyKey, retryCount: outer.retryCount, signal: outer.signal }, work);
   }
 
+  /** Parks the execution if a tool asks for a key that cannot be determined. A tool that never asks runs normally. */
   #refuseKey(name: string): never {
     const fault = `the idempotency key of "${name}" may belong to another inner agent of an earlier try`;
     const reason = `${fault}; start the agents in the same branches as before, or rename the tool to get new keys`;
@@ -193,7 +219,8 @@ export class Inner {
     // A call that was asked to stop may have returned early.
     if (!outer.signal.aborted && !state.isMisused && state.lease.codec.size(sizeOf(value)) <= VALUE_BYTES_MAX) {
       state.push({ kind: "result", name, value });
-      // The next call may end the lease, as a budget that suspends does.
+      // The result must be durable first, because the next call may end the lease, as when a budget suspends the
+      // execution.
       await this.#written(name);
     }
     return result;

@@ -1,4 +1,6 @@
-// Makes each call of a language model of the Vercel AI SDK a step. Streamed or not, it stores the whole response.
+// Wraps a language model of the Vercel AI SDK (*the library*), so that each call is a step and a resumed handler does
+// not pay for it again. The whole response is stored, and the library gets it only afterwards, even if it has asked for
+// a stream. Meanwhile the text goes live to the execution's output stream, through `words`.
 import { messageOf, Permanent, Transient } from "../core/errors.js";
 import { within } from "../core/time.js";
 import { performance } from "../core/timers.js";
@@ -28,7 +30,7 @@ export interface Model {
   doStream(request: Request): PromiseLike<{ stream: ReadableStream<Part> }>;
 }
 
-/** What the settings of a run mean for its calls. */
+/** The settings of an agent run that affect its model calls. */
 export interface Rules {
   /** True if the library's stream may pass through a transform. */
   isChecked: boolean;
@@ -65,7 +67,8 @@ export async function durableModel(calls: Calls, model: Model, rules: Rules): Pr
   };
 
   const doGenerate = (request: Request) => respond(request, false);
-  // A failure breaks the stream. The library would only log a thrown one, and end with the text so far.
+  // A failure is reported as an error of the stream. If this function threw, the library would only log the error, and
+  // end with the text so far.
   const doStream = (request: Request) => {
     const start = async (stream: ReadableStreamDefaultController<Part>) => {
       for (const part of partsOf(await respond(request, true))) stream.enqueue(part);
@@ -87,6 +90,7 @@ class Call {
     private readonly words: Words | undefined,
   ) {}
 
+  /** Calls the model, and repeats the call once if its stream is doubtful. */
   async make(): Promise<Response> {
     const { calls, model, streamRules, words } = this;
     const { host } = calls.handler.lease;
@@ -94,7 +98,8 @@ class Call {
     doubts.set(host, seen);
     const key = `${model.provider}/${model.modelId}`;
     const isHopeless = (seen.get(key) ?? 0) >= DOUBTS_MAX;
-    // A provider's model is of a class, and one with middleware is not. Middleware may guard only one of the methods.
+    // A provider's model is a class instance, whereas one with middleware is a plain object. Middleware may guard only
+    // one of the two methods, so a wrapped model is always called with the method that the library has asked for.
     const isWrapped = isPlain(model);
     const streams = isWrapped ? streamRules : (streamRules ?? words) && calls.options.stream !== false && !isHopeless;
     if (!streams) return this.#generate();
@@ -106,9 +111,11 @@ class Call {
       return first;
     }
     if (isHopeless) return first;
-    // Some servers end every stream like this, so the call is repeated only once.
+    // The stream is doubtful, so its text is discarded. Some servers end every stream like this, so there is only one
+    // repeat.
     words?.withdraw();
     const second = await (isWrapped ? this.#stream() : this.#generate());
+    // This model has sent complete streams before, so this one really was cut off.
     if (isWrapped && !hasEnded(second) && seen.get(key) === -Infinity) {
       throw new Transient("the model's stream ended early", { category: "model_error" });
     }
@@ -133,6 +140,7 @@ class Call {
       const { stream } = await model.doStream({ ...request, abortSignal });
       for await (const part of timed(stream, streamRules ?? {})) {
         if (part.type !== "error") joined.add(part);
+        // A missing finish reason is not an error here, because `make` handles it.
         else if (!/ended without a finish reason/.test(messageOf(part.error))) {
           throw errorOf(part.error, streamRules ? "AI_StreamProviderError" : "AI_APICallError");
         }
@@ -148,13 +156,16 @@ class Call {
   }
 }
 
-/** Providers have different words for a stream that has ended without a finish reason. */
+/** Returns true if a response has a real finish reason. Providers use different placeholders for a missing one. */
 function hasEnded({ finishReason }: Response): boolean {
   const { unified = "interrupted", raw } = finishReason ?? {};
   return unified !== "interrupted" && !(["other", "error"].includes(unified) && !raw);
 }
 
-/** Applies the library's limits on chunks to the provider's stream. Its own would count the time of the whole step. */
+/**
+ * Applies `firstChunkMs` and `chunkMs` to the provider's stream. The library cannot, because it sees no chunk until the
+ * whole response is stored.
+ */
 async function* timed(stream: ReadableStream<Part>, limits: Partial<Rules>): AsyncGenerator<Part> {
   const reader = stream.getReader();
   for (let until = performance.now() + (limits.firstChunkMs ?? Infinity); ;) {

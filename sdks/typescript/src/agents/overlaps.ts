@@ -1,7 +1,8 @@
-// Keeps a retried tool from changing its context twice.
+// Keeps a retried tool of an AI agent from changing its *context*, the object that the tools share, twice.
 //
-// A tool that returns can store the edits of an unfinished parallel tool with its own. If that tool then fails or is
-// interrupted, its edits stay. Its next try first undoes them. If it cannot, it fails once it repeats one.
+// A tool's step stores the changes to the context, and those may include the edits of a parallel tool that is still
+// running. Such edits are an *overlap*. If the other tool then fails or is interrupted, its edits stay, so its next try
+// first undoes them. If that is impossible, the try fails as soon as it turns out to have repeated one.
 import { Permanent } from "../core/errors.js";
 import { dataOf } from "./context.js";
 import { ABSENT, type Copy, copyOf, type Edit, editsSince, memberOf, membersOf, put } from "./copies.js";
@@ -20,6 +21,7 @@ export interface StoredEdit {
   undo?: Packed | null;
 }
 
+/** An edit in this process, together with its stored form. */
 export interface OwnEdit extends Edit {
   stored: StoredEdit;
 }
@@ -38,11 +40,14 @@ const digestOf = (value: unknown) => digest(dataOf(value));
 
 const textOf = (key: unknown) => (typeof key === "string" ? key : dataOf(key));
 
-/** Adds the stored form to edits that were made since `copy`. */
+/**
+ * Adds the stored form to edits that were made since `copy`. `isCertain` means that they are known to be this tool's,
+ * so that they may be undone. An array's growing length and the creation of empty values are left out.
+ */
 export function describe(edits: Edit[], copy: Copy, isCertain: boolean): OwnEdit[] {
   if (edits.length === 0) return [];
 
-  // A copy has each object after the first one that holds it.
+  // A copy lists each object after the first one that contains it, so one pass finds all paths.
   const paths = new Map<unknown, string[]>();
   for (const [holder, members] of copy) {
     const path = paths.get(holder) ?? [];
@@ -75,12 +80,16 @@ function initialises({ holder, before, after }: Edit): boolean {
   return (Array.isArray(after) ? after.length : membersOf(after).size) === 0;
 }
 
+/**
+ * Guesses from the two values whether an edit is safe to repeat. A string that contains its old value may be an append.
+ */
 function kindOf({ holder, before, after }: Edit): StoredEdit["kind"] {
   if (Array.isArray(holder) && before === ABSENT) return "append";
   if ([before, after].some((value) => (value ?? ABSENT) === ABSENT || typeof value === "boolean")) return "assignment";
   return typeof before === "string" && typeof after === "string" && !after.includes(before) ? "assignment" : "update";
 }
 
+/** Returns what undoing an edit must restore; see `StoredEdit.undo`. */
 function undoOf({ holder, key, before, after }: Edit): StoredEdit["undo"] {
   // A parallel tool may hold the new object, and change it later.
   if (!Array.isArray(holder) && typeof after === "object" && after !== null) return undefined;
@@ -114,6 +123,7 @@ export function undo(context: unknown, edits: StoredEdit[]): boolean {
   return isUndone;
 }
 
+/** Undoes one edit. Returns false if that is not safe, or if the member no longer has the value that the edit left. */
 function undoOne(context: unknown, { path, kind, after, undo }: StoredEdit): boolean {
   let place = { holder: {}, key: undefined as unknown, value: context };
   for (const text of path) {
@@ -133,8 +143,10 @@ function undoOne(context: unknown, { path, kind, after, undo }: StoredEdit): boo
   return true;
 }
 
+/** Returns the path that an edit affects. For an append that is the array, because the index may differ in a retry. */
 const placeOf = ({ path, kind }: StoredEdit) => (kind === "append" ? path.slice(0, -1) : path);
 
+/** Returns true if `edit` may apply one of the `earlier` edits a second time, as `total += price` would. */
 function repeats(edit: StoredEdit, earlier: StoredEdit[]): boolean {
   if (edit.kind === "assignment") return false;
 
@@ -145,6 +157,7 @@ function repeats(edit: StoredEdit, earlier: StoredEdit[]): boolean {
   return related.length > 0 && !isConstant;
 }
 
+/** Throws if a try may have repeated one of the edits that earlier tries have left and that could not be undone. */
 export function refuseRepeatedEdits(own: Overlap, earlier: StoredEdit[]): void {
   const twice = new Set(own.edits.filter((edit) => repeats(edit, earlier)).map(({ path }) => path[0]));
   if (twice.size === 0) return;
@@ -153,7 +166,10 @@ export function refuseRepeatedEdits(own: Overlap, earlier: StoredEdit[]): void {
   throw refusal(fault, "an earlier try ran in parallel with another tool and could not be undone");
 }
 
-/** A parallel tool that sets the same value leaves no trace, so a retry must set each undone member again. */
+/**
+ * Throws if a retry has undone a member and not set it again. A parallel tool may have set the same value, which leaves
+ * no trace, and that tool's change would now be lost.
+ */
 export function refuseLostEdits(step: string, undone: OwnEdit[], edits: OwnEdit[]): void {
   const isSet = ({ path }: StoredEdit) => edits.some(({ stored }) => stored.path.every((key, at) => key === path[at]));
   const lost = undone.find(({ holder, stored }) => !Array.isArray(holder) && !isSet(stored));

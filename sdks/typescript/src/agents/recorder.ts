@@ -1,6 +1,8 @@
-// Finds the edits that one of several parallel tools makes to their context.
+// Finds out which of several parallel tools has made each edit to their shared *context* object, so that a failed
+// tool's edits can be undone without those of the others.
 //
-// Async hooks show when a callback of the tool runs. The context is compared around each series of such callbacks.
+// Async hooks show when a callback of the tool runs. The context is copied before each series of such callbacks, and
+// compared afterwards.
 import type { AsyncHook } from "node:async_hooks";
 import { builtin } from "../core/node.js";
 import { asyncScope } from "../core/scope.js";
@@ -12,16 +14,20 @@ import { describe, type OwnEdit } from "./overlaps.js";
 const COMPARING_MS_MAX = 500;
 
 const scope = asyncScope<Recorder>("recorder");
+/** The recorder of the tool that has created each asynchronous resource, such as a promise or a timer. */
 const owners = new WeakMap<object, Recorder>();
+/** The recorders that have started and not stopped. The hook is enabled only while there are any. */
 const recording = new Set<Recorder>();
 
 let hook: AsyncHook | undefined;
+/** The recorder whose tool's callback has run last, unless other code has run since. */
 let active: Recorder | undefined;
 
 export class Recorder {
   readonly edits: OwnEdit[] = [];
   /** The context at the last comparison. None while other code runs. */
   #last?: Copy;
+  /** True once another tool uses a part of the same context. */
   #isShared = false;
   /** Stays false in a runtime without async hooks. */
   #isHooked = false;
@@ -54,6 +60,7 @@ export class Recorder {
     if (this.#separates && active !== this) this.#last = undefined;
   }
 
+  /** Adds the edits since the last comparison to `edits`. */
   collect(): void {
     if (!this.#last) return;
     const isCertain = !this.#isShared || this.#separates;
@@ -66,6 +73,7 @@ export class Recorder {
     this.#last &&= copyOf(this.context);
   }
 
+  /** True while the hooks tell this tool's edits from those of other tools. */
   get #separates(): boolean {
     return this.#isShared && this.#isHooked && this.#msLeft > 0 && recording.has(this);
   }
@@ -78,10 +86,11 @@ export class Recorder {
   #resume(): void {
     const began = performance.now();
     this.#last ??= copyOf(this.context);
-    // The pause reads the context twice more.
+    // `#pause` reads the context twice more, so the measured time counts three times.
     this.#msLeft -= 3 * (performance.now() - began);
   }
 
+  /** Is called when the event loop begins or stops running this tool's callbacks. */
   #switch(isEntering: boolean): void {
     if (!this.#separates) return;
     try {

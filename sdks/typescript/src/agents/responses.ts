@@ -1,4 +1,5 @@
-// Converts between the two forms of a model's response, whole and as a stream, and the stored one.
+// Converts a language model's response between its whole form, its streamed form and its stored form. A step stores the
+// whole response, but the provider may deliver a stream, and the Vercel AI SDK may ask for one.
 import { toBase64 } from "../core/codec.js";
 
 /** A piece of a response or of its stream. It may have further members, which are kept. */
@@ -49,6 +50,7 @@ export class Joined {
   }
 }
 
+/** Turns a whole response into the parts of a stream. */
 export function* partsOf({ content, warnings, response, ...finish }: Response): Generator<Part & Partial<Response>> {
   yield { type: "stream-start", warnings };
   yield { type: "response-metadata", ...response };
@@ -78,6 +80,7 @@ export function storable({ request, response: { id, modelId, timestamp } = {}, .
   return { ...rest, response: { id, modelId, timestamp: timestamp ?? new Date() } };
 }
 
+/** Restores the URLs and the date that JSON has turned into strings. */
 export function revived(stored: Response): Response {
   for (const { data } of stored.content) if (data?.url) data.url = new URL(data.url);
   if (stored.response?.timestamp) stored.response.timestamp = new Date(stored.response.timestamp);

@@ -4,6 +4,10 @@
 // is none, it is either new or its input has changed, so it first lets the other branches claim their runs.
 // Among runs with equal input, the branch decides. If that leaves a doubt, the execution parks, unless those runs have
 // fixed settings and have called no tool.
+//
+// An *agent run* is one call of an AI agent's `generate` or `stream`, and below it is just called a run. Its *branch*
+// is its index in a surrounding `Promise.all`. A *claim* here is a run's request for its number, which begins its step
+// names.
 import { deferred, type Deferred, within } from "../core/time.js";
 import { INNER, type Step } from "../steps/journal.js";
 import { PATIENCE_MS } from "../steps/order.js";
@@ -16,6 +20,7 @@ import { mark, Starts } from "./starts.js";
 /** How long a run with a known prompt waits for other branches, unless one of them is in `steps.busy`. */
 const SHORT_WAIT_MS = 1000;
 
+/** This and the next two complete the message with which the execution parks, after "the stored calls of the agent". */
 const TAKEN = "were already used by a run with different input that started earlier";
 const AMBIGUOUS = "may belong to a parallel run with equal input, because the runs do not start in a fixed order";
 const MOVED =
@@ -39,6 +44,7 @@ interface Claim {
   resolve(name: string): void;
 }
 
+/** Reads the input that was stored with a model call's response or error. */
 function inputOf(step: Step | undefined): Input | undefined {
   if (step?.kind === "failed") return detailOf(step.failure.reason)?.input ?? {};
   if (step?.kind !== "result" || typeof step.value !== "string") return undefined;
@@ -47,12 +53,14 @@ function inputOf(step: Step | undefined): Input | undefined {
   return Object.fromEntries(keys.filter((key) => key in stored).map((key) => [key, stored[key]]));
 }
 
+/** Returns true if a stored input equals `input`. Digests that an older version did not store are ignored. */
 function matches(stored: Input, input: Input): boolean {
   if (stored.prompt !== input.prompt) return false;
   if (stored.settings && stored.context !== input.context) return false;
   return DIGESTS.every((key) => stored[key] === undefined || stored[key] === input[key]);
 }
 
+/** Returns true if the branches of both are known and differ. */
 const isElsewhere = (stored: Input, input: Input) =>
   !!stored.branch && !!input.branch && stored.branch !== input.branch;
 
@@ -71,9 +79,13 @@ export class Runs {
   /** The inputs of the stored runs whose model has asked for a tool, or whose settings are dynamic. */
   readonly #distinct: Input[] = [];
   readonly starts = new Starts<Input>();
+  /** The run that was assigned last. */
   #previous?: { number: number; input: Input };
+  /** Set while claims wait for other branches. It resolves once none is left. */
   #allAssigned?: Deferred<void>;
+  /** True once that wait has run out. Later claims do not wait. */
   #hasTimedOut = false;
+  /** True once two claims have waited at the same time. */
   #isParallel = false;
 
   constructor(
@@ -118,7 +130,10 @@ export class Runs {
     });
   }
 
-  /** Records that something other than a step has started this run beside an equal one. */
+  /**
+   * Warns if this run starts beside an equal one, and not in reaction to a step. Their order may then differ after a
+   * resume, so the journal records that it cannot be trusted.
+   */
   #noteStart(input: Input): void {
     const hasTwin = this.starts.add(input).some((other) => matches(other, input) && !isElsewhere(other, input));
     if (!hasTwin || this.state.order.isReacting || this.state.stop) return;
@@ -128,11 +143,14 @@ export class Runs {
     mark(this.state, this.#unorderedName(input));
   }
 
+  /** Names the journal entry which says that the runs with this input have started in no fixed order. */
   #unorderedName(input: Input): string {
     return `${INNER}${this.label}/unordered/${digest(JSON.stringify(input, [...DIGESTS]))}`;
   }
 
-  /** No waiting claim resolves after this. The next run of the handler may find its branches in order. */
+  /**
+   * Parks the execution, and leaves all waiting claims unresolved. A later run of the handler may find a clear order.
+   */
   #park(fault: string): void {
     const remedy = "To start these runs over, give each its own name";
     this.state.end({ type: "misuse", reason: `the stored calls of the agent "${this.label}" ${fault}. ${remedy}` });
@@ -169,15 +187,18 @@ export class Runs {
     return this.#reordered.some((other) => matches(other, input));
   }
 
+  /** Returns the number of the unclaimed stored run with this input and this branch. */
   #own(input: Input): number | undefined {
     return this.#matching(input).find((number) => this.#stored.get(number)!.branch === input.branch);
   }
 
+  /** Gives other branches time to claim their runs, and then assigns the waiting claims by similarity. */
   async #waitForBranches(): Promise<void> {
     const assigned = (this.#allAssigned = deferred());
     if (await within(SHORT_WAIT_MS, assigned.promise)) return;
 
     const hasNewPrompt = [...this.#waiting].some(({ input }) => this.#closest(input).score <= 0);
+    // This wait is itself one hold on the run. Another hold means that some branch is still busy.
     if (hasNewPrompt || this.state.holds.count > 1) await within(PATIENCE_MS - SHORT_WAIT_MS, assigned.promise);
     if (this.#allAssigned !== assigned) return;
 
@@ -185,6 +206,7 @@ export class Runs {
     this.#assignRest();
   }
 
+  /** Assigns each waiting claim whose number is beyond doubt. */
   #assignCertain(): void {
     for (const claim of this.#waiting) {
       const number = this.#certain(claim.input);
@@ -233,6 +255,7 @@ export class Runs {
     this.#assign(next, this.#own(next.input) ?? this.#matching(input)[0]!);
   }
 
+  /** Gives a claim the stored run `number`, whose input differs, unless that run's own branch may still come for it. */
   #assignChanged(claim: Claim, number: number, score: number): void {
     const stored = this.#stored.get(number)!;
     const arrived = [...this.#assigned, ...this.#waiting];
@@ -252,7 +275,10 @@ export class Runs {
     this.#assign(claim, number);
   }
 
-  /** The score is positive for the same prompt, 0 for a parallel run with the same context and options, or else -1. */
+  /**
+   * Returns the unclaimed stored run that is most similar to `input`. The score is the number of equal digests if the
+   * prompt is the same, 0 for a parallel run with the same context and options, and otherwise -1.
+   */
   #closest(input: Input): { number: number; score: number } {
     const ownFirst = [...this.#stored].sort(
       ([, a], [, b]) => Number(isElsewhere(a, input)) - Number(isElsewhere(b, input)),
@@ -296,16 +322,19 @@ export class Runs {
     }
   }
 
+  /** Returns the numbers of the unclaimed stored runs with this input. */
   #matching(input: Input): number[] {
     return [...this.#stored].filter(([, stored]) => matches(stored, input)).map(([number]) => number);
   }
 
+  /** Returns the lowest number that is not claimed. With `skipsStored`, it must have no stored input either. */
   #next(skipsStored = false): number {
     let number = 1;
     while (this.#claimed.has(number) || (skipsStored && this.#stored.get(number)?.prompt)) number++;
     return number;
   }
 
+  /** Names the journal entry that records a run's input before the run has a response. */
   #startName(number: number): string {
     return `${INNER}${numbered(this.label, number)}/start`;
   }
@@ -316,7 +345,10 @@ export class Runs {
     return (Object(JSON.parse(step.value)) as { response?: Response }).response;
   }
 
-  /** The response counts first, because a run with a different input may have taken over since the start. */
+  /**
+   * Returns the input of a stored run. The one in its first response counts before the one in its start entry, because
+   * a run with a different input may have taken the number over since the start.
+   */
   #storedInput(number: number): Input | undefined {
     const { steps } = this.state.journal;
     const answered = inputOf(steps.get(`${numbered(this.label, number)}/model`));

@@ -1,10 +1,13 @@
-// Notices parallel runs with equal input whose starting order may differ after a resume or a retry.
+// Notices AI agent runs that overlap in time, and whose starting order may differ after a resume or a retry. If they
+// have equal input, only their order tells which stored calls belong to which. Runs that start in the same turn of the
+// event loop have a fixed order, but a run that starts later may depend on the timing of I/O.
 import { nextTick } from "../core/timers.js";
 import type { RunState } from "../steps/state.js";
 
+/** The flags that each run of a handler has queued. */
 const marks = new WeakMap<RunState, Set<string>>();
 
-/** Stores an entry without a value, once. */
+/** Stores a flag of this name in the journal, unless it is already stored or queued. */
 export function mark(state: RunState, name: string): void {
   const queued = marks.get(state) ?? new Set();
   if (!queued.has(name) && !state.journal.steps.has(name)) state.push({ kind: "result", name, value: "true" });
@@ -17,7 +20,10 @@ export class Starts<Run> {
   readonly #active = new Map<Run, number>();
   readonly #thisTurn = new Set<Run>();
 
-  /** Returns the unfinished runs that started in an earlier turn of the event loop. Call it from a microtask. */
+  /**
+   * Notes a start. Returns the unfinished runs that started in an earlier turn of the event loop. Call it from a
+   * microtask.
+   */
   add(run: Run): Run[] {
     if (this.#thisTurn.size === 0) nextTick(() => this.#thisTurn.clear());
     this.#thisTurn.add(run);
@@ -25,6 +31,7 @@ export class Starts<Run> {
     return [...this.#active.keys()].filter((other) => !this.#thisTurn.has(other));
   }
 
+  /** Counts a run as unfinished while one of its calls is in progress. */
   async during<T>(run: Run, call: () => PromiseLike<T>): Promise<T> {
     this.#active.set(run, (this.#active.get(run) ?? 0) + 1);
     try {

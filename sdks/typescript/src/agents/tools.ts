@@ -1,4 +1,6 @@
-// Makes the tools of the Vercel AI SDK steps, together with the code that decides on their arguments.
+// Makes each tool call of the Vercel AI SDK (*the library*) a step, so that a resumed handler does not repeat its side
+// effects. The functions that repair a call's arguments or decide on its approval become steps too, so that every run
+// takes the same path. A tool's *context* is the object that the application passes to it, and that it may change.
 import { messageOf, Permanent, StepFailed } from "../core/errors.js";
 import { builtin } from "../core/node.js";
 import { currentStep } from "../worker/current.js";
@@ -20,6 +22,7 @@ type Result = { toolCallId: string; input: unknown; output: unknown };
 export type Approval = Record<string, Policy<Status>> | ((request: { toolCall: ToolCall }) => Maybe<Status>);
 export type Repair = (request: { toolCall: ToolCall }) => Maybe<ToolCall | null>;
 
+/** The key under which the library's `toolSearch` tool has its search function. */
 const SEARCH = Symbol.for("vercel.ai.toolSearch.search");
 
 export interface Tool {
@@ -42,9 +45,12 @@ interface Outcome extends Changed {
   shown?: Packed;
 }
 
+/** A schema that accepts any input, for a tool that no longer exists. */
 const ANY_INPUT = { [Symbol.for("vercel.ai.schema")]: true, jsonSchema: {}, validate: undefined };
 
-/** The categories of a tool's step that the model must not get as a result, because a replay can mend them. */
+/**
+ * The error categories that fail the agent instead of going to the model as a result, because a replay can fix them.
+ */
 const OF_ENGINE = ["budget_exceeded", "step_refused", "wait_refused"];
 
 /** A value for each call. A model may repeat an id, but the library keeps passing the same object as the input. */
@@ -69,12 +75,13 @@ function packed(value: unknown, subject: string): Packed {
   }
 }
 
-/** The library shows an error to the model, so that is an outcome too. */
+/** Runs the application's code. An ordinary error is an outcome too, because the library shows it to the model. */
 async function outcomeOf(work: () => unknown): Promise<Outcome> {
   try {
     const result = await work();
     if (!(Symbol.asyncIterator in Object(result))) return { output: result };
     let output: unknown;
+    // A tool may yield preliminary results. Only the last one is kept.
     for await (output of result as AsyncIterable<unknown>);
     return { output };
   } catch (error) {
@@ -87,24 +94,30 @@ async function outcomeOf(work: () => unknown): Promise<Outcome> {
   }
 }
 
+/** Converts an outcome to the form in which its step stores it. */
 function stored({ output, ...rest }: Outcome): Outcome {
   const { json, types } = packed(output, "the result");
   return { ...rest, output: json, types };
 }
 
+/** Returns the value of a stored outcome, or throws its error. */
 function outputOf({ output, types, error, name = "Error" }: Outcome): unknown {
   if (error === undefined) return unpack({ json: output, types });
   // eslint-disable-next-line @typescript-eslint/only-throw-error -- The model reads what the tool has thrown.
   throw name === null ? error : Object.assign(new Error(error), { name });
 }
 
-/** Describes a change to a context that a run of a handler lacks. All its agents may share that context. */
+/**
+ * For each run of a handler, the error text for a change to a context that could not be restored. All agents of that
+ * run may share the context, so any further tool with a context then fails.
+ */
 const losses = new WeakMap<object, string>();
 
 /** The tools of one run of an agent. */
 export class Tools {
-  /** What the library gets. */
+  /** The wrapped tools, which the library gets in place of the application's. */
   readonly all: Record<string, Tool> = {};
+  /** The ids of the calls whose arguments have gone through `repair`. */
   readonly #repaired = new Set<string>();
   /** The stored changes that could not be made in this turn of the agent. */
   readonly #unapplied: { tool: string; context: unknown; change: Change }[] = [];
@@ -121,7 +134,10 @@ export class Tools {
     }
   }
 
-  /** Lets the stored calls of a response keep their results, although their tools are gone or have a new name. */
+  /**
+   * Adds placeholders for the tools that a stored response calls, but that have since been removed or renamed. The
+   * library then still gets the stored results of those calls.
+   */
   recall({ content }: Response): void {
     for (const { type, toolName: name, toolCallId } of content) {
       if (type !== "tool-call" || Object.hasOwn(this.all, name!)) continue;
@@ -135,6 +151,7 @@ export class Tools {
     for (const name of Object.keys(this.all)) if (!Object.hasOwn(this.given, name)) delete this.all[name];
   }
 
+  /** Wraps the application's `repairToolCall` in a step. */
   repair(repair: Repair): Repair {
     return async (request) => {
       const { toolName, toolCallId } = request.toolCall;
@@ -143,6 +160,10 @@ export class Tools {
     };
   }
 
+  /**
+   * Returns a `toolApproval` that waits for a person's vote wherever `approval` or a tool's `needsApproval` asks for
+   * one.
+   */
   approval(approval: Approval = {}): Approval {
     if (typeof approval === "function") {
       return (request) => this.#decide(request.toolCall, () => approval(request));
@@ -160,7 +181,10 @@ export class Tools {
     return Object.fromEntries(entries);
   }
 
-  /** Asks a person where the policy wants one. A function's verdict is stored, so a later run cannot skip the vote. */
+  /**
+   * Applies a policy to one call, and waits for a vote if it asks for one. A function's verdict is stored, so that a
+   * later run cannot skip the vote. `isFlag` means that the policy is a `needsApproval`, which gives a boolean.
+   */
   async #decide(
     call: ToolCall,
     policy: Status | boolean | (() => Maybe<Status | boolean>),
@@ -178,14 +202,18 @@ export class Tools {
 
     const vote = () => calls.isApproved(toolName, toolCallId, pack(input).json);
     let isApproved = await vote();
-    // The voter of 0.3.0 may have seen another repair.
+    // Version 0.3.0 did not store repairs, so its approver may have seen other arguments. A second vote is then needed,
+    // unless the tool has already run without one.
     const isUnsure = calls.isLegacy && this.#repaired.has(toolCallId);
     if (isApproved && isUnsure && (!calls.isStored(label) || calls.isStored(`${label}/approval`)))
       isApproved = await vote();
     return isApproved ? "approved" : { type: "denied", reason: "A person has not approved this call." };
   }
 
-  /** Stores the arguments of a call, which a schema or a refinement may make anew in each run, and puts them back. */
+  /**
+   * Stores the arguments of a call, and restores them in later runs. A schema may generate other values in each run,
+   * but the tool must get exactly what the approver saw.
+   */
   async #bind({ toolName, toolCallId, input }: ToolCall): Promise<void> {
     const own = packed(input, `the input of ${toolName}`);
     const first = await this.calls.run(`${toolName}/${toolCallId}/arguments`, () => Promise.resolve(own));
@@ -205,7 +233,10 @@ export class Tools {
     throw new Permanent(reason, { category: "step_refused" });
   }
 
-  /** Runs code whose errors the library swallows. */
+  /**
+   * Runs a callback as a step. The library swallows its errors, so a fatal one is kept for the next model call to
+   * throw.
+   */
   async #step(label: string, work: () => unknown): Promise<unknown> {
     try {
       return outputOf(await this.calls.run(label, async () => stored(await outcomeOf(work))));
@@ -215,12 +246,16 @@ export class Tools {
     }
   }
 
-  /** 0.3.0 has shown every failure to the model, so a run that has gone on from there does so again. */
+  /**
+   * Returns true if an error must fail the agent. Version 0.3.0 showed every failure to the model. So if the next model
+   * call is already stored, the failure is shown again, and the run takes the same path.
+   */
   #isFatal(error: unknown): error is Error {
     if (!(error instanceof StepFailed)) return isOfEngine(error);
     return OF_ENGINE.includes(error.category) && !this.calls.isStored("model");
   }
 
+  /** Wraps one tool, so that `execute` runs as a step, and `toModelOutput` returns what that step has stored. */
   #durable(name: string, tool: Tool): Tool {
     const ends = new ByCall<{ shown?: Packed; failure?: Error }>();
     const execute = async (input: unknown, call: Call) => {
@@ -230,7 +265,7 @@ export class Tools {
         return outputOf(outcome);
       } catch (error) {
         if (!this.#isFatal(error)) throw error;
-        // The library catches all errors of `execute`, and none of `toModelOutput`.
+        // The library catches all errors of `execute`, but none of `toModelOutput`. So the error is thrown from there.
         ends.set(call.toolCallId, input, { failure: error });
         return undefined;
       }
@@ -247,7 +282,10 @@ export class Tools {
     return { ...tool, execute, toModelOutput };
   }
 
-  /** Runs after all parallel tools, because a slower one may restore the object that a faster one changed. */
+  /**
+   * Throws if a stored change has no object to apply to. It runs after all parallel tools, because a slower tool may
+   * have created the object that a faster one changed.
+   */
   #refuseUnapplied(): void {
     for (const { tool, context, change } of this.#unapplied.splice(0)) {
       if (holderOf(context, change)) continue;
@@ -302,6 +340,7 @@ async function shownOf({ toModelOutput }: Tool, result: Result): Promise<Packed 
   return error === undefined ? packed(output, "the result of toModelOutput") : undefined;
 }
 
+/** Describes a change to a context that cannot be restored. */
 function lossOf(tool: string, { path, lost }: Change, remedy = "keep only plain data there"): string {
   const change = `the tool "${tool}" has changed "${path.join(".")}" of its context`;
   return `${change}, which cannot be restored because ${lost}; ${remedy}`;

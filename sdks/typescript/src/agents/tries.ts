@@ -7,6 +7,10 @@
 // `Tries` covers one call of a tool, and `Try` one try of it. The *opening* of a try is its code before the first
 // `await`. Its *neighbours* are the open tries whose contexts share an object with its own, and its *siblings* are the
 // neighbours in the same run of the handler.
+//
+// A *context* is the object that the application passes to an AI agent's tools. A resumed handler skips stored tools,
+// so each tool's step stores its changes to the context. A *holder* is one object within a context. An *inner agent*
+// runs inside a tool. An *overlap* is a try's edits that another tool's step has stored; see `overlaps.ts`.
 import { nextTurn } from "../core/time.js";
 import type { Step } from "../steps/tries.js";
 import type { RunState } from "../steps/state.js";
@@ -40,6 +44,7 @@ interface Moment {
   snapshot: Snapshot;
 }
 
+/** A counter that orders moments and changes within this process. */
 let clock = 0;
 
 const unlessEmpty = <T>(items: T[]) => (items.length > 0 ? items : undefined);
@@ -49,9 +54,13 @@ const momentOf = (context: unknown): Moment => ({ time: ++clock, copy: copyOf(co
 /** The tries that run, and those that have failed beside them. Several executions may share a context too. */
 const open = new Set<Try>();
 
+/** The try that runs as each step, by which an inner agent's tool finds its outer tool. */
 const byStep = new WeakMap<Step, Try>();
 
-/** For each run, the changes of inner agents that its contexts have, by id. Those without a holder are there to stay. */
+/**
+ * For each run, the changes of inner agents that have been applied to its contexts, by id. One without a `holder` is
+ * part of another tool's stored changes, and is never taken back.
+ */
 const made = new WeakMap<RunState, Map<string, { time: number; holder?: object }>>();
 
 /** For each run, the tries whose changes can no longer be undone. */
@@ -62,7 +71,7 @@ const initials = new WeakMap<RunState, WeakMap<object, Map<unknown, unknown>>>()
 
 const SEVERAL = Symbol("several");
 
-/** For each object in a context, the execution whose tools have had it. */
+/** For each object in a context, the execution whose tools have received it, or `SEVERAL`. */
 const users = new WeakMap<object, string | typeof SEVERAL>();
 
 /** Returns a text that differs for contexts with different data, apart from the changes of this run's tools. */
@@ -91,7 +100,7 @@ export class Tries {
   first?: Moment;
   #last?: Try;
 
-  /** A tool of an inner agent has the step in which that runs as `outer`, and the id of that `agent`. */
+  /** For a tool of an inner agent, `outer` is the step in which that agent runs, and `agent` is the agent's id. */
   constructor(
     readonly state: RunState,
     readonly context: unknown,
@@ -115,11 +124,12 @@ export class Tries {
   /** Runs one try. Its `work` must call the tool before it awaits anything. */
   async run<T>(step: Step, work: () => Promise<T>): Promise<T & Changed> {
     this.abandon();
-    // A tool that fails at once is then taken back before this one builds on its changes.
+    // Waiting one turn lets a parallel tool that fails at once be reverted before this one builds on its changes.
     if (this.context !== undefined && open.size > 0) await nextTurn();
     const start = momentOf(this.context);
     this.first ??= start;
     const own = (this.#last = new Try(this, step, start));
+    // The context may be part of an actor's state, which a step's body normally must not change.
     const takeBack = this.outer ? undefined : this.state.actor.activation?.lend(new Set(start.copy.keys()));
     try {
       const result = await own.begin(work);
@@ -159,7 +169,7 @@ export class Tries {
     return results.filter(({ lost }) => lost);
   }
 
-  /** An object that executions share keeps its newer value. */
+  /** Returns true if a change would overwrite a newer value in an object that several executions share. */
   #overwritesOthers(change: Change): boolean {
     const old = change.path.reduce(fieldOf, this.context);
     const target = old instanceof Map || old instanceof Set ? old : holderOf(this.context, change);
@@ -212,11 +222,13 @@ export class Tries {
       .filter(({ edits }) => edits.length > 0);
   }
 
+  /** Returns true if this is the call `other`, or belongs to an inner agent of that call at any depth. */
   isWithin(other: Tries): boolean {
     return this === other || !!(this.outer && byStep.get(this.outer)?.call.isWithin(other));
   }
 }
 
+/** One try of a tool, with its edits to the context. */
 class Try {
   /** The changes before its first `await`. */
   opening?: Patch;
@@ -232,6 +244,7 @@ class Try {
   #earlier: StoredEdit[] = [];
   /** The members that undoing earlier tries has reset, and that the opening has left that way. */
   #undone: OwnEdit[] = [];
+  /** The edits of this try that siblings' steps have stored. */
   readonly #stored = new Set<OwnEdit>();
   readonly #id = crypto.randomUUID();
 
@@ -333,7 +346,10 @@ class Try {
     return { changes: unlessEmpty(changes), includes: unlessEmpty(includes), unfinished: unlessEmpty(unfinished) };
   }
 
-  /** Does nothing once the try has ended. */
+  /**
+   * Reverts as much of a failed try as is safe. While a neighbour still runs, that is only the opening. Does nothing
+   * once the try has ended.
+   */
   fail(): void {
     if (!open.has(this) || this.hasFailed) return;
     this.later.stop();
@@ -372,6 +388,7 @@ class Try {
     return !!this.opening?.isIntact && this.opening.edits.every(({ holder }) => now.has(holder));
   }
 
+  /** Reverts the changes before the first `await`, unless another tool has built on them. */
   #undoOpening(): void {
     const { opening } = this;
     if (this.#canUndoOpening()) this.#openingEdits = [];

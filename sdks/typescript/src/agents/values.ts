@@ -1,8 +1,10 @@
-// Stores values of an agent that JSON would change, such as a tool's `Date`, `Buffer` or `NaN`.
+// Converts an AI agent's values to JSON and back without losing types such as `Date`, `Buffer` or `NaN`. A tool's
+// result must look the same whether it comes from the tool or from the journal.
 import { toBase64 } from "../core/codec.js";
 
 type Path = (string | number)[];
 
+/** The supported types, each with the function that restores it from its JSON. */
 const READERS = {
   number: (json: string) => Number(json),
   bigint: (json: string) => BigInt(json),
@@ -22,6 +24,7 @@ export interface Packed {
   types?: [Path, Type][];
 }
 
+/** Returns true for an array or an object literal, including one from another realm, as in Jest. */
 export function isPlain(value: object): boolean {
   const prototype = Object.getPrototypeOf(value) as object | null;
   return Array.isArray(value) || !prototype || !Object.getPrototypeOf(prototype);

@@ -2,6 +2,9 @@
 //
 // A *round* tries each address once. Further rounds follow while connections break, partitions move or the server is
 // overloaded. Once a write may have taken effect, a later temporary error is reported as `OutcomeUnknown`.
+//
+// A server's error response is JSON, and is called an *envelope*. An *outage* is any error after which the same call
+// may succeed later.
 import {
   advisedMs,
   isOutage,
@@ -40,7 +43,7 @@ export interface ConnectionOptions {
 }
 
 export interface CallOptions {
-  /** Overrides the table where the arguments make a repeat safe. */
+  /** True if the call may be sent again after it may have taken effect. It overrides the table in `operations.ts`. */
   repeatable?: boolean;
   /** The time for which the server may hold the request. */
   waitMs?: number;
@@ -52,29 +55,31 @@ export interface CallOptions {
 }
 
 export interface Call extends CallOptions {
-  /** Tells a codec where the values are. */
+  /** The name of the operation, by which a codec finds the users' values that it must encode. */
   operation?: string;
   method: string;
   path: string;
   body?: string;
   /** A body that is no JSON. */
   bytes?: Uint8Array;
-  /** True if the SDK works without this route. A proxy's 404 is then no outage. */
+  /**
+   * True if the SDK works without this route. A proxy's 404 then means that the route is missing, and is not retried.
+   */
   isOptional?: boolean;
-  /** Decides before each repeat of a try that may have taken effect. With false, the outcome stays unknown. */
+  /** Is asked before a call that may have taken effect is sent again. With false, it fails with `OutcomeUnknown`. */
   mayRepeat?: () => Promise<boolean>;
 }
 
 /** The time that one address has to answer. */
 const DEADLINE_MS = 30_000;
 
-/** The time within which a call follows the server's advice to come back. */
+/** A call starts no further round after this time plus its `waitMs`, except while the server is overloaded. */
 const PATIENCE_MS = 10_000;
 
-/** The further rounds over all addresses after broken connections. */
+/** The most further rounds after broken connections, if the server has given no advice on when to retry. */
 const REPEATS = 3;
 
-/** The refusals of a call that may have taken effect. */
+/** The error codes with which the server says that a call may have taken effect. */
 export const UNKNOWN_OUTCOMES = ["outcome_unknown", "transport", "timeout"];
 
 const decoder = new TextDecoder();
@@ -93,6 +98,7 @@ export class Connection {
   protected readonly overloadMs: number = 0;
   readonly #options: ConnectionOptions;
   #settings?: ReturnType<typeof readSettings>;
+  /** The index of the address that is tried first. It moves on when that address fails. */
   #preferred = 0;
 
   constructor(options: ConnectionOptions) {
@@ -108,7 +114,7 @@ export class Connection {
     return this.send({ ...route(name, args), ...options }, jsonOf<Answer<Name>>);
   }
 
-  /** Returns the server's time. No clock of this machine decides when something happens. */
+  /** Returns the server's time. Delays and timeouts are computed from it, because this machine's clock may be wrong. */
   readonly now = async (): Promise<number> => (await this.call("server_time_ms", {})).server_time_ms;
 
   /** Tries each address in turn, and returns what `read` makes of the first success. */
@@ -131,7 +137,7 @@ export class Connection {
         if ("value" in outcome) return outcome.value;
 
         failure = outcome;
-        // An outage does not judge the call, so an earlier try may still have taken effect.
+        // A temporary error says nothing about an earlier try, whose outcome therefore stays unknown.
         if (failure.isFinal) throw unknown && isOutage(failure.error) ? unknown : failure.error;
         if (this.#preferred === index) this.#preferred = (index + 1) % urls.length;
         if (failure.mayHaveRun && call.method !== "GET") {
@@ -186,6 +192,7 @@ export class Connection {
       return { value };
     } catch (error) {
       signal?.throwIfAborted();
+      // The status was a success, but the body is not JSON.
       if (error instanceof SyntaxError) return this.#judge(url, call, 200, undefined);
       const { cause, wasSent, isTls } = diagnose(error);
       const remedy = isTls
@@ -200,9 +207,11 @@ export class Connection {
   #judge(url: string, call: Call, status: number, envelope: Wire["Envelope"] | undefined): Failure {
     if (envelope) {
       const error = refusal(url, { ...envelope, status });
+      // A partition is changing its owner, or the node is shutting down. The call had no effect, and can be retried.
       const isMove = envelope.code === "partition_unavailable" || envelope.facts?.subject === "draining";
       const adviceMs = envelope.retry_after_ms ?? (isMove ? 50 : undefined);
       const isBusy = status === 408 || status === 429 || envelope.code === "too_many_connections";
+      // A full store is not retried, because every node would give the same answer.
       if (isMove || (isBusy && envelope.facts?.subject !== "store")) return { error, mayHaveRun: false, adviceMs };
       const mayHaveRun = UNKNOWN_OUTCOMES.includes(envelope.code);
       return { error, mayHaveRun, isFinal: !mayHaveRun };
@@ -229,11 +238,14 @@ export class Connection {
   }
 }
 
+/** The result of one try that has failed. */
 interface Failure {
   error: LeaseholdError;
+  /** True if the call may have taken effect. */
   mayHaveRun: boolean;
   /** No other address would answer better. */
   isFinal?: boolean;
+  /** The pause after which the server advises another try. */
   adviceMs?: number;
 }
 
@@ -318,6 +330,7 @@ function readSettings(options: ConnectionOptions): {
 function addressOf(text: string): string {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (!url || !/^https?:$/.test(url.protocol) || url.username || url.password || url.search) {
+    // The message leaves out the login and the query, which may contain secrets.
     const shown = JSON.stringify(text.replace(/[^/]*@/, "").replace(/\?.*/, "?"));
     const remedy = "set LEASEHOLD_URL to http://host:port or https://host:port, without a user, password or query";
     throw new LeaseholdError(`${shown} is not a valid server URL; ${remedy}.`);
@@ -336,7 +349,7 @@ function readAuthority(file: string): string {
   }
 }
 
-/** Escapes one part of a path. A URL cannot hold the parts that select another route. */
+/** Escapes one segment of a path. An empty one, "." and ".." are refused, because they would select another route. */
 export function segment(value: unknown, name: string): string {
   const text = typeof value === "string" || typeof value === "number" ? String(value) : "";
   if (/^\.{0,2}$/.test(text)) throw new TypeError(`${name} must be a non-empty string other than "." and ".."`);
@@ -345,6 +358,7 @@ export function segment(value: unknown, name: string): string {
 
 /** Returns true if the operation takes a namespace, and the arguments do not mention it. */
 export function omitsNamespace(name: Operation, args: object = {}): boolean {
+  // The table names the argument that contains `namespace`. An empty name stands for the arguments themselves.
   const holder = namespaceHolders[name];
   if (holder === undefined) return false;
   const given = holder ? (args as Record<string, unknown>)[holder] : args;
@@ -357,6 +371,7 @@ export function route(name: Operation, args: object): Call {
     throw new TypeError(`Unknown operation ${name}; use an operationId from the server's /v1/openapi.json`);
   const [method, pattern, repeatable, inQuery]: Route = routes[name];
   const rest: Record<string, unknown> = { ...args };
+  // Removes an argument and returns it, so that the body gets only what the path and the query have left.
   const take = (name: string) => [rest[name], delete rest[name]][0];
   const path = pattern.replace(/\{(\w+)\}/g, (_, name: string) => segment(take(name), name));
   const query = new URLSearchParams();

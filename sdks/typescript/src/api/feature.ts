@@ -1,4 +1,5 @@
-// Remembers that a server lacks a feature. The next try comes after a minute, because it may have been upgraded.
+// Remembers that an older server lacks a feature, so that not every call first tries the feature and fails. The feature
+// is tried again after a minute, because the server may have been upgraded.
 import { performance } from "../core/timers.js";
 
 const LACK_MS = 60_000;
@@ -10,6 +11,7 @@ export class Feature {
     return performance.now() >= this.#lacksUntil;
   }
 
+  /** Call it when the server has shown that it lacks the feature. */
   noteLack(): void {
     this.#lacksUntil = performance.now() + LACK_MS;
   }

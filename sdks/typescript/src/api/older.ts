@@ -1,7 +1,11 @@
-// The phrases of servers up to 0.3.0, which name no cause. No other module searches the text of a refusal.
+// Recognises the errors of servers up to 0.3.0 by their text. Those servers send no `fault`, the machine-readable cause
+// on which the SDK bases its fallbacks. No other module searches the text of an error for its cause.
 import type { Wire } from "./types.js";
 
-/** A phrase does not count behind a quote, where a caller's own text may stand. Its group is the field. */
+/**
+ * The pattern for each cause, whose group captures the field's name. A phrase does not count after a quotation mark,
+ * because it may be part of the caller's own quoted input.
+ */
 const PHRASES = {
   unknown_field: /^[^"`]*unknown field `([^`]*)`/,
   unknown_partition: /^[^"`]*\b(partition_id|execution_id): partition \d/,
@@ -25,7 +29,7 @@ export function olderCode(status: number, error: string): string | undefined {
   return error.startsWith("no route") ? "route_not_found" : /^\w+_not_found$/.exec(error)?.[0];
 }
 
-/** Returns the progress message that stands for the cause `codec_failing`. */
+/** Returns the progress message by which an older server recognises the cause `codec_failing`. */
 export function olderCodecMessage(report: string): string {
   return report && `it waits for its worker's codec: ${report}`;
 }

@@ -7,7 +7,7 @@ import type { Reply } from "./transport.js";
 /** How long a client retries a call that is refused for overload. */
 export const OVERLOAD_MAX_MS = 30_000;
 
-/** These refusals last until an operator acts or a long job ends. */
+/** The subjects of a 429 that lasts until an operator acts or a long job ends, so that a quick retry is useless. */
 const LASTING_LIMITS: unknown[] = ["store", "mailbox", "bulk_jobs", "backups", "key changes", "missing_node"];
 
 /** Returns true if a node or a proxy was too busy for a call, and a retry is likely to succeed soon. */
@@ -15,7 +15,7 @@ export function isOverload(error: unknown): boolean {
   return error instanceof Refused && error.status === 429 && !LASTING_LIMITS.includes(error.details?.subject);
 }
 
-/** Also counts a commit that a slow store has rolled back, as it may at the start of a burst. */
+/** Like `isOverload`, but also true for a commit that a slow store has rolled back, as at the start of a burst. */
 export const isBusy = (error: unknown): boolean => isOverload(error) || isRefused(error, "retry_exhausted");
 
 /** Reads `Retry-After`. A date counts from the response's `Date`, because this machine's clock may be wrong. */
@@ -54,8 +54,11 @@ export class Backoff {
 }
 
 /**
- * Sends a batch, and resends the items that a busy node has refused together and in order.
- * Only the first request throws its error. The time limit starts again whenever an item gets through.
+ * Sends a batch, and then resends the items that a busy node has refused, together and in order. The time limit starts
+ * again whenever an item gets through.
+ *
+ * It throws only if the first request fails. The error of a later request becomes the result of that request's items,
+ * because the other items have already taken effect.
  */
 export async function sendBatch<Item, Result>(
   items: Item[],

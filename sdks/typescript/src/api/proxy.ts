@@ -1,4 +1,8 @@
-// Reaches a server through a forward proxy. It gets an HTTP request with the whole URL, and HTTPS in a tunnel.
+// Reaches a server through a forward proxy. Plain HTTP requests go to the proxy with the whole URL as their path, and
+// HTTPS goes through a CONNECT tunnel.
+//
+// The *keeper* is the thread that renews a worker's leases. It cannot import modules of the SDK, so `VIA_SOURCE`
+// repeats this logic for it.
 import type { RequestOptions } from "node:http";
 import type { ConnectionOptions, TLSSocket } from "node:tls";
 import { LeaseholdError } from "../core/errors.js";
@@ -59,7 +63,7 @@ export function tunnel(proxy: ForwardProxy, target: ConnectionOptions, signal: A
   });
 }
 
-/** `forwarded` and `tunnel` for the keeper's thread, whose code is a text. `via` adapts a request's options. */
+/** The source of `via`, which does the work of `forwarded` and `tunnel` in the keeper's thread. */
 export const VIA_SOURCE = `
 function via(proxy, url, options) {
   if (!proxy) return options;

@@ -11,12 +11,16 @@ import { unsent } from "./batch.js";
 /** The time between two refreshes of a ticket, and the shortest time between two sweeps. */
 const REFRESH_MS = 250;
 
-/** Age is counted in sweeps and not in time, so that a blocked event loop does not expire live tickets. */
+/**
+ * A ticket expires after this many sweeps without a refresh. Age is counted in sweeps and not in time, so that a
+ * blocked event loop does not expire live tickets.
+ */
 const AGE_MAX = 5;
 
 /** The polling interval for each ticket ahead. The back of a long queue polls rarely, which saves CPU time. */
 const POLL_MS = 2;
 
+/** A place in the queue of one key. */
 interface Ticket {
   /** The number of sweeps since the last refresh. */
   age: number;
@@ -46,6 +50,7 @@ export class TicketQueues {
     throw ticket.error;
   }
 
+  /** Fails the calls that are queued for this key, so that they do not overtake a call that has just failed. */
   failWaiting(key: string, error: Error): void {
     for (const ticket of this.#queues.get(key) ?? []) ticket.error ??= error;
   }
@@ -54,7 +59,10 @@ export class TicketQueues {
     this.#retain(key, (other) => other !== ticket);
   }
 
-  /** Covers all keys, because the key of a cancelled request may never be used again. */
+  /**
+   * Ages all tickets, and drops the expired ones. It covers all keys, because the key of a cancelled request may never
+   * be used again.
+   */
   #sweep(): void {
     const now = performance.now();
     if (now - this.#sweptAt < REFRESH_MS) return;
@@ -71,6 +79,7 @@ export class TicketQueues {
 }
 
 interface HeldTicket {
+  /** Resolves when the ticket is the first in its queue. */
   turn: Promise<void>;
   openCalls: number;
   release(): void;

@@ -1,4 +1,6 @@
 // Sends one request: by `node:http`, which takes far less CPU, or else by `fetch`.
+//
+// It does not retry. It reports whether a failed request may have reached the server, so that `Connection` can decide.
 import type { ClientRequest, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
@@ -6,16 +8,18 @@ import { builtin } from "../core/node.js";
 import { clearInterval, clearTimeout, setInterval, setTimeout } from "../core/timers.js";
 import { forwarded, type ForwardProxy, proxyRefusal, tunnel } from "./proxy.js";
 
+/** One HTTP request. */
 export interface Exchange {
   url: string;
   method: string;
   headers: Record<string, string>;
   body?: string | Uint8Array;
-  /** The longest silence. */
+  /** The longest time without any data from the server. It does not limit the length of a whole stream. */
   timeoutMs: number;
   signal?: AbortSignal;
 }
 
+/** A response whose headers have arrived. Read its body either through `chunks` or through `bytes`. */
 export interface Reply {
   status: number;
   /** Takes a name in lower case. */
@@ -42,7 +46,7 @@ const CONNECT_MS = 5000;
 
 const late = (ms: number) => new DOMException(`the request timed out after ${ms / 1000} s`, "TimeoutError");
 
-/** Marks an error after which the server cannot have the request. */
+/** Marks an error so that `diagnose` reports that the request cannot have reached the server. */
 const unsent = (error: Error) => Object.assign(error, { syscall: "connect" });
 
 export function fetchTransport(send: typeof fetch): Transport {
@@ -61,6 +65,7 @@ export function fetchTransport(send: typeof fetch): Transport {
       try {
         for (let read; !(read = await timed(reader.read())).done;) yield read.value;
       } finally {
+        // This closes the connection if the reader stops before the end of the stream.
         silence.abort();
       }
     }
@@ -113,7 +118,7 @@ function serverAt(origin: string, ca: string | undefined, proxy?: ForwardProxy) 
   const isSecure = protocol === "https:";
   const http = isSecure ? builtin("node:https") : builtin("node:http");
 
-  // A node that stops gives notice for longer than an idle connection is kept.
+  // A node announces its shutdown for longer than these 3 s, so an idle connection is gone before the node stops.
   const agent = new http.Agent({ keepAlive: true, timeout: 3000, ca });
   if (proxy && isSecure) Object.assign(agent, { createConnection: connectVia(proxy) });
   return { http, agent, hostname, port };
@@ -132,6 +137,7 @@ function connectVia(proxy: ForwardProxy) {
   };
 }
 
+/** Applies `CONNECT_MS` to a new socket. The timer starts only after the DNS lookup, if there is one. */
 function limitConnect(request: ClientRequest, socket: Socket): void {
   const start = () => {
     const stop = startConnectTimer((error) => request.destroy(error));
@@ -141,7 +147,10 @@ function limitConnect(request: ClientRequest, socket: Socket): void {
   else socket.once("lookup", () => socket.destroyed || start());
 }
 
-/** Returns the function that stops it. A handler may block the event loop for long, which counts as one tick. */
+/**
+ * Calls `fail` after `CONNECT_MS`, and returns a function that cancels that. It counts ten ticks instead of using one
+ * timeout, so that a handler which blocks the event loop does not make a healthy connection fail.
+ */
 function startConnectTimer(fail: (error: Error) => void): () => void {
   let ticks = 0;
   const timer = setInterval(() => ++ticks === 10 && fail(unsent(late(CONNECT_MS))), CONNECT_MS / 10);

@@ -1,4 +1,5 @@
-// Names the types that the build makes from docs/openapi.json.
+// Gives short names to the types that the build generates from docs/openapi.json, so that each call of the HTTP API is
+// type-checked.
 import type { routes } from "./operations.js";
 import type { components, operations } from "./schema.js";
 
@@ -8,6 +9,7 @@ export type Wire = components["schemas"];
 /** The name of an operation that takes and returns JSON. */
 export type Operation = keyof typeof routes & keyof operations;
 
+/** `T`, or `unknown` if the operation has no such part, so that it leaves an intersection unchanged. */
 type Members<T> = [NonNullable<T>] extends [never] ? unknown : NonNullable<T>;
 
 type JsonOf<T> = T extends { content: { "application/json": infer Body } } ? Body : undefined;

@@ -1,20 +1,29 @@
-// Limits the open requests of a batcher, so that a burst goes at the server's pace and over few connections.
+// Limits the requests that a `Batcher` has open at once, so that a burst of calls goes at the server's pace and over
+// few connections.
 import { OutcomeUnknown, Unreachable } from "../core/errors.js";
 import { isBusy } from "./overload.js";
 
-/** Four full requests keep the SDK, the node and the store busy at the same time. */
+/**
+ * The most calls in all open requests. Four full requests keep the SDK, the node and the store busy at the same time.
+ */
 const ITEMS_MAX = 1024;
 
-/** Submits that arrive one by one make small requests, and each of those needs a connection too. */
+/**
+ * The most open requests. Submits that arrive one by one make small requests, and each of those needs a connection too.
+ */
 const REQUESTS_MAX = 8;
 
-/** A full mailbox or a moving partition does not count, because other calls may succeed. */
+/**
+ * Returns true for an error that other calls would probably get too. A full mailbox or a moving partition does not
+ * count, because other calls may succeed.
+ */
 export const isServerDown = (result: unknown) =>
   result instanceof Unreachable || result instanceof OutcomeUnknown || isBusy(result);
 
 export class RequestWindow {
   #requests = 0;
   #items = 0;
+  /** The number of requests so far in which at least one item has got through to the server. */
   #responses = 0;
 
   constructor(

@@ -1,4 +1,5 @@
-// The client: submits work and reaches every other operation.
+// Defines `Client`, through which an application submits work, reaches executions and actors, and manages schedules,
+// budgets and quotas.
 import { type Actor, actor, type AnyActor } from "../actors/actor.js";
 import { type ActorHandle, Actors } from "../actors/handle.js";
 import { type ConnectionOptions, omitsNamespace } from "../api/connection.js";
@@ -66,7 +67,10 @@ export interface BudgetOptions {
   finishStarted?: boolean;
 }
 
-/** The key of a client's link, for the test kit and the codec's tools. All copies of this package share it. */
+/**
+ * The key of a client's connection and other internals, for the test kit and the codec's tools. It is a global symbol,
+ * so that it also works on a client from another copy of this package.
+ */
 export const link = Symbol.for("leasehold.link");
 
 /**
@@ -81,6 +85,7 @@ export class Client {
   readonly [link]: Link;
   readonly #namespace?: string;
   readonly #telemetry?: Telemetry;
+  /** Returns the batcher of submits. In an edge runtime, each incoming request needs its own. */
   readonly #creator: () => Creator;
   readonly #limits: LimitCheck;
   readonly #actors: Actors;
@@ -125,7 +130,8 @@ export class Client {
 
     const { id, differs } = await this.#creator().create(draft);
     if (create.policy) await this.#limits.check(create.policy, { ...toTask(task).policy, ...rest });
-    // The other kinds of key exist for submits that differ.
+    // Only a plain idempotency key gets the warning. `singleton`, `replacing` and `debounce` expect submits that
+    // differ.
     const isPlain = rest.idempotencyKey !== undefined && (create.policy?.on_duplicate ?? "keep") === "keep";
     const execution = new Execution(this[link], id, toTask(task).output, differs !== undefined, differs);
     if (isPlain) warnOfDifference(this[link].logger, create.execution_kind, rest.idempotencyKey!, execution);
@@ -261,6 +267,7 @@ export class Client {
   async putQuota(id: string, options: QuotaOptions): Promise<void> {
     try {
       const status = await this.call("update_quota_policy", quotaTerms(id, options));
+      // The first update leaves the stored totals alone unless they are given, so those are lifted separately.
       const omitted = omittedTotal(status, options);
       if (omitted) await this.call("update_quota_policy", omitted);
       for (const warning of status.warnings ?? [])
@@ -302,11 +309,13 @@ export class Client {
       );
     }
     const { timeout_ms, wait_ms, block_ms, max_wait_ms } = (args ?? {}) as Record<string, number | undefined>;
+    // The server may hold the request for as long as one of these arguments says, so the timeout must allow for that.
     const waitMs = Number(timeout_ms ?? wait_ms ?? block_ms ?? max_wait_ms) || 5000;
     return this[link].connection.call(operation, args, { ...options, waitMs });
   }
 }
 
+/** Turns the outcome `not_found` of an operation on a schedule into an error. */
 function found<T extends { outcome: string }>(name: string, answer: T): T {
   if (answer.outcome !== "not_found") return answer;
   const message = `Schedule ${JSON.stringify(name)} not found; if a worker declares it, use the name OWNER:NAME.`;

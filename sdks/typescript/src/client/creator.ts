@@ -1,4 +1,9 @@
-// Sends creates, concurrent ones together. An id, a key or a token lets the server recognise a repeat.
+// Sends the *creates* of a client, the requests that create executions. Concurrent ones share a bulk request.
+//
+// A create whose response is lost must be retried without creating a second execution. So each one carries something by
+// which the server recognises a repeat. That is the caller's idempotency key, or else an id or a key that the SDK
+// generates. The keys of `singleton`, `replacing` and `debounce` pass from one execution to the next, so such a create
+// also gets a random *token*.
 import { Batcher, inLine, type Item, type Line, Lines, serializer } from "../api/batch.js";
 import { type Call, type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
 import { Feature } from "../api/feature.js";
@@ -18,17 +23,20 @@ type Created = Wire["CreateExecutionAnswer"];
 interface Submit extends Item, Placed {
   /** True if its key passes from one execution to the next, and so does not tell a repeat from a new submit. */
   needsToken: boolean;
-  /** Returns its members with a key, and with a token if it needs one. `body` has only those of the caller. */
+  /** Returns its JSON with a key, and with a token if it needs one. `body` has only what the caller has given. */
   keyed(): string;
 }
 
-/** The life of a generated key. An id stands for a create while its execution is kept, which must be as long. */
+/**
+ * The lifetime of a generated key. A generated id prevents a duplicate only while its execution is stored, so an id is
+ * used only if the retention is at least this long.
+ */
 const REPEAT_WINDOW_MS = 600_000;
 
 /** The most characters that a key, a token or an id adds to a create. */
 const ADDED_MAX = 128;
 
-/** The members of a policy that concern its key. */
+/** The fields of a policy that only have a meaning together with an idempotency key. */
 const OF_KEY = [
   "dedup_window_ms",
   "on_duplicate",
@@ -38,9 +46,11 @@ const OF_KEY = [
   "replace_unclaimed",
 ];
 
+/** Returns true if a generated id cannot replace the key of a create with this policy. */
 const needsKey = (policy: Create["policy"]) =>
   !!policy && ((policy.retention_ms ?? Infinity) < REPEAT_WINDOW_MS || OF_KEY.some((name) => name in policy));
 
+/** Returns true if the server is too old for tokens. */
 const refusesToken = (error: unknown) =>
   isRefused(error, "unavailable") || hasFault(error, "unknown_field", "submit_token");
 
@@ -52,7 +62,10 @@ const isFinal = (error: unknown) =>
   isBusy(error) ||
   (isRefused(error, "resource_exhausted") && error.details?.subject === "store");
 
-/** Returns the JSON of a create without its first brace. Cutting that off later would copy the payload. */
+/**
+ * Returns the JSON of a create without its opening brace, so that `bodyOf` can put fields in front of it. Cutting the
+ * brace off later would copy the payload.
+ */
 function membersOf(create: Create, payload: Encoded): string {
   return `${JSON.stringify(create).slice(1, -1)}${valueMember(payload, "payload", "input_payload")}}`;
 }
@@ -73,6 +86,7 @@ function repeatable(create: Create): Create {
 }
 
 export class Creator {
+  /** Makes creates with the same key reach the batcher in the order of their calls. */
   readonly #inCallOrder = serializer();
   readonly #batcher = new Batcher<Submit, Created>(
     {
@@ -82,8 +96,10 @@ export class Creator {
     undefined,
     new RequestWindow(),
   );
+  /** Fails the queued creates of a mailbox if an earlier one fails temporarily, so that none overtakes it. */
   readonly #lines = new Lines();
   readonly #placement: Placement;
+  /** Tracks whether the server supports tokens. */
   readonly #tokens = new Feature();
 
   constructor(
@@ -93,7 +109,7 @@ export class Creator {
     this.#placement = new Placement(connection);
   }
 
-  /** Only a duplicate has `differs`. */
+  /** Sends a create after the earlier ones with the same mailbox or key. Only a duplicate has `differs`. */
   create(draft: Draft): Promise<{ id: string; differs?: string[] }> {
     const mailbox = draft.create.policy?.mailbox;
     const key = draft.create.idempotency_key;
@@ -107,6 +123,7 @@ export class Creator {
   async #create({ create, payload, ready }: Draft, key: string | undefined, line?: Line) {
     const { idempotency_key, policy } = create;
     const isKeyless = idempotency_key === undefined;
+    // A draft may still be waiting for the server's time. A later create with the same key must not overtake it.
     if (key !== undefined || ready !== READY) await this.#inCallOrder(key, () => ready);
     const needsToken = !isKeyless && (policy?.dedup_window_ms === 1 || (policy?.on_duplicate ?? "keep") !== "keep");
     const plain = membersOf(create, payload);
@@ -128,7 +145,10 @@ export class Creator {
     return { id: answer.Duplicate.id, differs: isKeyless ? undefined : (answer.Duplicate.differs ?? []) };
   }
 
-  /** Retention may have been shortened since the first try, and a repeat would not find a removed execution. */
+  /**
+   * Returns true if these creates may be sent again after a lost response. One with a generated id may only if the
+   * server still keeps finished executions. Its retention may have been shortened since the first try.
+   */
   async #mayRepeat(submits: Submit[]): Promise<boolean> {
     return submits.every(({ id }) => id === undefined) || this.#placement.keepsEnded();
   }
@@ -145,6 +165,7 @@ export class Creator {
     try {
       return await this.connection.send(call, jsonOf<Created>);
     } catch (error) {
+      // After these two errors nothing was created, so the create is sent again without its partition or its token.
       if (submit.partition !== undefined && isMisplaced(error)) this.#placement.withdraw(submit);
       else if (hasToken && refusesToken(error)) this.#tokens.noteLack();
       else throw error;
@@ -152,6 +173,10 @@ export class Creator {
     }
   }
 
+  /**
+   * Sends a bulk, and returns a response or an error for each create. An item that has failed temporarily is retried
+   * alone if that is safe. Otherwise one that may have taken effect gets `OutcomeUnknown`.
+   */
   async #sendMany(submits: Submit[]): Promise<(Created | Error)[]> {
     await this.#placement.place(submits);
     const hasTokens = this.#tokens.isUsable;
@@ -159,6 +184,7 @@ export class Creator {
     const again = this.#oneByOne();
     const repeatable = submits.every(isSafe);
     let hasLostResponse = false;
+    // True if `#mayRepeat` has forbidden a repeat of the bulk.
     let isHalted = false;
     const mayRepeat = async () => {
       hasLostResponse = true;

@@ -1,4 +1,6 @@
-// The feed of events.
+// Implements `client.events`, a feed of the changes to executions that reconnects without losing or repeating events.
+//
+// The server's feed contains *checkpoints*, items with a cursor from which a new connection can resume.
 import type { Connection } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import { refuseUnknown } from "../core/errors.js";
@@ -35,7 +37,10 @@ export type FeedEvent = (
   cursor: string;
 };
 
-/** Fixes the start at once, and holds a connection only while the feed is read. */
+/**
+ * Returns the feed. It first connects briefly to turn a cursor such as `now` into a fixed position, so that no event
+ * after this call is missed. It connects again only when the feed is read.
+ */
 export async function subscribe(connection: Connection, options: EventOptions): Promise<AsyncGenerator<FeedEvent>> {
   const { cursor = "now", family, namespace, lane, kind, tag, executionId, checkpoints, signal, ...rest } = options;
   refuseUnknown(rest, "An event feed");
@@ -56,7 +61,10 @@ export async function subscribe(connection: Connection, options: EventOptions): 
   return unrepeated(from(start), start, checkpoints);
 }
 
-/** A new connection repeats the events since the last checkpoint. Ids ascend within a partition. */
+/**
+ * Drops the events that a new connection repeats, which are those since the last checkpoint. Ids ascend within a
+ * partition, so it is enough to remember the last one of each.
+ */
 async function* unrepeated(
   items: AsyncIterable<Wire["EventItem"]>,
   cursor: string,
@@ -74,6 +82,7 @@ async function* unrepeated(
     const place = `${numbers.map((number) => number.padStart(20, "0")).join("")}~`;
     if (place <= (passed.get(partition) ?? "")) continue;
     passed.set(partition, place);
+    // The id is rewritten to the spelling that the rest of the SDK returns, which needs no quotes in a shell.
     yield { ...item, execution_id: item.execution_id?.replace(/^\{fp:(\d+)\}:/, "fp$1-"), cursor };
   }
 }

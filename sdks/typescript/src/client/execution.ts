@@ -1,4 +1,4 @@
-// The handle of one execution.
+// Defines `Execution`, the handle through which a client waits for one execution, inspects it and controls it.
 import { segment } from "../api/connection.js";
 import { isOverload } from "../api/overload.js";
 import type { Wire } from "../api/types.js";
@@ -48,7 +48,7 @@ export class Execution<Out = unknown> {
   readonly #link: Link;
   readonly #output?: Schema<Out>;
   readonly #args: { execution_id: string };
-  /** The open executions that held its key before it, if it was found by that key. */
+  /** If this execution was found by its key, the ids of unfinished executions that had the same key before it. */
   readonly #earlier: readonly string[];
 
   constructor(
@@ -97,6 +97,7 @@ export class Execution<Out = unknown> {
         const end = await this.#link.results[request](this.id, waitMs, signal);
         if (end) return end;
       } catch (error) {
+        // If no call has ever succeeded, the URL may be wrong, so the error is thrown instead of retried.
         const isTemporary = isOverload(error) || (isOutage(error) && this.#api.isProven);
         const leftMs = until - performance.now();
         if (!isTemporary || leftMs <= 0) throw error;
@@ -105,7 +106,7 @@ export class Execution<Out = unknown> {
       }
 
       if (performance.now() >= until) {
-        // The timeout is the error, also for a key that may not read.
+        // The explanation only improves the message. The API key may lack the right to read it, so errors are ignored.
         const explaining = this.#api.call("explain_execution", this.#args, { signal: AbortSignal.timeout(2000) });
         const cause = await explaining.then(
           ({ summary, blockers }) => ` (${blockers.map(({ detail }) => detail).join("; ") || summary})`,
@@ -127,14 +128,17 @@ export class Execution<Out = unknown> {
     return decode(bytes && (await this.#api.codec.decode(bytes)), this.#output, "the result");
   }
 
+  /** Reads the category and the reason of an execution that has ended without success. */
   async #failure(state: string): Promise<ExecutionFailed> {
     const status = await this.status();
     let category = state;
     if (state === "failed") {
+      // The list begins after the cursor, so this skips all attempts but the last.
       const cursor = status.current_attempt_index > 0 ? String(status.current_attempt_index - 1) : undefined;
       const { attempts } = await this.#api.call("list_attempts", { ...this.#args, cursor });
       category = attempts.at(-1)?.failure_category ?? state;
     }
+    // A worker adds this prefix only for a message in a mailbox. Elsewhere it is part of the user's own category.
     if (REJECTED.test(category) && (await this.#api.call("describe_execution", this.#args)).tags["mailbox.address"]) {
       category = category.replace(REJECTED, "");
     }
@@ -196,6 +200,7 @@ export class Execution<Out = unknown> {
     return this.#vote(key, "rejected", options);
   }
 
+  /** Waits up to `timeout` for the execution to open the waitpoint `key`, and then sends the vote. */
   async #vote(key: string, signal_name: string, { by, timeout = { seconds: 10 } }: VoteOptions = {}): Promise<void> {
     const until = performance.now() + toMs(timeout, "timeout");
     await this.#checkEarlier(key);
@@ -206,14 +211,15 @@ export class Execution<Out = unknown> {
       waitpoint_id = await this.#waitpoint(key);
     }
     await this.#checkEarlier(key);
-    // Only the id makes a repeat safe. With the key, the server explains why nothing waits.
+    // A retry is safe only with the waitpoint's id. If none was found, the key is sent, so that the server explains
+    // why.
     const target = waitpoint_id ? { waitpoint_id } : { waitpoint_key: key };
     const idempotency_key = by || crypto.randomUUID(); // A person may repeat a vote, also after the wait has ended.
     const vote = { ...this.#args, ...target, signal_name, source_identity: by, idempotency_key };
     await this.#api.call("deliver_approval_signal", vote, { repeatable: waitpoint_id !== undefined });
   }
 
-  /** Refuses a vote that may be meant for an earlier holder of the key. */
+  /** Throws if an earlier execution with the same key waits for this vote too, as it may be the intended target. */
   async #checkEarlier(key: string): Promise<void> {
     for (const id of this.#earlier) {
       const waitpoint = await this.#waitpoint(key, id).catch((error: unknown) => {
@@ -225,6 +231,7 @@ export class Execution<Out = unknown> {
     }
   }
 
+  /** Returns the id of the execution's active waitpoint with this key, if there is one. */
   async #waitpoint(key: string, execution_id = this.id): Promise<string | undefined> {
     for (let after: string | undefined; ;) {
       const page = await this.#api.call("list_pending_waitpoints", { execution_id, after });
@@ -259,7 +266,12 @@ export class Execution<Out = unknown> {
   }
 }
 
-/** Returns the first entry of a step or a scope that is not forgotten, or else that of the last forgotten ones. */
+/**
+ * Returns the journal position from which a replay must start to repeat the step or scope `wanted`.
+ *
+ * That is the first matching entry that no `forget` entry has discarded. If an earlier replay has discarded them all,
+ * it is the first of those that were discarded last.
+ */
 function firstSeq(entries: Wire["StepEntry"][], wanted: string): number {
   const kept = new Map<string, number>();
   // Tries that were retried do not count, because the steps that finished between them do not depend on this one.

@@ -1,4 +1,5 @@
-// Flows: graphs of executions that are submitted as one.
+// Builds a flow, a graph of executions that is submitted in one call, and defines the handle of a submitted flow. A
+// *member* is one execution of a flow, and its *upstreams* are the members that it waits for.
 import type { Wire } from "../api/types.js";
 import type { Schema } from "../core/codec.js";
 import { share } from "../core/share.js";
@@ -75,7 +76,10 @@ export class Flow {
     return { name, output: toTask(task).output };
   }
 
-  /** Warns once for each kind, because the names of members often hold ids. */
+  /**
+   * Warns of options that probably do not do what the user expects. The warning names the kind and not the member,
+   * because members' names often contain ids, and each would be logged again.
+   */
   #warnOfJoin(kind: string, { after = [], takes = [], quorum, cancelRest, results }: MemberOptions): void {
     const subject = `A member ${JSON.stringify(kind)} of the flow ${this.request.kind}`;
     const upstreams = new Set([after, takes].flat().map((member) => member.name));
@@ -99,6 +103,7 @@ export class Flow {
     for (const { policy } of this.request.members) warnOfOwnGroup(policy?.group);
     const flow = { ...this.request, flow_id: id, namespace: this.#namespace };
     const answer = await this.#link.connection.call("create_flow", flow, { repeatable: true });
+    // The response has one field, named after its outcome. Each outcome carries the ids of the members.
     const [created] = Object.values<Wire["CreatedFlow"]>(answer);
     return new FlowRun(this.#link, id, created?.ids ?? {});
   }

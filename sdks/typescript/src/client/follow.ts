@@ -1,4 +1,8 @@
-// Follows the output of an execution or the state of an actor, across broken connections.
+// Reads the server's event streams, and reconnects when one breaks. They carry an execution's output, an actor's state
+// or the feed of events.
+//
+// A *frame* is one piece of an execution's output. A *retry mark* is a frame of the type `step_retry`, which tells
+// readers to discard the earlier frames of a step that runs again.
 import type { Reply } from "../api/transport.js";
 import type { Wire } from "../api/types.js";
 import { advisedMs, isOutage, Unreachable } from "../core/errors.js";
@@ -23,7 +27,7 @@ export interface FollowOptions {
 /** Opens one stream. */
 export interface Source {
   open(query: string): Promise<Reply>;
-  /** Returns false while a failure may mean a wrong address, which no repeat mends. */
+  /** Returns false until a request has succeeded. Until then the URL may be wrong, so a failure is not retried. */
   isProven(): boolean;
 }
 
@@ -33,13 +37,18 @@ const PATIENCE_MS = 60_000;
 /** Begins the payload of a retry mark in a mailbox, which readers hide. */
 export const MAILBOX_MARK = '{"step":"';
 
-/** A retry mark has text only after JSON frames, where it repeats the last value. */
+/**
+ * Returns the text that readers should see for a frame. A retry mark has text only if it follows JSON frames, where it
+ * repeats the last value.
+ */
 export function frameText({ frame_type, encoding, payload }: Wire["StreamFrame"]): string {
   const isHidden = frame_type === "step_retry" && payload.startsWith(MAILBOX_MARK);
   return encoding === "utf8" && !isHidden ? payload : "";
 }
 
+/** Yields an execution's output with the text of each frame, up to its end. */
 export async function* follow(source: Source, id: string, options: FollowOptions): AsyncGenerator<FollowItem> {
+  // This is the cursor of the final item, so nothing can follow.
   if (options.cursor === "end") return;
   for await (const item of events<Wire["Followed"]>(source, id, options)) {
     const frame = item.type === "frame" ? item : undefined;
@@ -54,6 +63,7 @@ export function watchPath({ name, key, namespace }: { name: string; key: string;
   return `/v1/actors/${encodeURIComponent(name)}/watch?${String(new URLSearchParams({ key, ...(namespace && { namespace }) }))}`;
 }
 
+/** Yields the states of an actor, each version only once. */
 export async function* watch(source: Source, signal?: AbortSignal): AsyncGenerator<Wire["ActorSnapshot"]> {
   let last: Wire["ActorSnapshot"] | undefined;
   for await (const stored of events<Wire["ActorSnapshot"]>(source, "an actor", { signal })) {
@@ -66,6 +76,7 @@ export async function* watch(source: Source, signal?: AbortSignal): AsyncGenerat
 export async function* events<T extends object>(source: Source, id: string, options: FollowOptions): AsyncGenerator<T> {
   const { signal } = options;
   let { cursor } = options;
+  // The time at which the current series of failures began.
   let lostAt: number | undefined;
 
   for (let failures = 0; ;) {

@@ -1,4 +1,5 @@
-// Cancels a group, and warns of submits that would escape that.
+// Implements `cancelAll`, which cancels all executions that were submitted with the same `group`. A large group takes
+// several requests. Executions that are submitted after the first request are not cancelled.
 import type { Connection } from "../api/connection.js";
 import type { Arguments } from "../api/types.js";
 import { advisedMs, isOutage, refuseUnknown } from "../core/errors.js";
@@ -20,7 +21,7 @@ export interface CancelAllOptions {
 /** The time for which one request cancels members. */
 const ROUND_MS = 5000;
 
-/** The time for which it outlasts a server that has answered before. */
+/** The time for which one request is retried, provided that the server has responded before. */
 const OUTAGE_MAX_MS = 90_000;
 
 export async function cancelAll(
@@ -32,7 +33,7 @@ export async function cancelAll(
   const { group, reason, signal, ...rest } = options;
   refuseUnknown(rest, "cancelAll");
   const args = { group: groupName(group), reason, namespace };
-  // The first request only fixes the cut-off. Its cursor carries that, so no later repeat can move it.
+  // The first request only fixes the cut-off time. The cursor carries that time, so no later retry can move it.
   let answer = await round(connection, { ...args, wait_ms: 0 }, signal);
   let { cancelled } = answer;
   while (answer.next) {
@@ -42,6 +43,7 @@ export async function cancelAll(
   return cancelled;
 }
 
+/** Sends one request, and retries it through an outage. */
 async function round(connection: Connection, args: Arguments<"cancel_group">, signal?: AbortSignal) {
   const until = performance.now() + OUTAGE_MAX_MS;
   for (let failures = 0; ; failures++) {

@@ -1,4 +1,5 @@
-// Mints the keys and the ids by which a server recognises the repeat of a create.
+// Generates idempotency keys and execution ids for submits that have no key of their own. The server recognises a
+// retried submit by them, and does not create a second execution.
 
 /** The prefix lets the server delete the key once it lapses. The time keeps new keys together in an index. */
 export function generatedKey(): string {
@@ -9,6 +10,7 @@ export function generatedKey(): string {
 /** The ids of one millisecond. Further ones borrow the next. */
 const COUNT_MAX = 0xfff;
 
+/** The time and the counter of the last id. `stamp` is that time as the first two groups of a UUID. */
 const last = { ms: 0, count: 0, stamp: "" };
 
 /**

@@ -1,11 +1,14 @@
-// Warns of a quota or a budget that was never created. The server takes its id, which then limits nothing.
+// Warns of a submit that names a quota or a budget which was never created. The server accepts such a submit, and then
+// enforces no limit.
 import type { Wire } from "../api/types.js";
 import { isRefused } from "../core/errors.js";
 import { limitId } from "../core/names.js";
 import type { Policy } from "../core/task.js";
 import type { Link } from "./execution.js";
 
-/** An application with a budget for each execution pays for only so many checks. */
+/**
+ * The most ids that a client checks. An application may have a budget for each execution, and each check is a request.
+ */
 const CHECKS_MAX = 1000;
 
 export class LimitCheck {
@@ -13,7 +16,10 @@ export class LimitCheck {
 
   constructor(private readonly link: Link) {}
 
-  /** Looks each id up once. It never fails, because the execution exists, and a key may lack the right to read. */
+  /**
+   * Looks each id up once. `given` has the names for the warning. It never throws, because the execution has already
+   * been created, and the API key may lack the right to read limits.
+   */
   async check({ quota_policy_id, budget_ids }: Wire["ExecutionPolicy"], given: Policy = {}): Promise<void> {
     const { connection } = this.link;
     const options = () => ({ signal: AbortSignal.timeout(2000) });

@@ -1,11 +1,14 @@
-// Places the creates that have no key of their caller. A store reads and writes neighbours far more cheaply.
-// Where the server keeps ended executions, such a create also gets its id here, and then needs no key at all.
+// Chooses the partition of *creates*, the requests that create executions, if they have no idempotency key or mailbox.
+// The server would scatter them, but a store writes many records far more cheaply if they are in the same partition.
+//
+// If the server keeps finished executions, such a create also gets its id here. The server recognises a retry by that
+// id, so the create needs no generated key.
 import { type Connection, jsonOf } from "../api/connection.js";
 import { hasFault } from "../core/errors.js";
 import { performance } from "../core/timers.js";
 import { orderedUuid } from "./ids.js";
 
-/** A run is a series of consecutive creates that share a partition. */
+/** The bounds on the length of a *run*, which here is a series of consecutive creates that share a partition. */
 const RUN_MIN = 16;
 const RUN_MAX = 256;
 
@@ -22,7 +25,10 @@ export const isMisplaced = (error: unknown): boolean =>
   hasFault(error, "unknown_partition", "partition_id") || hasFault(error, "unknown_partition", "execution_id");
 
 export interface Placed {
-  /** True until it has had its turn. Any server then finds a repeat where the first try went. */
+  /**
+   * True if the client may still choose its partition. It does so only once, so that a retry goes to the same
+   * partition, where the server finds the first try.
+   */
   isFree: boolean;
   /** True if an id may take the place of its generated key. */
   takesId: boolean;
@@ -46,15 +52,18 @@ export class Placement {
   #freshUntil = 0;
   /** The server's time minus the monotonic clock. It is set only while the server keeps ended executions. */
   #offsetMs?: number;
+  /** The lookup that `place` has under way. */
   #learning?: Promise<void>;
+  /** The lookup that `keepsEnded` has under way. */
   #confirming?: Promise<void>;
 
   constructor(private readonly connection: Connection) {}
 
+  /** Sets the partition, and if possible the id, of each create that is free. */
   async place(creates: Placed[]): Promise<void> {
     const free = creates.filter(({ isFree }) => isFree);
     if (free.length === 0) return;
-    // A process that submits little sends no further request.
+    // A process that submits only a few executions never looks the partitions up, and lets the server choose.
     if (this.#count + free.length >= RUN_MIN && performance.now() >= this.#freshUntil) {
       this.#learning ??= this.#learn(AbortSignal.timeout(LOOKUP_MS)).then(() => (this.#learning = undefined));
     }
@@ -78,7 +87,10 @@ export class Placement {
     return this.#offsetMs !== undefined;
   }
 
-  /** Takes back a partition that the store lacks. */
+  /**
+   * Clears the partition of a create after the server has said that it does not exist, and discards the known
+   * partitions.
+   */
   withdraw(create: Placed): void {
     create.id = create.partition = this.#partition = undefined;
     this.#partitions = [];
@@ -94,7 +106,10 @@ export class Placement {
     this.#leftInRun = Math.max(RUN_MIN, Math.min(Math.floor(this.#count * RUN_SHARE), leftInRequest, RUN_MAX));
   }
 
-  /** Returns none unless a fresh placement allows ids. It rounds up, so that an id follows the server's own so far. */
+  /**
+   * Estimates the server's time for a new id. Returns `undefined` unless a recent lookup allows ids. It rounds up, so
+   * that the id sorts after those that the server has generated so far.
+   */
   #serverTime(): number | undefined {
     const now = performance.now();
     return this.#offsetMs !== undefined && now < this.#freshUntil ? Math.floor(now + this.#offsetMs) + 1 : undefined;
@@ -102,7 +117,7 @@ export class Placement {
 
   async #learn(signal?: AbortSignal): Promise<void> {
     const call = { method: "GET", path: "/v1/placement", isOptional: true, signal };
-    // An older server lacks the route, and the create itself reports an outage.
+    // Errors are ignored. An older server lacks the route, and the create itself will report an outage.
     const answer = await this.connection.send(call, jsonOf<Answer>).catch(() => undefined);
     this.#partitions = answer?.partitions ?? [];
     this.#offsetMs = answer?.keeps_ended && answer.now_ms !== undefined ? answer.now_ms - performance.now() : undefined;

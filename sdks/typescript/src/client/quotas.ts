@@ -1,4 +1,6 @@
 // Turns the options of a quota policy into the arguments of its operations.
+//
+// For the server, a limit of 0 means no limit. A quota's *total* applies to all its keys together.
 import type { Wire } from "../api/types.js";
 import { type Duration, toMs } from "../core/time.js";
 import { refuseUnknown } from "../core/errors.js";
@@ -14,7 +16,9 @@ export interface QuotaOptions {
   total?: Pick<QuotaOptions, "concurrency" | "rate">;
 }
 
-/** Returns the arguments of a create or an update. They name a total only if it is given, for older servers. */
+/**
+ * Returns the arguments of a create or an update. The total is sent only if it is given, as older servers reject it.
+ */
 export function quotaTerms(id: string, { concurrency, rate, total = {}, ...rest }: QuotaOptions) {
   refuseUnknown(rest, "A quota");
   if (typeof total !== "object")
@@ -41,7 +45,10 @@ export function omittedTotal({ quota_policy_id, total: stored }: Wire["QuotaStat
   return Object.keys(lifted).length > 0 ? { quota_policy_id, ...lifted } : undefined;
 }
 
-/** Returns true for the warning of a 0 that the caller has not written. The server begins it with the limit. */
+/**
+ * Returns true if a server's warning is about a limit of 0 that the SDK has sent for an omitted option. Such a warning
+ * would confuse the user. The server begins each warning with the name of the limit.
+ */
 export function isOfOmittedLimit(warning: string, { concurrency, rate }: QuotaOptions): boolean {
   if (warning.startsWith("max_concurrent")) return concurrency === undefined;
   return warning.startsWith("max_requests_per_window") && rate === undefined;

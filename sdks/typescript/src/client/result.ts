@@ -14,7 +14,10 @@ export interface End {
 
 const pathOf = (id: string) => `/v1/executions/${segment(id, "id")}/result`;
 
-/** An older server refuses or ignores the parameter. A key without the scope `payloads` may still wait. */
+/**
+ * Returns true if the result's route cannot be used to wait. An older server refuses or ignores `wait_ms`. An API key
+ * without the scope `payloads` may not use the route at all, but may still wait for the end.
+ */
 const lacksWait = (error: unknown) =>
   isRefused(error, "result_not_found") || (error instanceof Refused && [400, 403].includes(error.status));
 
@@ -25,6 +28,7 @@ async function read(reply: Reply) {
 }
 
 export class Results {
+  /** Tracks whether one request can both wait and return the result. */
   readonly #wait = new Feature();
 
   constructor(private readonly connection: Connection) {}
@@ -54,6 +58,7 @@ export class Results {
       };
       const { state, bytes, erasedHeader } = await this.connection.send(call, read);
       if (state) return { state, stored: { bytes, erasedHeader } };
+      // A result without a state comes from an older server, which has ignored `wait_ms`.
       if (bytes) this.#wait.noteLack();
       // An early 204 may be an end whose header a proxy has removed. The same request again would spin.
       else if (waitMs > 0 && performance.now() - begun >= waitMs / 2) return undefined;

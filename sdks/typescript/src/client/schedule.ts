@@ -1,4 +1,5 @@
-// Schedules, as values that a client stores or a worker declares.
+// Builds the definition of a schedule, which starts a task or a flow at recurring times. It is a plain value, so that
+// either a client can store it or a worker can declare it.
 import type { Wire } from "../api/types.js";
 import { refuseUnknown } from "../core/errors.js";
 import { CHECKED_LATER, type Policy, refuseStartBy, request, type TaskLike, withoutUndefined } from "../core/task.js";

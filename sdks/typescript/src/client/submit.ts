@@ -1,4 +1,5 @@
-// Turns a submit into a create.
+// Turns the arguments of `client.submit` into a *create*, the request that creates an execution. The options
+// `singleton`, `replacing` and `debounce` all become an idempotency key with a policy for duplicates.
 import type { Codec } from "../codec/envelope.js";
 import { type Encoded, utf8 } from "../core/codec.js";
 import { refuseUnknown } from "../core/errors.js";
@@ -39,7 +40,10 @@ export interface Create extends Request {
   delay_until?: number;
 }
 
-/** A create whose key is known at once. It has its time and its lane when `ready` resolves. */
+/**
+ * A create that may be incomplete. Its start time needs the server's clock, and its fair lane needs an asynchronous
+ * hash. Both are set when `ready` resolves. Its key is known at once, so that submits can keep their order.
+ */
 export interface Draft {
   /** All but the payload, which stays in its stored form. */
   create: Create;
@@ -54,12 +58,16 @@ export function fairLanes(lane: string, count: number): string[] {
   return Array.from({ length: count }, (_, number) => `${lane}.${number}`);
 }
 
+/** Returns the lane of a key for `fairBy`, which is the same for each submit with that key. */
 export async function fairLane(lane: string, key: string, count: number): Promise<string> {
   const digest = new DataView(await crypto.subtle.digest("SHA-1", utf8(key)));
   return fairLanes(lane, count)[digest.getUint32(0) % count]!;
 }
 
-/** Refuses the options that only the server can check, which it would do after the caller's commit. */
+/**
+ * Refuses options for a submit in the application's transaction if only the server can check them. The server sees such
+ * a submit only after the commit, when it can no longer report an error to the caller.
+ */
 export function checkWithin({ policy: declared }: Task, options: CreateOptions): void {
   const hook = options.afterFailure ?? declared.afterFailure;
   if (options.policy ?? declared.policy ?? (hook && toTask(hook).policy.policy)) {
@@ -72,6 +80,7 @@ export function checkWithin({ policy: declared }: Task, options: CreateOptions):
     );
 }
 
+/** Warns that a submit was dropped as a duplicate, although it differs from the execution that has its key. */
 export function warnOfDifference(
   log: Logger,
   kind: string,
@@ -86,11 +95,12 @@ export function warnOfDifference(
   );
 }
 
+/** The `ready` of a draft that is complete at once. Callers compare with it to avoid an `await`. */
 export const READY = Promise.resolve();
 
 const heads = new WeakMap<Task, Request>();
 
-/** Builds the members of a declared task once for all submits that override none of them. */
+/** Returns a create without its payload. It is cached for each task, for the submits that override no option. */
 function headOf(task: TaskLike, policy: Policy): Create {
   if (typeof task === "string" || Object.keys(policy).length > 0) return head(toTask(task), policy);
   if (!heads.has(task)) heads.set(task, head(task, policy));
@@ -98,6 +108,7 @@ function headOf(task: TaskLike, policy: Policy): Create {
   return { idempotency_key: undefined, namespace: undefined, ...heads.get(task)! };
 }
 
+/** Checks the options of a submit, and builds its create. `now` returns the time from which a delay counts. */
 export function toDraft(
   task: TaskLike,
   value: unknown,
@@ -122,7 +133,8 @@ export function toDraft(
   if (keepKey) create.policy = { ...create.policy, keep_key: true };
   if (refuseDifferent && chosen) create.refuse_different = true;
   if (chosen && idempotencyKey === undefined) {
-    // A namespace has one set of keys. This one lasts as long as its execution.
+    // All kinds in a namespace share the keys, so the kind is added. With a window of 1 ms, the key is free again as
+    // soon as its execution has finished.
     create.idempotency_key = `${create.execution_kind}:${chosen[1]}`;
     create.policy = { dedup_window_ms: 1, ...create.policy };
     if (replacing) create.policy.on_duplicate = "replace";

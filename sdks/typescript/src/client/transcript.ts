@@ -1,4 +1,7 @@
-// Folds the items of a followed execution into its text. `tests/sdks/vectors/transcripts.json` has the cases.
+// Rebuilds the text of an execution from its output stream. The stream is append-only, so it also contains the output
+// of failed tries and lost attempts, which readers should not see. `tests/sdks/vectors/transcripts.json` has the cases.
+//
+// A *frame* is one piece of output. Its `correlation_id` names the step that wrote it.
 import type { Wire } from "../api/types.js";
 import { fromBase64, utf8 } from "../core/codec.js";
 
@@ -20,6 +23,7 @@ interface Part {
 export class Transcript {
   #parts: Part[] = [];
   #attempt?: number;
+  /** True if the last attempt that wrote to the stream has ended without success. */
   #hasFailed = false;
 
   /** Applies the next item. */
@@ -38,6 +42,7 @@ export class Transcript {
   #addFrame(frame: Extract<Item, { type: "frame" }>): void {
     const step = frame.correlation_id ?? "";
     const attempt = frame.attempt_index;
+    // A new attempt writes the text outside steps again, but it skips the steps that are stored.
     if (attempt !== this.#attempt) this.#withdraw("");
     this.#attempt = attempt;
     const isMark = frame.frame_type === "step_retry";
@@ -53,10 +58,12 @@ export class Transcript {
     part.text += part.decoder.decode(encoding === "base64" ? fromBase64(payload) : utf8(payload), { stream: true });
   }
 
+  /** Returns the part that a step's next frame extends. Text outside steps only extends the very last part. */
   #openPart(step: string): Part | undefined {
     return (step ? this.#parts : this.#parts.slice(-1)).findLast((part) => part.step === step);
   }
 
+  /** Discards the text of a step, or with `""` all text outside steps. */
   #withdraw(step: string): void {
     this.#parts = this.#parts.filter((part) => part.step !== step);
   }

@@ -1,4 +1,9 @@
-// Encodes the values of a request, and decodes those of an answer.
+// Applies a *codec* to the users' values in a request or a response. A codec encrypts values, and moves large ones to
+// object storage. `places.ts` lists where each operation has such values.
+//
+// An encoded value is an *envelope*: JSON that begins with `MARK`. Encoding is deterministic, and takes a *salt*. A
+// retried request has the same salt, and so the same bytes, by which the server recognises it. A *holder* is the object
+// that has the value as a field, and a *reason* is the text of an error.
 import { fitted, fromBase64, toBase64, utf8 } from "../core/codec.js";
 import { messageOf } from "../core/errors.js";
 import { canonical, isSame, releasedSpelling } from "./canonical.js";
@@ -7,15 +12,21 @@ import type { Owner } from "./notes.js";
 import { type Found, type Holder, type Places, REQUESTS, valuesIn } from "./places.js";
 import { inParallel, type Waiter } from "./transfers.js";
 
+/** The start of an envelope that only names an object in the codec's store. */
 export const STORED = `${MARK}"codec":"stored"`;
 
 const REASON_BYTES_MAX = 4096;
 
-/** Without a codec, only a value that looks like an envelope is changed. */
+/**
+ * Returns true if a request must be encoded. Even without a codec, a value that looks like an envelope must be escaped.
+ */
 export const needsEncoding = (codec: Codec, operation: string, body: string): boolean =>
   operation in REQUESTS && (isSet(codec) || body.includes("$leasehold") || body.includes(MARK_BASE64));
 
-/** Returns a copy of the arguments in `body`, with their values encoded. */
+/**
+ * Returns the arguments in `body`, with their values encoded. `owner` identifies the engine that uses the stored
+ * objects, `actor` names the actor whose state is sent, and `waiter` is the task that waits for uploads.
+ */
 export async function encodeRequest<T = Holder>(
   codec: Codec,
   owner: Owner | undefined,
@@ -30,6 +41,7 @@ export async function encodeRequest<T = Holder>(
     const { holder } = found;
     const [, role] = found.place;
     const data = read(found);
+    // The server merges the summary frames of a stream, so it must be able to read them.
     if (holder.mode === "summary") return;
     // An imported state has its own address. Its salt must not depend on its place in the request.
     const isImport = operation === "import_actors";
@@ -38,7 +50,7 @@ export async function encodeRequest<T = Holder>(
       : [at, execution_id, handle, sequence, idempotency_key, key];
     // An item of a bulk has the salt that it would have alone.
     const id = operation === "create_executions" ? (holder.execution_id as string | undefined) : execution_id;
-    // A repeat has the same salt, so that the engine recognises it. Any other value has another.
+    // A payload's salt is its idempotency key, or else the UUID in its id. Any other value's salt is its position.
     const salt =
       role === "payload"
         ? ((holder.idempotency_key as string | undefined) ?? (flow_id ?? id ?? "").slice(-36))
@@ -60,10 +72,10 @@ export async function encodeRequest<T = Holder>(
   return args as T;
 }
 
-/** Copies the readable fields of a state beside its envelope. */
+/** Copies the fields of an actor's state that the codec declares `public` next to the envelope, unencrypted. */
 export function addPublic(codec: Codec, actor: string, plain: Holder, encoded: Holder): void {
   for (const field of codec.public.get(actor) ?? []) {
-    // An object lists a name of digits first, where the mark must stand.
+    // JavaScript puts numeric keys first in an object, but an envelope must begin with `$leasehold`.
     if (/\D/.test(field)) encoded[field] ??= plain[field];
   }
 }
@@ -78,6 +90,10 @@ async function withDigests(codec: Codec, encoded: Uint8Array, data: Uint8Array, 
 
 const unkeyedDigest = async (data: Uint8Array) => `sha256:${toBase64(await sha256(canonical(data)))}`;
 
+/**
+ * Returns the digests of a payload under each key. They cover the canonical form of the JSON, and also the form that
+ * version 0.3.0 used, so that a duplicate of that version's submit is recognised.
+ */
 async function keyedDigests({ layers }: Codec, data: Uint8Array, salt: string): Promise<string[]> {
   if (!layers.some((layer) => "digests" in layer)) return [];
   const own = canonical(data);
@@ -89,6 +105,10 @@ async function keyedDigests({ layers }: Codec, data: Uint8Array, salt: string): 
   return digests;
 }
 
+/**
+ * Encodes the text of an error if the codec covers those. The text is shortened until its envelope fits the limit.
+ * Errors of the codec itself stay readable, because operators need them.
+ */
 async function encodeReason(codec: Codec, data: Uint8Array, salt: string): Promise<Uint8Array> {
   if (!(codec.reasons || hasMark(data)) || toText(data).startsWith(UNDECODED)) return data;
   const encoded = await codec.encode(data, salt, { inline: true });
@@ -96,7 +116,10 @@ async function encodeReason(codec: Codec, data: Uint8Array, salt: string): Promi
   return encodeReason(codec, utf8(fitted(toText(data), Math.floor((data.length * 2) / 3))), salt);
 }
 
-/** Changes the answer itself. Unless it is for a worker, an unreadable reason is replaced by the cause. */
+/**
+ * Decodes the values of a response in place. Throws for a value that cannot be decoded. For a client, an undecodable
+ * error text is instead replaced with the decoding error.
+ */
 export async function decodeAnswer<T>(
   codec: Codec,
   answer: T,
@@ -111,7 +134,8 @@ export async function decodeAnswer<T>(
     try {
       write(found, await codec.decode(read(found), waiter));
     } catch (error) {
-      // An older engine cuts the reason of `kept`, and that of a cancel has passed no codec.
+      // These two texts may only look like envelopes. An older server truncates the reason of a `kept` entry, and the
+      // reason of a cancellation has never been encoded.
       if (found.name === "reason" && (found.holder.kind === "kept" || found.holder.outcome === "cancelled")) return;
       if (isForWorker || found.place[1] !== "reason") throw error;
       found.holder[found.name] = messageOf(error);
@@ -127,12 +151,14 @@ function isMarked({ holder, name }: Found): boolean {
   return Object.hasOwn(value as object, "$leasehold");
 }
 
+/** Returns the bytes of a value, whatever form its field has. */
 export function read({ holder, name, place: [form, role] }: Found): Uint8Array {
   if (form === "json") return utf8(JSON.stringify(holder[name]));
   const isBase64 = form === "base64" || (role !== "reason" && holder.encoding === "base64");
   return (isBase64 ? fromBase64 : utf8)(holder[name] as string);
 }
 
+/** Replaces a value in its field. Bytes that do not fit the field's form are written as base64. */
 export function write({ holder, name, place: [form, role] }: Found, data: Uint8Array): void {
   if (form === "base64") return void (holder[name] = toBase64(data));
   if (role === "reason") return void (holder[name] = new TextDecoder().decode(data));

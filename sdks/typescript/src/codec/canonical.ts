@@ -1,4 +1,5 @@
-// Spells JSON in the one way that the engine and all SDKs share, so that equal payloads get equal digests.
+// Rewrites JSON in the canonical form that the engine and all SDKs share. Equal payloads then get equal digests,
+// whichever language has serialised them, so a duplicate submit is recognised.
 import { utf8 } from "../core/codec.js";
 import { closingQuote } from "../core/verbatim.js";
 import { toText } from "./envelope.js";
@@ -22,7 +23,10 @@ export function canonical(data: Uint8Array): Uint8Array {
   }
 }
 
-/** Returns the bytes of which version 0.3.0 made its digests. It sorts only the JSON that JavaScript would write. */
+/**
+ * Returns the form of JSON that version 0.3.0 hashed for its digests. That version sorted the fields only if the text
+ * was exactly what `JSON.stringify` would write.
+ */
 export function releasedSpelling(data: Uint8Array): Uint8Array {
   const spell = (value: unknown): string => {
     if (typeof value !== "object" || value === null) return JSON.stringify(value);
@@ -42,7 +46,7 @@ export function releasedSpelling(data: Uint8Array): Uint8Array {
 export const isSame = (one: Uint8Array, other: Uint8Array): boolean =>
   one.length === other.length && one.every((byte, at) => byte === other[at]);
 
-/** Reads JSON that is known to be valid. `JSON.parse` would round its numbers. */
+/** Rewrites JSON that is known to be valid in canonical form. It has its own parser, as `JSON.parse` rounds numbers. */
 class Speller {
   #at = 0;
 
@@ -96,6 +100,7 @@ function spellNumber(word: string): string {
   const digits = significant.slice(0, length);
   // The number of digits before the decimal point.
   const point = significant.length - fraction.length + Number(power);
+  // Like `Number.prototype.toString`, this uses an exponent from 1e21 upwards and below 1e-6.
   if (length <= point && point <= 21) return sign! + digits.padEnd(point, "0");
   if (point > 0 && point <= 21) return `${sign}${digits.slice(0, point)}.${digits.slice(point)}`;
   if (point > -6 && point <= 0) return `${sign}0.${"0".repeat(-point)}${digits}`;

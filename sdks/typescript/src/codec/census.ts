@@ -1,4 +1,8 @@
-// Counts the stored values by their key, and finds those whose object is missing.
+// Implements `codecUsage`, which tells an operator whether an old encryption key can be removed, and whether any
+// value's object is missing from object storage.
+//
+// It scans all stored values for *envelopes*, the JSON objects in which a codec wraps an encoded value. An envelope
+// names either its key or its object. A *place* says where a value was found, in words for people.
 import type { Wire } from "../api/types.js";
 import { type Client, link } from "../client/client.js";
 import { fromBase64 } from "../core/codec.js";
@@ -9,6 +13,7 @@ import { placeOf, Reader } from "./reader.js";
 
 const PLACES_MAX = 10;
 const UNKNOWN_KEY = "?";
+/** The fields of responses that may hide an envelope in base64. */
 const BASE64_MEMBERS = ["input_payload", "value_base64", "payload_base64"];
 
 /** The keys and objects that the engine's values need. */
@@ -45,7 +50,7 @@ export async function codecUsage(client: Client): Promise<CodecUsage> {
   const reader = await Reader.open(connection);
   const tally = new Tally();
 
-  // An older server names no key.
+  // An older server, which has no store id, does not report the key of a reminder.
   const fallback = (await storeId(connection)) ? undefined : UNKNOWN_KEY;
   for await (const { place, key } of reminders(reader)) tally.count(key ?? fallback, place);
 
@@ -76,7 +81,7 @@ export async function codecUsage(client: Client): Promise<CodecUsage> {
   };
 }
 
-/** Yields the place and the key of each. No read returns the argument itself. */
+/** Yields the place and the encryption key of each reminder. The server names the key, as no read returns the value. */
 async function* reminders(reader: Reader) {
   for await (const { namespace, name, key, reminders } of reader.mailboxes()) {
     if (reminders.length === 0) continue;
@@ -87,6 +92,7 @@ async function* reminders(reader: Reader) {
   }
 }
 
+/** Yields each actor state, schedule and execution, with the raw responses that contain its values. */
 async function* holders(reader: Reader): AsyncGenerator<{ place: string; answers: AsyncIterable<string> | string[] }> {
   async function* answersOf(id: string) {
     yield* reader.values(id);

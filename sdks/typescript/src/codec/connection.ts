@@ -1,4 +1,9 @@
-// Passes all calls of a client through its codec.
+// Passes all calls of a client through its *codec*, which encrypts users' values and moves large ones to object
+// storage. Requests are encoded and responses decoded.
+//
+// It also corrects the server's verdict on duplicates. If a submit reuses an idempotency key, the server reports
+// whether the payload differs from the first one. But the server sees only encoded bytes and their digests, so it may
+// report equal payloads as different. The client then decodes the stored payload, and compares the two itself.
 import { type Call, Connection, type ConnectionOptions } from "../api/connection.js";
 import { OVERLOAD_MAX_MS } from "../api/overload.js";
 import type { Reply } from "../api/transport.js";
@@ -11,17 +16,19 @@ import { checked, type Codec, isSet } from "./envelope.js";
 import { ownerOf } from "./notes.js";
 import { ANSWERS, type Holder, REQUESTS, valuesIn } from "./places.js";
 
+/** The existing execution that has a submit's idempotency key, and the parts in which the submit differs from it. */
 interface Duplicate {
   id?: string;
   differs?: string[];
 }
 
-/** The answer to one create, also as an item. */
+/** The response to a single create, or one item of the response to a bulk create. */
 interface Created {
   Duplicate?: Duplicate;
   Error?: { code: string; details?: Duplicate };
 }
 
+/** The response for one message of `send_to_actor`. */
 interface Sent {
   execution_id?: string;
   differs?: string[];
@@ -40,6 +47,7 @@ export class CodedConnection extends Connection {
     const { codec } = this;
     const { operation = "", body = "{}", path } = call;
     if (needsEncoding(codec, operation, body)) {
+      // The actor's name selects the fields of its state that stay unencrypted.
       const actor = decodeURIComponent(/^\/v1\/actors\/([^/]+)/.exec(path)?.[1] ?? "");
       call = { ...call, body: JSON.stringify(await encodeRequest(codec, ownerOf(this), operation, body, actor)) };
     }
@@ -51,12 +59,14 @@ export class CodedConnection extends Connection {
       return operation in ANSWERS ? await decodeAnswer(codec, answer, ANSWERS[operation]) : answer;
     } catch (error) {
       if (operation !== "send_to_actor") throw error;
-      // All messages are stored, so no sender may get an error. Each ask now reads its own result.
+      // The messages are already stored, so one result that cannot be decoded must not fail all their senders. Without
+      // `public_state`, an ask counts as unfinished, and its caller reads the result in a request of its own.
       for (const item of (answer as { items: Holder[] }).items) delete item.public_state;
       return answer;
     }
   }
 
+  /** Awaits the response to a create or a bulk create, and corrects its verdicts. `body` is the unencoded request. */
   async #compared<T>(sent: Promise<T>, body: string): Promise<T> {
     const args = JSON.parse(body) as { executions?: Holder[] };
     try {
@@ -66,6 +76,7 @@ export class CodedConnection extends Connection {
       }
       return answer;
     } catch (error) {
+      // With `refuseDifferent`, a single create gets the verdict as an error. If that is wrong, it becomes a duplicate.
       const item: Created = isRefused(error, "idempotency_conflict") ? { Error: error } : {};
       await this.#compare(args, item);
       if (!item.Duplicate) throw error;
@@ -73,6 +84,7 @@ export class CodedConnection extends Connection {
     }
   }
 
+  /** Corrects the verdicts on an actor's messages, by changing `items` in place. */
   async #compareSends(body: string, { items }: { items: Sent[] }): Promise<void> {
     if (!items.some(({ differs }) => differs)) return;
     const sends = (JSON.parse(body) as { items: Holder[] }).items;
@@ -83,12 +95,17 @@ export class CodedConnection extends Connection {
     }
   }
 
-  /** Corrects the answer where no digest helps: the first submit had no codec, say. */
+  /**
+   * Removes "payload" from the differences in `item` if the decoded payloads are equal. If nothing else differs, a
+   * conflict becomes a plain duplicate. It changes `item` in place.
+   *
+   * This is needed where the two payloads have no digest in common, for example if the first submit had no codec.
+   */
   async #compare(create: Holder, item: Created): Promise<void> {
     const found = item.Error?.code === "idempotency_conflict" ? item.Error.details : item.Duplicate;
     const [payload] = valuesIn(create, REQUESTS.create_execution);
     if (!payload || !found?.differs?.includes("payload")) return;
-    // Its key need not read payloads. The server's verdict then stands.
+    // The client's API key may lack the right to read payloads. The server's verdict then stands.
     const [stored] = await Promise.allSettled([this.call("read_execution_context", { execution_id: found.id! })]);
     if (stored.status === "rejected") return;
     if (!isSame(canonical(fromBase64(stored.value.input_payload)), canonical(bytesOf(payload)))) return;
@@ -98,6 +115,7 @@ export class CodedConnection extends Connection {
     delete item.Error;
   }
 
+  /** Decodes the items of an execution's output stream, which do not pass through `send`'s decoding. */
   async *followed(items: AsyncIterable<FollowItem>): AsyncGenerator<FollowItem> {
     for await (const item of items) {
       await decodeAnswer(this.codec, item, ANSWERS.follow_execution);
@@ -106,8 +124,9 @@ export class CodedConnection extends Connection {
     }
   }
 
-  /** Encodes the payload of a create that no call carries. */
+  /** Encodes the payload of a submit that is inserted into the inbox table, and so does not pass through `send`. */
   async forInbox<T extends { idempotency_key?: string }>(create: T): Promise<T> {
+    // The key is the salt of the encoding. A submit without one gets a random key only for that purpose.
     const { idempotency_key = crypto.randomUUID() } = create;
     const body = JSON.stringify({ ...create, idempotency_key });
     if (!needsEncoding(this.codec, "create_execution", body)) return create;

@@ -1,4 +1,5 @@
-// Encrypts values with AES-256-GCM of Web Crypto, under named keys.
+// The codec layer that encrypts values with AES-256-GCM, so that the server and its store never see them. Each value
+// records the name of its key, so keys can be rotated. It uses Web Crypto, which edge runtimes have too.
 import { fromBase64, toBase64, utf8 } from "../core/codec.js";
 import { type Layer, sha256 } from "./envelope.js";
 
@@ -16,7 +17,10 @@ async function signer(secret: Uint8Array) {
   return async (data: Uint8Array) => new Uint8Array(await crypto.subtle.sign("HMAC", key, data));
 }
 
-/** Checks a key at once, and derives its parts at their first use. */
+/**
+ * Checks a key, and returns a getter for three keys that are derived from it: for the cipher, for nonces and for
+ * digests. They are derived on first use, because Web Crypto is asynchronous and `encryption` is not.
+ */
 function deriving(name: string, hex: string | undefined) {
   if (!/^[\w.-]{1,32}$/.test(name)) {
     throw new TypeError("An encryption key name must be 1 to 32 letters, digits, dots, dashes or underscores");
@@ -73,6 +77,7 @@ export function encryption({ keys, current }: { keys: Record<string, string | un
       if (!found) throw new Error(`the key ${name} is missing; add it to this program's codec`);
       try {
         const sealed = fromBase64(data);
+        // Node's decoder skips invalid characters, so without this check some changes to the value would go unnoticed.
         if (toBase64(sealed) !== data) throw new Error("the data is not canonical base64");
         const iv = sealed.subarray(0, NONCE_BYTES);
         const rest = sealed.subarray(NONCE_BYTES);

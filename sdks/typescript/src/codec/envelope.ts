@@ -1,17 +1,25 @@
-// Puts one value into envelopes, and takes it out again.
+// Defines `Codec`, which encrypts users' values and moves large ones to object storage before the engine gets them.
+//
+// Each stage wraps the value in an *envelope*, `{"$leasehold":{"codec":NAME,...}}`, whose name tells a reader how to
+// reverse that stage. Besides the names of layers there are two: `stored` refers to an object, and `plain` escapes a
+// user's value that itself looks like an envelope. In this file, a *store* is the object storage, not the engine's
+// store.
 import { fromBase64, toBase64, utf8 } from "../core/codec.js";
 import { CodecError, messageOf, refuseUnknown, Unreachable } from "../core/errors.js";
 import { noteOf, type Owner, USED } from "./notes.js";
 import { isName, type Store } from "./stores.js";
 import { type Waiter, hedged } from "./transfers.js";
 
+/** The first bytes of every envelope. */
 export const MARK = '{"$leasehold":{';
 export const MARK_BASE64 = "eyIkbGVhc2Vob2xkIjp7";
 
-/** Begins the reason of a park. Operators must read it, so it is never encoded. */
+/** Begins the error for a value that cannot be decoded. Operators must be able to read it, so it is never encoded. */
 export const UNDECODED = "a value cannot be decoded: ";
 
+/** Larger values go to the object storage. */
 const INLINE_BYTES_MAX = 32 << 10;
+/** The most bytes that `size` expects one layer to add, apart from base64. */
 const LAYER_BYTES = 256;
 const REMEDY = "configure the same codec as the program that wrote the value";
 
@@ -59,6 +67,7 @@ interface Placement {
 export const toText = (data: Uint8Array): string =>
   new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(data);
 
+/** Tests the third byte first, because the `$` of `MARK` rules out nearly all other JSON. */
 const begins = (data: Uint8Array, ascii: string) =>
   data[2] === ascii.charCodeAt(2) && String.fromCharCode(...data.subarray(0, ascii.length)) === ascii;
 
@@ -94,6 +103,7 @@ export function wellFormed(content: unknown): Members | undefined {
   return isWhole ? members : undefined;
 }
 
+/** An empty value and `null` are never encoded. */
 const isEmpty = (data: Uint8Array) => data.length === 0 || (data.length === 4 && begins(data, "null"));
 
 /** Wraps a user's value that would pass for an envelope. */
@@ -128,12 +138,13 @@ export class Codec {
     try {
       for (const layer of this.layers) data = envelope(layer.name, await layer.encode(data, utf8(salt)));
       if (inline || !this.store || data.length <= INLINE_BYTES_MAX) return data;
-      // With the salt, new work does not take up an old object that is just being removed.
+      // The name includes the salt, so that new work does not reuse an old object that is just being removed.
       const name = `${await hexDigest(data)}-${(await hexDigest(utf8(salt))).slice(0, 16)}`;
       part = "store";
       const id = await owner?.();
       const store = hedged(this.store, waiter);
-      // The note comes first, so that a removal which deletes this name notices the write.
+      // The note is a small object which says that this engine uses the value. It is written first, so that a
+      // `removeUnused` that is deleting this object notices the write.
       if (id) await store.put(noteOf(name, id), utf8(USED));
       await store.put(name, data);
       return envelope("stored", { name });
@@ -211,8 +222,10 @@ export class Codec {
   }
 }
 
+/** Returns false for the default codec, which neither encrypts nor stores anything. */
 export const isSet = (codec: Codec): boolean => codec.layers.length > 0 || codec.store !== undefined;
 
+/** Validates the option `codec`. It avoids `instanceof`, as a codec may come from another copy of this package. */
 export function checked(codec = new Codec()): Codec {
   if (!Array.isArray(codec.layers) || !codec.size)
     throw new TypeError("codec must be a Codec, such as new Codec({ layers, store })");

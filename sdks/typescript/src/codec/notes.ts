@@ -1,5 +1,8 @@
-// Records which engine owns an object, and since when that engine has had no use for it.
-// A *note* is a small object of the same store. Its name is that of the object, a dot, and the id of the engine's store.
+// Records which engines use an object in a codec's object storage, and since when they have had no use for it. Several
+// engines may share one bucket, and `removeUnused` must not delete the objects of another.
+//
+// A *note* is a small object in the same storage, which contains `USED` or `UNUSED`. Its name is that of the object, a
+// dot, and the id of the engine's store. An engine with a note is an *owner* of the object.
 import type { CallOptions, Connection } from "../api/connection.js";
 import { isName, type Store } from "./stores.js";
 
@@ -9,6 +12,7 @@ export const UNUSED = "unused";
 /** Returns the id of the engine's store, which owns the objects that a call writes. */
 export type Owner = () => Promise<string | undefined>;
 
+/** Returns the name of an owner's note for an object. */
 export const noteOf = (name: string, owner: string): string => `${name}.${owner}`;
 
 /** Asks for the id of the engine's store. An older server has none. */
@@ -18,7 +22,10 @@ export async function storeId(connection: Connection, options?: CallOptions): Pr
 
 const owners = new WeakMap<Connection, string>();
 
-/** A submit in a transaction must work without a server. An object without an owner is merely never removed. */
+/**
+ * Returns a getter for the engine's id, which remembers the first answer. It ignores errors, because a submit in a
+ * transaction must work while the server is down. The only cost is that an object without an owner is not removed.
+ */
 export function ownerOf(connection: Connection): Owner {
   return async () => {
     if (!owners.has(connection)) {
@@ -33,7 +40,7 @@ export function ownerOf(connection: Connection): Owner {
 export interface Listed {
   /** Absent if only notes are left. */
   writtenAt?: number;
-  /** By owner. */
+  /** The time of each owner's note, by the owner's id. */
   notes: Map<string, number>;
 }
 

@@ -1,15 +1,25 @@
-// Lists the members of requests and answers that hold users' values. A test compares it with the OpenAPI document.
+// Lists the fields of requests and responses that hold users' values, so that a codec knows what to encrypt and
+// decrypt. A test compares the lists with the OpenAPI document.
 
-/** The engine compares a `payload` with earlier ones. No read shows all `inline` values, so they never go to a store. */
+/**
+ * Selects how a value is encoded. A `payload` gets digests, because the engine compares it with earlier ones. An
+ * `inline` value never goes to object storage, because no read lists all of them, so cleanup would miss their objects.
+ * A `state` is an actor's state, a `reason` is the text of an error, and a `value` is anything else.
+ */
 export type Role = "payload" | "value" | "inline" | "state" | "reason";
 
-/** `text` is spelled as the member `encoding` beside it says. `verbatim` is the text of JSON. */
+/**
+ * The form of a field, and the role of its value. A `text` is UTF-8 or base64, as the field `encoding` next to it says.
+ * A `verbatim` field is a string that contains JSON.
+ */
 export type Place = [form: "json" | "verbatim" | "base64" | "text", role: Role];
 
+/** Mirrors the nesting of a request or a response. An array has the same places as each of its items. */
 export interface Places {
   [member: string]: Place | Places;
 }
 
+/** An object that has a user's value as one of its fields. */
 export type Holder = Record<string, unknown>;
 
 const create = (role: Role): Places => ({
@@ -28,6 +38,7 @@ const SIGNAL: Places = { payload: ["base64", "inline"], payload_json: ["json", "
 const FRAME: Places = { payload: ["text", "inline"] };
 const ENTRY = { value: VALUE, value_base64: BYTES, reason: REASON };
 const STEP = { ...ENTRY, child: CREATE, undo: create("value") };
+/** The outcome of one message in `finish_messages`. */
 const FINISHED = {
   result: VALUE,
   rejected: { reason: REASON },
@@ -35,9 +46,11 @@ const FINISHED = {
   reminders: { message: create("inline") },
 };
 
+/** A journal entry as a worker reads it, with its value left as JSON text. */
 export const WORKERS_ENTRY: Places = { ...ENTRY, value: ["verbatim", "value"] };
 export const WORKERS_SUSPENSION: Places = { signals: { payload: BYTES } };
 
+/** The places of each operation's request. An item of a `batch` has the same ones, under the operation's name. */
 const SINGLE = {
   create_execution: CREATE,
   create_executions: { executions: CREATE },
@@ -74,12 +87,14 @@ export const ANSWERS: Record<string, Places> = {
   get_schedule: SCHEDULE,
 };
 
+/** One value in a request or a response, which is `holder[name]`. */
 export interface Found {
   holder: Holder;
   name: string;
   place: Place;
 }
 
+/** Returns the fields of `node` that `places` lists, except those that are missing or null. */
 export function valuesIn(node: unknown, places: Places | undefined, found: Found[] = []): Found[] {
   if (Array.isArray(node)) for (const item of node) valuesIn(item, places, found);
   else if (typeof node === "object" && node !== null) {

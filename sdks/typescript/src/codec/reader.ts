@@ -1,4 +1,5 @@
-// Reads all values of an engine as they are stored, past the client's codec.
+// Reads all users' values in an engine without decoding them. The tools that count encryption keys, rotate them and
+// remove unused objects need the stored form, which names each value's key or object.
 import { type Call, type Connection, route, segment, textOf } from "../api/connection.js";
 import type { Answer, Operation, Wire } from "../api/types.js";
 import { isRefused } from "../core/errors.js";
@@ -8,11 +9,14 @@ export type Address = Pick<Wire["MailboxView"], "namespace" | "name" | "key">;
 /** Names the holder of a value for people. */
 export const placeOf = (kind: string, ...parts: string[]): string => `${kind} ${parts.join("/")}`;
 
-/** Returns the text of answers. What is removed meanwhile reads as an empty object. */
+/** Returns responses as raw text. Something that is deleted during the scan reads as `{}`. */
 export class Reader {
   private constructor(private readonly connection: Connection) {}
 
-  /** Refuses a key without `payloads`, for which other reads would leave the values out. */
+  /**
+   * Throws if the API key lacks the scope `payloads`. Other reads would then silently omit the values, so this makes
+   * one read that needs the scope. Its actor need not exist.
+   */
   static async open(connection: Connection): Promise<Reader> {
     const reader = new Reader(connection);
     await reader.read("read_actor", { name: "any", key: "any" });
@@ -35,6 +39,7 @@ export class Reader {
     }
   }
 
+  /** Yields all pages of a list. `cursor` is the name of the parameter that takes the position. */
   async *#pages<Name extends Operation>(name: Name, args: object, cursor = "cursor") {
     for (let next: unknown; next !== null;) {
       const text = await this.read(name, { ...args, [cursor]: next });

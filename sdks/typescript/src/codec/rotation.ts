@@ -1,4 +1,5 @@
-// Writes states and schedules again under the current key. Unlike executions, they never expire.
+// Encrypts actors' states and schedules again under the current key, so that an old key can be retired. Executions need
+// no such step, because they are eventually deleted.
 import { jsonOf, route } from "../api/connection.js";
 import type { Operation, Wire } from "../api/types.js";
 import { type Client, link } from "../client/client.js";
@@ -31,6 +32,7 @@ export interface Reencrypted {
   skipped: string[];
 }
 
+/** `current` means that a value already has the current key. */
 type Outcome = "current" | "written" | "skipped";
 
 /**
@@ -60,12 +62,12 @@ export async function reencrypt(client: Client): Promise<Reencrypted> {
   return done;
 }
 
-/** Returns the bytes that a worker would get: an envelope has no spaces, whoever has stored it. */
+/** Removes the spaces from an envelope, the JSON wrapper of an encoded value. The codec only recognises it without. */
 function storedBytes(text: string): Uint8Array {
   return utf8(/^\{\s*"\$leasehold"/.test(text) ? JSON.stringify(JSON.parse(text)) : text);
 }
 
-/** A call without its operation passes the codec unchanged. */
+/** Sends values that are already encoded. Leaving out `operation` keeps the codec from encoding them again. */
 function sendEncoded(connection: CodedConnection, operation: Operation, args: object): Promise<unknown> {
   return connection.send({ ...route(operation, args), operation: undefined }, jsonOf);
 }
@@ -75,6 +77,7 @@ async function rewriteState(connection: CodedConnection, address: Address, answe
   const stored = withTexts(answer) as { state?: string; schema: number; version: string };
   const { data, isStale } = await codec.open(storedBytes(stored.state ?? "null"));
   if (!isStale) return "current";
+  // The state's version serves as the salt.
   const encoded = await codec.encode(data, stored.version, { owner: ownerOf(connection) });
   const state = JSON.parse(toText(encoded)) as Holder;
   addPublic(codec, address.name, JSON.parse(toText(data)) as Holder, state);
@@ -102,7 +105,7 @@ async function rewriteSchedule(connection: CodedConnection, text: string): Promi
     values.push(await codec.open(found.name === "payload" ? storedBytes(found.holder.payload as string) : read(found)));
   }
   if (!values.some(({ isStale }) => isStale)) return "current";
-  // Only its workers may declare it again.
+  // A schedule with an owner was declared by workers, and only they may write it again.
   if (answer.schedule!.owner) return "skipped";
   for (const [at, found] of valuesIn(answer, ANSWERS.get_schedule).entries()) {
     write(found, await codec.encode(values[at]!.data, "", { owner: ownerOf(connection) }));

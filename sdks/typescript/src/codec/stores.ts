@@ -1,7 +1,8 @@
-// Keeps large values in a folder or in a bucket.
+// Defines the object storage in which a codec keeps large values, and implements it for a folder and for S3. In this
+// file, a *store* is that storage, not the engine's store.
 import { builtin } from "../core/node.js";
 
-/** The name of an object in a store. */
+/** Matches an object's name: the SHA-256 of its content, and the start of the SHA-256 of its salt. */
 export const NAME = /[0-9a-f]{64}-[0-9a-f]{16}/g;
 
 export const isName = (name: string): boolean => name.match(NAME)?.[0] === name;
@@ -44,7 +45,8 @@ export function folderStore(path: string): Store {
   const root = builtin("node:path").resolve(path);
   return {
     async put(name, data) {
-      // The draft has the form of a name, so one that a crash has left counts as an object without an owner.
+      // Writing a draft and renaming it means that no reader sees a partial file. The draft's name looks like an
+      // object's, so `removeUnused` treats a draft that a crash has left as an object without an owner.
       const draft = `${root}/${name.slice(0, 64)}-${builtin("node:crypto").randomBytes(8).toString("hex")}`;
       try {
         await fs.writeFile(draft, data, { flag: "wx", flush: true });

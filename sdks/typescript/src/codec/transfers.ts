@@ -1,5 +1,8 @@
-// Repeats transfers that get no response, and moves several objects at once.
-// A hung transfer looks the same as a slow one. So the earlier requests keep running, and the first success wins.
+// Uploads and downloads a codec's large values. It repeats a transfer that gets no response, so that a hung connection
+// does not block a task for ever, and it moves several objects at once.
+//
+// A hung transfer looks the same as a slow one. So the earlier requests keep running, and the first success wins. A
+// *stall* is a wait that has run out and led to another request. A *store* is the codec's object storage.
 import { messageOf } from "../core/errors.js";
 import { deferred, within } from "../core/time.js";
 import { clearTimeout, setTimeout } from "../core/timers.js";
@@ -19,6 +22,7 @@ const TRANSFERS_MAX = 16;
 /** Bounds the values that one call uploads at once, because each has encoded copies in memory. */
 const UPLOAD_BYTES_MAX = 32 << 20;
 
+/** The time between two checks of an unanswered transfer. */
 const CHECK_MS = 250;
 
 /** The time for which the other requests of a finished upload may continue. */
@@ -28,6 +32,7 @@ const LEFTOVER_MS = 3_600_000;
 export interface Waiter {
   /** Returns how long it can afford to wait for a response. */
   patienceMs(): number;
+  /** Awaits a transfer without counting that time toward the task's timeout. */
   waiting<T>(wait: Promise<T>): Promise<T>;
   /** Returns true once nobody needs the transfer. */
   hasLeft(stalls: number): boolean;
@@ -37,6 +42,7 @@ export interface Waiter {
 
 type Request<T> = (signal: AbortSignal) => Promise<T>;
 
+/** Wraps a store so that it repeats unanswered requests. Tests replace `wait` to skip time. */
 export function hedged(store: Store, waiter?: Waiter, wait = within): Pick<Store, "put" | "get"> {
   /** Returns the result of the first request, unless a later one succeeds before it. */
   async function race<T>(request: Request<T>, patienceMs: number, mayAbort: boolean): Promise<T> {
@@ -90,6 +96,7 @@ export function hedged(store: Store, waiter?: Waiter, wait = within): Pick<Store
   };
 }
 
+/** Aborts the requests of an upload that are still open after `LEFTOVER_MS`, so that they free their connections. */
 function abortLater(controller: AbortController, requests: Promise<unknown>[]): void {
   const timer = setTimeout(() => controller.abort(), LEFTOVER_MS);
   // Outside Node, a timer may be a number.
@@ -97,7 +104,10 @@ function abortLater(controller: AbortController, requests: Promise<unknown>[]): 
   void Promise.allSettled(requests).then(() => clearTimeout(timer));
 }
 
-/** Does the work for each item. After a failure, no further work starts. */
+/**
+ * Does the work for several items at once, and for fewer if `largestBytes`, the size of the largest, would take too
+ * much memory. After a failure, no further work starts.
+ */
 export async function inParallel<T>(
   items: T[],
   work: (item: T, at: number) => Promise<void>,

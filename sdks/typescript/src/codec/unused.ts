@@ -10,6 +10,11 @@ import { type Listed, listing, noteOf, storeId, UNUSED, USED } from "./notes.js"
 import { Reader } from "./reader.js";
 import { NAME, type Store } from "./stores.js";
 
+/**
+ * The action for one object. An `unowned` object has no note, and a `foreign` one has only other engines' notes. Both
+ * are kept. `noteUsed` writes this engine's note as used, and `mark` as unused. `dropNote` deletes only that note,
+ * because another engine owns the object too, or the object is gone.
+ */
 type Verdict = "keep" | "unowned" | "foreign" | "noteUsed" | "mark" | "dropNote" | "delete";
 
 /**
@@ -69,13 +74,14 @@ export async function removeUnused(
   return removed.sort();
 }
 
-/** Returns all that looks like the name of an object. One too many only keeps that object. */
+/** Returns everything in the engine's values that looks like an object's name. A false match only keeps an object. */
 async function usedNames(reader: Reader): Promise<Set<string>> {
   const used = new Set<string>();
   const see = (text: string) => {
     const hidden = Array.from(text.matchAll(/"(?:input_payload|\w+_base64)":"([A-Za-z0-9+/]*)/g), ([, data]) => data!);
+    // A name may also be hidden in base64. `& ~3` keeps only whole groups of four characters.
     const texts = [text, ...hidden.map((data) => atob(data.slice(0, data.length & ~3)))];
-    // A match alone would keep the whole answer in memory.
+    // The name is copied, because V8 would keep the whole response in memory for a substring of it.
     for (const name of texts.join().match(NAME) ?? []) used.add(structuredClone(name));
   };
   // The engine may copy a name to a place that the first pass has left behind.
@@ -89,6 +95,9 @@ async function usedNames(reader: Reader): Promise<Set<string>> {
   return used;
 }
 
+/**
+ * One pass of `removeUnused` for the engine `owner`. Objects and notes that were written after `before` are too young.
+ */
 class Sweep {
   constructor(
     private readonly store: Store,
@@ -98,6 +107,7 @@ class Sweep {
     private readonly adopts: boolean,
   ) {}
 
+  /** Decides what to do with an object. It is deleted only if it was marked before `before`, and not written since. */
   async judge(name: string, { writtenAt, notes }: Listed): Promise<Verdict> {
     const notedAt = notes.get(this.owner);
     const isOwn = notedAt !== undefined;
@@ -122,8 +132,10 @@ class Sweep {
   }
 
   /**
-   * Puts the object back if it was written again meanwhile.
-   * A writer puts its note first. So either the second look sees that note, or its object follows the delete.
+   * Deletes an object, and puts it back if someone has written it again meanwhile. Returns true if it is gone.
+   *
+   * A writer sets its note to used before it writes the object. So either the check after the delete sees that note, or
+   * the writer's object arrives after the delete.
    */
   async #delete(name: string): Promise<boolean> {
     const data = await this.store.get(name);

@@ -1,4 +1,5 @@
-// Turns values into their stored form and back.
+// Converts payloads, results and other values of users to JSON or bytes and back, and validates them against schemas.
+// It reports values that JSON would silently change. Encryption is a later stage, in the folder `codec`.
 import { messageOf } from "./errors.js";
 import { type Logger, stderr } from "./log.js";
 
@@ -28,6 +29,7 @@ export const bytes: Schema<Uint8Array, Uint8Array> = {
 /** A value that JSON can carry. A step that returns any other, such as a `Date`, needs a `returns` schema. */
 export type Json = string | number | boolean | null | readonly Json[] | { readonly [key: string]: Json | undefined };
 
+/** The types that JSON cannot represent. */
 type Lossy = bigint | symbol | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | ((...args: never) => unknown);
 
 /** `T`, with `never` wherever JSON would not return what it was given. */
@@ -96,12 +98,14 @@ function findLoss(value: unknown): { path: (string | number)[]; type: string } |
   return undefined;
 }
 
+/** Returns the stored form of a value. `subject` names the value in errors and warnings. */
 export function encode(value: unknown, subject: string, log: Logger = stderr): Encoded {
   if (value === undefined) return undefined;
   if (value instanceof Uint8Array) return new Uint8Array(value);
   try {
     const text = JSON.stringify(value) as string | undefined;
     if (text === undefined) throw new TypeError(`it is a ${typeof value}`);
+    // A replacer is slow, so this check runs only if the text contains something that a lost value turns into.
     if (/null|\{\}/.test(text)) JSON.stringify(value, refuseLoss);
     const loss = findLoss(value);
     if (loss) {
@@ -130,6 +134,7 @@ export function parse(encoded: Encoded, subject: string): unknown {
 
 /** Reads a stored value. Its error names each field that does not fit the schema. */
 export async function decode<T>(encoded: Encoded, schema: Schema<T> | undefined, subject: string): Promise<T> {
+  // This is the schema `bytes`, whose value is not parsed.
   if (schema?.["~standard"].vendor === "leasehold") {
     return (typeof encoded === "string" ? utf8(encoded) : new Uint8Array(encoded ?? [])) as T;
   }
@@ -138,7 +143,7 @@ export async function decode<T>(encoded: Encoded, schema: Schema<T> | undefined,
   const checked = await schema["~standard"].validate(value);
   if (!checked.issues) return checked.value;
   if (value === undefined || value === null) {
-    // Other languages have one word for both.
+    // Other languages do not distinguish `null` from a missing value, so the schema may accept either.
     const other = await schema["~standard"].validate(value === null ? undefined : null);
     if (!other.issues) return other.value;
   }
@@ -150,7 +155,10 @@ function describe({ path = [], message }: Issue): string {
   return field ? `${field}: ${message}` : message;
 }
 
-/** Returns the JSON of an object that is not empty, with a value under the name for JSON or that for base64. */
+/**
+ * Returns the JSON of `fields`, which must not be empty, with one more field for `value`. JSON text is inserted without
+ * being parsed, under the name `json`. Bytes are inserted as base64, under the name `base64`.
+ */
 export function withValue(fields: object, value: Encoded, json: string, base64: string): string {
   return `${JSON.stringify(fields).slice(0, -1)}${valueMember(value, json, base64)}}`;
 }
@@ -161,7 +169,10 @@ export function valueMember(value: Encoded, json: string, base64: string): strin
   return typeof value === "string" ? `,"${json}":${value}` : `,"${base64}":"${toBase64(value)}"`;
 }
 
-/** Shortens a text to a number of bytes that every store accepts. The start stays. */
+/**
+ * Cuts a text to at most `most` bytes of UTF-8. It also replaces NUL and unpaired surrogates, so that every store
+ * accepts the text.
+ */
 export function fitted(text: string, most: number): string {
   const clean = text.slice(0, most).toWellFormed().replaceAll("\0", "\ufffd");
   return clean.slice(0, new TextEncoder().encodeInto(clean, new Uint8Array(most)).read);

@@ -1,4 +1,5 @@
-// Warns of a schema that fills a field differently at each read, as a random default does. Each run then has other data.
+// Warns of a schema whose default differs at each read, such as a random id or the current time. A workflow reads its
+// stored values again in every run, so each run would see different data.
 import { decode, type Encoded, type Schema } from "./codec.js";
 import type { Logger } from "./log.js";
 import { builtin } from "./node.js";
@@ -18,14 +19,20 @@ function filledIn(json: unknown, value: unknown, path = "", found = new Map<stri
   return found;
 }
 
-/** Two reads may fall into one millisecond, so the present time counts as changing. */
+/**
+ * Returns true for a value that looks like the current time. Comparing two reads would miss such a default, because
+ * both may fall into the same millisecond.
+ */
 export function isNow(value: unknown): boolean {
   const time = typeof value === "string" ? Date.parse(value) : value instanceof Date ? value.getTime() : value;
   if (typeof time !== "number") return false;
   return isInSeconds(time) ? Math.abs(Date.now() / 1000 - time) < 2 : Math.abs(Date.now() - time) < 1000;
 }
 
-/** `value` is what the schema has read. It reads a second time only if it has filled a field in. */
+/**
+ * Logs one warning for each schema with such a default. `value` is what the schema has made of `stored`. The schema is
+ * applied a second time only if it has filled in a field.
+ */
 export async function checkDefaults(
   stored: Encoded,
   schema: Schema,

@@ -1,4 +1,5 @@
-// Lengths of time. It imports nothing, because the errors use it, and the timers use those.
+// Defines `Duration`, and converts it to milliseconds. This file imports nothing, to avoid an import cycle: `errors.ts`
+// needs it, and the timers depend on `errors.ts`.
 
 const UNITS = { milliseconds: 1, seconds: 1000, minutes: 60_000, hours: 3_600_000, days: 86_400_000 };
 
@@ -15,7 +16,10 @@ function sumMs(duration: unknown): number {
   return terms.length > 0 ? terms.reduce((sum, term) => sum + term, 0) : NaN;
 }
 
-/** Replaces a negative duration, as the time that is left until a moment becomes once that has passed. */
+/**
+ * Replaces a negative duration with `milliseconds`. Callers often compute the time that is left until some moment, and
+ * that becomes negative once the moment has passed.
+ */
 export function ifNegative<T>(duration: T, milliseconds: number): T | Duration {
   return sumMs(duration) < 0 ? { milliseconds } : duration;
 }
@@ -32,6 +36,6 @@ export function toMs(duration: Duration | undefined, field: string): number | un
         `the units are ${Object.keys(UNITS).join(", ")}`,
     );
   }
-  // 1.1 * 1000 is not quite 1100.
+  // Floating-point error is removed first, or 1.1 seconds would be rounded up to 1101 ms.
   return Math.ceil(Number(total.toFixed(6)));
 }

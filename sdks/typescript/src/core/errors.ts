@@ -1,4 +1,7 @@
 // The errors that callers catch, and those that handlers throw.
+//
+// A *rejection* is a `Permanent` that the application throws while it handles a message of a mailbox. It fails only
+// that message, whereas other failures may pause the whole mailbox.
 import type { Execution } from "../client/execution.js";
 import { type Duration, ifNegative, toMs } from "./duration.js";
 import { share } from "./share.js";
@@ -205,15 +208,16 @@ const OWN_CATEGORIES =
     " ",
   );
 
+/** The step failures whose stored category had the prefix `REJECTED`. */
 const rejectedSteps = new WeakSet<StepFailed>();
 
-/** Takes the mark of a rejection off a step's category, and remembers it. */
+/** Removes the prefix `REJECTED` from a failure's category, and remembers for `isRejection` that it was there. */
 export function noteRejection(error: StepFailed): void {
   if (REJECTED.test(error.category))
     rejectedSteps.add(Object.assign(error, { category: error.category.replace(REJECTED, "") }));
 }
 
-/** Returns true for the user's own `Permanent`, also out of a step or an ask. */
+/** Returns true for a `Permanent` that the application has thrown, directly or inside a step or an asked method. */
 export function isRejection(error: unknown): error is Permanent {
   if (error instanceof StepFailed) return rejectedSteps.has(error);
   return error instanceof Permanent && !OWN_CATEGORIES.includes(error.category);
@@ -233,7 +237,10 @@ export function hasFault(error: unknown, cause: string, field?: string): boolean
   return fault?.cause === cause && (field === undefined || fault.field === field);
 }
 
-/** Returns true if the same call may succeed later. */
+/**
+ * Returns true if the same call may succeed later. The code `unavailable` does not count, because it means that the
+ * server lacks a feature.
+ */
 export function isOutage(error: unknown): boolean {
   if (!(error instanceof Refused)) return error instanceof Unreachable || error instanceof OutcomeUnknown;
   return error.code !== "unavailable" && (error.status >= 500 || error.status === 408 || error.status === 429);
@@ -244,12 +251,12 @@ export function advisedMs(error: unknown): number {
   return (error instanceof Refused && error.retryAfterMs) || 0;
 }
 
-/** Returns true if the server refuses the caller, or this use of its key. */
+/** Returns true if the server rejects the caller's API key, or does not permit this call with it. */
 export function isDenied(error: unknown): error is Refused {
   return error instanceof Refused && (error.status === 401 || error.status === 403);
 }
 
-/** Returns true if the server accepts the caller's key, but not for what this call names. */
+/** Returns true if the API key is valid, but lacks the scope, namespace, lane, budget or quota that this call needs. */
 export function isBeyondKey(error: unknown): boolean {
   return isRefused(error, "scope_missing", "namespace_refused", "lane_refused", "limit_refused");
 }

@@ -1,4 +1,4 @@
-// The log of a worker or a client.
+// Defines the logger of a worker or a client, with helpers that keep a repeated warning from flooding the log.
 
 /** An object with `info`, `warn` and `error`, such as `console` or a logger of pino or winston. */
 export interface Logger {
@@ -32,7 +32,10 @@ export function warnOnce(logger: Logger): (message: string) => void {
   };
 }
 
-/** Returns a function that logs a warning unless it was the last one about its subject. An empty one is only noted. */
+/**
+ * Returns a function that logs a warning unless it equals the last one about the same subject. An empty message logs
+ * nothing, and means that the problem is gone, so that its return is logged again.
+ */
 export function warnOfChanges(logger: Logger): (subject: string, message: string) => void {
   const last = new Map<string, string>();
   return (subject, message) => {

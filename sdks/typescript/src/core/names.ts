@@ -1,4 +1,5 @@
-// Derives the ids of budgets and quotas from their names.
+// Derives the ids of budgets and quotas from their names. The server identifies them by UUID, so hashing the name lets
+// any process find the id without a request.
 import { sizeOf, utf8 } from "./codec.js";
 
 const UUID = /^(?:urn:uuid:|\{)?([\da-f]{8})-?([\da-f]{4})-?([\da-f]{4})-?([\da-f]{4})-?([\da-f]{12})\}?$/i;
@@ -18,12 +19,16 @@ export function limitId(name: string, of: "budget" | "quota"): string {
   // Version 5, under the nil UUID.
   const [a, b, c, d] = sha1(utf8(`${"\0".repeat(16)}${of}/${name}`));
   const words = [a, (b & 0xffff0fff) | 0x5000, (c & 0x3fffffff) | 0x80000000, d];
+  // The digits now form a UUID, so this second call only adds the dashes.
   return limitId(words.map((word) => (word >>> 0).toString(16).padStart(8, "0")).join(""), of);
 }
 
 type State = [number, number, number, number, number];
 
-/** SHA-1 by RFC 3174. A task is declared synchronously, and Web Crypto, which is all that the edge has, is not. */
+/**
+ * SHA-1 by RFC 3174. Tasks are declared synchronously, but edge runtimes such as Cloudflare Workers have only Web
+ * Crypto, which is asynchronous.
+ */
 function sha1(bytes: Uint8Array): State {
   const padded = new Uint8Array(64 * Math.ceil((bytes.length + 9) / 64));
   const view = new DataView(padded.buffer);

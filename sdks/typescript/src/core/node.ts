@@ -1,4 +1,5 @@
-// Reaches Node without imports, so that the client also loads where there is no Node, and in any bundle.
+// Gives access to Node's modules and environment without importing them. The client can then also be bundled for
+// browsers and edge runtimes, where such an import would fail.
 import { LeaseholdError } from "./errors.js";
 
 const host = (globalThis as { process?: Partial<NodeJS.Process> }).process;
@@ -9,6 +10,7 @@ export const isEdge = "WebSocketPair" in globalThis || "EdgeRuntime" in globalTh
 /** False in edge runtimes, although they imitate parts of Node. */
 export const isNode = host?.getBuiltinModule !== undefined && !isEdge;
 
+/** Returns one of Node's built-in modules. Throws in a runtime without `process.getBuiltinModule`. */
 export const builtin = ((id: string) => {
   if (!host?.getBuiltinModule) throw new LeaseholdError("A worker needs Node 20.19 or later.");
   return host.getBuiltinModule(id);

@@ -1,4 +1,5 @@
-// Passes a value down an asynchronous call, also into another copy of this package.
+// Passes a value down an asynchronous call without a parameter. A framework may load this package several times, so the
+// storage is kept under a global symbol where all copies find it.
 import type { AsyncLocalStorage } from "node:async_hooks";
 import { builtin } from "./node.js";
 

@@ -1,4 +1,7 @@
-// Tasks, and the policy that travels with each submit.
+// Declares tasks, and translates their options into the requests of the HTTP API.
+//
+// Here a *task* is a declaration: the name of a kind of work, its schemas and its default options. Those options are
+// its *policy*, which is sent with each submit.
 import type { Wire } from "../api/types.js";
 import type { Codec } from "../codec/envelope.js";
 import { checkSize, encode, type Encoded, type Schema, sizeOf, toBase64 } from "./codec.js";
@@ -13,6 +16,7 @@ import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "./time.js
  */
 export type Backoff = Duration | { initial: Duration; max?: Duration; multiplier?: number; jitter?: boolean };
 
+/** The default number of retries of a step. */
 export const STEP_RETRIES = 3;
 
 export interface Retries {
@@ -58,6 +62,7 @@ export interface StepSettings {
   onBug?: "fail" | "park";
 }
 
+/** Throws for invalid options of a step. The conversions are called only for their errors. */
 export function checkStep(
   { retries, backoff, retryOn, timeout, onError, ...rest }: StepDefaults,
   subject: string,
@@ -174,6 +179,7 @@ export function task<In = unknown, Out = unknown, Sent = In>(
   }
   refuseStartBy(policy, `the task ${kind}`);
   const made = { kind, description, input, output, policy, ...stepSettings(options) };
+  // The request is discarded. Building it reports invalid options at the declaration instead of at the first submit.
   request(made, undefined, {});
   return made;
 }
@@ -181,6 +187,7 @@ export function task<In = unknown, Out = unknown, Sent = In>(
 /** A task that takes `Sent` and gives `Out`, or a kind. */
 export type TaskLike<Sent = unknown, Out = unknown> = Task<unknown, Out, Sent> | string;
 
+/** Turns the name of a kind into a task without options. */
 export function toTask<In, Out, Sent>(given: Task<In, Out, Sent> | string): Task<In, Out, Sent> {
   return typeof given === "string" ? { kind: given, policy: {} } : given;
 }
@@ -213,7 +220,10 @@ export function child<Sent>(task: TaskLike<Sent>, payload: NoInfer<Sent>, policy
   return { request: request(task, payload, { ...childPolicy(policy), group: null }, undefined, CHECKED_LATER) };
 }
 
-/** Gives a child whose time is used up 1 ms, because 0 means no limit. */
+/**
+ * Replaces negative time limits with 1 ms. They arise when a parent passes on its remaining time and has none left. 0
+ * would mean no limit.
+ */
 export function childPolicy(policy: Policy): Policy {
   return {
     ...policy,
@@ -235,6 +245,7 @@ function unlessEmpty<T extends object>(members: T): T | undefined {
   return Object.keys(defined).length > 0 ? defined : undefined;
 }
 
+/** Checks the options for retries, and converts them to the form of the HTTP API. */
 export function retryPolicy({ retries, backoff, retryOn }: Retries) {
   if (retries !== undefined && !(Number.isInteger(retries) && retries >= 0 && retries < 2 ** 32)) {
     throw new TypeError(`retries must be a non-negative integer, got ${String(retries)}`);
@@ -257,6 +268,7 @@ export function backoffOf(backoff: Backoff) {
   return { type: "exponential" as const, ...times, multiplier, jitter };
 }
 
+/** The name of the mailbox that `orderedBy` uses by default. */
 export const ORDERED = "ordered";
 
 function isKey(key: unknown): boolean {
@@ -297,7 +309,7 @@ export function refuseStartBy({ startBy }: Policy, subject: string): void {
     );
 }
 
-/** Checks the task of `afterFailure`. The server adds its payload. */
+/** Checks the task of `afterFailure`, and returns its request. The server adds the payload, a `Failure`. */
 function hookOf(given: TaskLike): Wire["Hook"] {
   const { kind, policy: own } = toTask(given);
   if (!kind || !own) throw new TypeError("afterFailure takes a task or its kind");
@@ -310,7 +322,10 @@ function hookOf(given: TaskLike): Wire["Hook"] {
 
 type Sizes = Pick<Codec, "size">;
 
-/** For an undo and a schedule, whose codec is not known yet. Their smaller limits apply when they are sent. */
+/**
+ * Skips the check of a payload's size. It is for undos and schedules, whose codec is not known yet. They have smaller
+ * limits, which are checked when they are sent.
+ */
 export const CHECKED_LATER: Sizes = { size: () => 0 };
 
 /** Builds the request for one execution. The options win over the task's policy, and the payload is copied. */
@@ -324,13 +339,14 @@ export function encodePayload(payload: unknown, log?: Logger, codec?: Sizes): En
   return encoded;
 }
 
+/** Returns a request with its payload: JSON as `payload`, and bytes as `input_payload` in base64. */
 export function withPayload<T extends Request>({ execution_kind, ...rest }: T, encoded: Encoded): T {
   const payload: unknown = typeof encoded === "string" ? JSON.parse(encoded) : undefined;
   const input_payload = typeof encoded === "object" ? toBase64(encoded) : undefined;
   return { execution_kind, payload, input_payload, ...rest } as T;
 }
 
-/** Builds a request without its payload. */
+/** Builds a request without its payload. `options` override the policy of the task. */
 export function head(task: Task, options: Policy): Request {
   const all = { ...task.policy, ...withoutUndefined(options) };
   const { lane, priority, tags, retries, backoff, retryOn, timeout, deadline, ...more } = all;

@@ -1,4 +1,5 @@
-// Traces through `@opentelemetry/api`, which the application passes in.
+// Creates OpenTelemetry spans for runs and steps, and carries the trace from a submit to its worker. The application
+// passes in `@opentelemetry/api`, so that the SDK does not depend on it. The types here describe the parts in use.
 import type { Wire } from "../api/types.js";
 import { messageOf } from "./errors.js";
 
@@ -44,11 +45,11 @@ export interface Telemetry {
 const STATUS_ERROR = 2;
 const KIND_CONSUMER = 4;
 
-/** Names the active span, if there is one. */
+/** Returns the active span in the W3C Trace Context format, if there is a valid one. */
 export function traceContext(telemetry: Telemetry | undefined): Wire["TraceContext"] | undefined {
   const span = telemetry?.trace.getActiveSpan()?.spanContext();
   if (!span || /^0*$/.test(span.traceId)) return undefined;
-  // These stay where the application has no propagator for W3C's format.
+  // The application's propagator may overwrite these. They are the fallback if it has none for the W3C format.
   const carrier = {
     traceparent: `00-${span.traceId}-${span.spanId}-${span.traceFlags.toString(16).padStart(2, "0")}`,
     tracestate: span.traceState?.serialize() ?? "",
@@ -58,6 +59,7 @@ export function traceContext(telemetry: Telemetry | undefined): Wire["TraceConte
   return tracestate ? { traceparent, tracestate } : { traceparent };
 }
 
+/** Returns a link to the span of the submit, if the task carries one. */
 function linksTo(telemetry: Telemetry | undefined, trace?: Wire["TraceContext"] | null): SpanOptions["links"] {
   const [, traceId, spanId, flags] = trace?.traceparent.split("-") ?? [];
   if (!traceId || !spanId || !flags) return [];

@@ -1,4 +1,5 @@
-// Times and pauses.
+// Helpers for times, pauses and promises. They use the real timers of `timers.ts`, which a test's fake timers leave
+// alone.
 import { type Duration, toMs } from "./duration.js";
 import { isNode } from "./node.js";
 import { clearTimeout, setImmediate, setTimeout } from "./timers.js";
@@ -8,7 +9,9 @@ export { type Duration, ifNegative, toMs } from "./duration.js";
 /** A timer with a longer delay would fire immediately. */
 const TIMER_MAX_MS = 2 ** 31 - 1;
 
-/** Returns true for a time since 1970 that was surely meant in seconds. */
+/**
+ * Returns true for a timestamp that was surely meant in seconds. As milliseconds, it would lie between 1970 and 1973.
+ */
 export const isInSeconds = (time: number): boolean => time >= 1e9 && time < 1e11;
 
 /** Returns milliseconds since 1970. */
@@ -89,7 +92,9 @@ export function deferred<T = void>(): Deferred<T> {
   return made;
 }
 
-/** Keeps a promise that nobody may await from ending the process. Whoever awaits it still gets its error. */
+/**
+ * Keeps the rejection of a promise that may never be awaited from ending the process. An `await` still gets the error.
+ */
 export function optional<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {});
   return promise;

@@ -1,6 +1,10 @@
-// Reads JSON, but keeps some values as their text. Parsing would alter large numbers, and bytes that look like JSON.
+// Parses JSON, but leaves chosen fields as JSON text. Those hold users' values, which must pass through unchanged:
+// parsing would round large numbers, and would alter bytes that happen to be valid JSON.
 
-/** Returns a parser of compact JSON, in whose result each member with one of these names holds its JSON as a text. */
+/**
+ * Returns a parser that yields each field with one of these names as a string of JSON. It works by quoting those values
+ * before `JSON.parse`, and needs input without spaces around the colons.
+ */
 export function keepingTexts(...names: string[]): (json: string) => unknown {
   const key = new RegExp(`(?<!\\\\)"(?:${names.join("|")})":`, "g");
   return (json) => {
@@ -23,6 +27,7 @@ export function closingQuote(json: string, at: number): number {
   return at;
 }
 
+/** Returns the position after the value of an object's field, which begins at `at`. */
 function endOfValue(json: string, at: number): number {
   for (let depth = 0; at < json.length; at++) {
     const char = json[at];

@@ -1,4 +1,5 @@
-// Adapts the application's database: for a create in its transaction, and for steps in one.
+// Adapts the application's own database connection, for `pg` and SQLite. Two features need it: a submit with `within`,
+// which inserts a row in the application's transaction, and `steps.transact`, which runs a step in a transaction.
 
 export type Dialect = "postgres" | "sqlite";
 
@@ -130,7 +131,7 @@ export function sqlite<Db extends SqliteConnection>(db: Db): Database<Db> & Tran
   };
 }
 
-/** Writes the parameters of a statement in a dialect. Each must stand once, in order. */
+/** Wraps a `Query` so that it takes `$1`, `$2` and so on in both dialects. Each must occur once, and in order. */
 export function inDialect(dialect: Dialect, query: Query): (sql: string, ...parameters: unknown[]) => Promise<Row[]> {
   return async (sql, ...parameters) => query(dialect === "sqlite" ? sql.replace(/\$\d/g, "?") : sql, parameters);
 }

@@ -1,4 +1,8 @@
-// The two tables in the application's database by which a step's transaction commits at most once.
+// Creates and cleans up the two tables that `steps.transact` needs in the application's database.
+//
+// `leasehold_steps` has the result of each committed step, so that a retry does not apply its changes again.
+// `leasehold_fences` has the highest lease epoch that has written for each execution, which shuts out a worker that has
+// lost its lease.
 import type { Client } from "../client/client.js";
 import { isRefused } from "../core/errors.js";
 import { type Database, inDialect } from "./drivers.js";
@@ -9,7 +13,8 @@ const DAY_MS = 86_400_000;
 export async function createTables(db: Database<unknown>): Promise<void> {
   await db.transaction(async (_, query) => {
     const run = inDialect(db.dialect, query);
-    // Two creates at once would collide. The function returns `void`, which Prisma cannot read.
+    // The lock keeps two processes from creating the tables at once. Its function returns `void`, which Prisma cannot
+    // read.
     if (db.dialect === "postgres") await run("SELECT 1 AS locked FROM pg_advisory_xact_lock(7810756276994469748)");
     await run(
       "CREATE TABLE IF NOT EXISTS leasehold_fences (execution TEXT NOT NULL PRIMARY KEY, epoch BIGINT NOT NULL)",
@@ -41,6 +46,10 @@ export async function prune(client: Client, db: Database<unknown>): Promise<numb
   }
 }
 
+/**
+ * Returns true if an execution's rows are no longer needed. `execution` is `ID@CREATED_AT`. Another creation time means
+ * that the execution was deleted and its id used again.
+ */
 async function isOver(client: Client, execution: string, now: number): Promise<boolean> {
   const [id = "", createdAt] = execution.split("@");
   try {

@@ -1,4 +1,8 @@
-// Creates an execution in the application's transaction, by a row in the server's inbox.
+// Implements a submit with `within`, which creates an execution only if the application's transaction commits. It
+// inserts a row into the server's inbox table, which the server reads after the commit.
+//
+// No server takes part in the call. So this file repeats the server's validation, its choice of the partition and its
+// binary encoding, and must stay in step with them. A *create* is the request that creates an execution.
 import type { Create } from "../client/submit.js";
 import { encode, fromBase64, sizeOf, utf8 } from "../core/codec.js";
 import { LeaseholdError, messageOf } from "../core/errors.js";
@@ -18,7 +22,7 @@ export interface InboxCreate extends Omit<Create, "payload" | "policy"> {
   execution_deadline_at?: number;
 }
 
-/** The members of a policy that each format has added. */
+/** The policy fields that each format of the store has added, with the SQLite schema version of that format. */
 const FORMATS = [
   {
     format: 6,
@@ -54,7 +58,8 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
   const run = inDialect(dialect, query);
   const prefix = dialect === "postgres" ? `"${schema}".` : "";
   const readMeta = async () => {
-    // Takes the write lock first: on SQLite, a reader cannot become a writer after another's write.
+    // This empty delete takes the write lock first. On SQLite, a transaction that has read cannot start to write once
+    // another one has written.
     if (dialect === "sqlite") await run("DELETE FROM inbox WHERE 0");
     // The alias is one word, because a driver may be set to convert names to camel case.
     return run(`SELECT flow_partitions AS count FROM ${prefix}meta`);
@@ -100,11 +105,15 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
   return `fp${partition}-${uuid}`;
 }
 
+/** Returns the partition of an idempotency key, among `count` partitions. */
 export function partitionOf(namespace: string, key: string, count: number): number {
   return crc16(utf8(`${namespace}\0${key}`)) % count;
 }
 
-/** Returns the UUID that places a mailbox. It does not wait, so concurrent submits insert their rows in order. */
+/**
+ * Returns the UUID that selects a mailbox's partition. It is synchronous, so concurrent submits insert their rows in
+ * order.
+ */
 function mailboxId(...parts: string[]): Uint8Array {
   return sha1Uuid(parts.map((part) => `${part}\0`).join(""));
 }

@@ -2,6 +2,8 @@
 //
 // A client becomes only a `Database`, because a create on it would commit at once. An open transaction becomes only
 // a `Transaction`, because a step inside it would be a savepoint, and could be rolled back after its result is stored.
+//
+// A `Database` serves `steps.transact`, and a `Transaction` serves a submit with `within`.
 import type { EventEmitter } from "node:events";
 import type { Database, Query, Row, Transaction } from "./drivers.js";
 
@@ -40,6 +42,7 @@ export function fromPrisma(given: Prisma, options?: Within): Database<Prisma> | 
   const queryOf = (tx: Prisma): Query => {
     return async (sql, parameters) => (await tx.$queryRawUnsafe(sql, ...parameters)) as Row[];
   };
+  // Prisma's transaction object lacks `$connect`, which tells it from the client.
   if (!client.$connect) return { dialect, query: queryOf(given), ...options };
   return { dialect, transaction: (work) => client.$transaction((tx) => work(tx, queryOf(tx)), options) as never };
 }
@@ -70,6 +73,7 @@ export function fromDrizzle(tx: AnyDrizzle & { rollback(): never }, options?: Wi
  */
 export function fromDrizzle<Tx, Options>(db: Drizzle<Tx, Options>, options?: NoInfer<Options>): Database<Tx>;
 export function fromDrizzle(given: AnyDrizzle, options?: Within): Database<unknown> | Transaction {
+  // Only Drizzle's PostgreSQL databases have this method.
   demandPostgres("selectDistinctOn" in given, "fromDrizzle");
   const sessionOf = (db: unknown) => (db as AnyDrizzle)._.session as DrizzleSession;
   const queryOf = (tx: unknown): Query => {
@@ -126,7 +130,8 @@ export function fromKnex(given: Knex, options?: Within): Database<Knex> | Transa
   const run = async (on: Knex, sql: string, parameters: unknown[]) =>
     ((await on.raw(sql.replace(/\$\d+/g, "?"), parameters as never)) as { rows: Row[] }).rows;
   if (given.isTransaction) return { dialect, query: (...statement) => run(given, ...statement), ...options };
-  // A body's own `commit` or `rollback` returns the connection. Another one then finds out which of them it was.
+  // If the body itself commits or rolls back, Knex returns the connection to the pool. The queries that find out which
+  // of the two it did must then use another connection.
   const queryOf = (tx: KnexTransaction): Query => {
     return async (...statement) => {
       if (!tx.isCompleted()) return run(tx, ...statement);
@@ -139,7 +144,7 @@ export function fromKnex(given: Knex, options?: Within): Database<Knex> | Transa
     async transaction<T>(work: (tx: Knex, query: Query) => Promise<T>) {
       let worked!: Promise<T>;
       const knex = given as KnexClient<KnexTransaction, unknown>;
-      // Those two calls also settle Knex's promise, before the work has ended.
+      // Such a commit or rollback also settles Knex's promise before the work has ended, so the work is awaited too.
       await knex.transaction((tx) => (worked = work(tx, queryOf(tx))), { ...options }).finally(() => worked);
       return worked;
     },

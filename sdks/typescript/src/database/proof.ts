@@ -1,21 +1,26 @@
-// The statements by which one transaction proves that a step has committed.
+// The SQL with which `steps.transact` stores a step's result in the same transaction as its changes. That row proves to
+// a later try that the step has committed, so the changes are made exactly once.
 //
-// The step's row is inserted before the body with a mark, and gets its value afterwards. Both are upserts: under
-// SERIALIZABLE a read locks a page of the index, and unrelated steps would conflict. Others see the mark only if
-// the body has committed by itself. It is no JSON, so no worker takes it for a result.
+// The row is inserted before the body with a *mark* as its value, and gets the result afterwards. Both statements are
+// upserts, because under SERIALIZABLE a read locks a page of the index, and unrelated steps would conflict. Others see
+// the mark only if the body has committed by itself. The mark is not JSON, so no worker takes it for a result.
 import { messageOf } from "../core/errors.js";
 import { type Dialect, inDialect, type Query } from "./drivers.js";
 
+/** Identifies a step, and the lease under which it runs. */
 export interface Fence {
-  /** The id, `@` and the time of creation, because an id may return. */
+  /** The id, `@` and the time of creation, because an id can be used again after its execution is deleted. */
   execution: string;
+  /** The epoch of the lease, which grows with each claim. */
   epoch: number;
   leaseMs: number;
+  /** The step's key. */
   key: string;
 }
 
 const MARK = "unfinished ";
 const TRANSACTION_ID = "txid_current()::text AS id";
+/** Columns that tell whether this role may update `leasehold_steps`, and in which schema that table is. */
 const TABLE_FACTS = `has_table_privilege('leasehold_steps', 'UPDATE') AS upserts,
   (SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = 'leasehold_steps'::regclass) AS schema`;
 
@@ -30,6 +35,7 @@ export function isCausedBy(error: unknown, pattern: RegExp, depth = 8): boolean 
 
 export class Proof {
   readonly #run: ReturnType<typeof inDialect>;
+  /** Is unique to this try, so that `claim` can tell its own mark from an earlier try's. */
   readonly #mark = MARK + crypto.randomUUID();
   /** Gains its schema before the body, which may change the search path. */
   #table = "leasehold_steps";
@@ -45,13 +51,17 @@ export class Proof {
     this.#run = inDialect(dialect, query);
   }
 
-  /** Notes the open transaction. Returns false if there is none. */
+  /**
+   * Remembers the open transaction, for `isInTransaction`. Returns false if there is none. On PostgreSQL it also limits
+   * the idle time to one lease, so that a frozen worker does not keep its locks.
+   */
   async begin(): Promise<boolean> {
     if (this.dialect === "postgres") {
       const limit = `SELECT set_config('idle_in_transaction_session_timeout', $1, true), ${TRANSACTION_ID}`;
       this.#transactionId = (await this.#run(limit, String(Math.min(this.fence.leaseMs, 2 ** 31 - 1))))[0]?.id;
       return this.isInTransaction();
     }
+    // SQLite refuses `BEGIN` inside a transaction, which shows that one is open.
     const isOutside = await this.#succeeds("BEGIN", /within a transaction/);
     await this.#run(isOutside ? "ROLLBACK" : "SAVEPOINT leasehold_step");
     return !isOutside;
@@ -63,7 +73,7 @@ export class Proof {
     return (await this.#run(`SELECT ${TRANSACTION_ID}`))[0]?.id === this.#transactionId;
   }
 
-  /** Raises the execution's fence, and locks it. Returns false if a later lease has been here. */
+  /** Stores this lease's epoch in the execution's row, and so locks it. Returns false if that row has a later epoch. */
   async raiseFence(): Promise<boolean> {
     const columns = this.dialect === "postgres" ? TABLE_FACTS : "epoch";
     const raise = `INSERT INTO leasehold_fences (execution, epoch) VALUES ($1, $2) ON CONFLICT (execution)
@@ -87,12 +97,16 @@ export class Proof {
     return row?.value === this.#mark ? undefined : (row?.value as string);
   }
 
+  /**
+   * Once the body has ended the transaction itself, returns true if it has rolled back, and false if it has committed.
+   */
   async isRolledBack(): Promise<boolean> {
     if (this.dialect === "sqlite") return (await this.read()) !== this.#mark;
     const [row] = await this.#run("SELECT txid_status($1::text::bigint) AS status", this.#transactionId);
     return row?.status !== "committed";
   }
 
+  /** Replaces the mark with the step's result. */
   async record(value: string): Promise<void> {
     await this.#upsert(value, "excluded.value");
   }
@@ -103,6 +117,7 @@ export class Proof {
     return this.#run(insert + update, this.fence.key, this.fence.execution, value);
   }
 
+  /** Runs a statement as a probe. Returns false for the expected error, and throws any other. */
   async #succeeds(sql: string, refusal: RegExp): Promise<boolean> {
     try {
       await this.#run(sql);

@@ -1,4 +1,6 @@
 // Holds what a run must know if it is the method of a durable actor, or sends messages to actors.
+//
+// The *activation* collects the method's changes, and checks that no body of a step changes the actor's state.
 import type { Activation } from "../actors/activation.js";
 import { noteRejection, type StepFailed } from "../core/errors.js";
 import { DEFAULTS } from "./journal.js";
@@ -13,6 +15,7 @@ export class ActorRun {
 
   constructor(private readonly state: RunState) {}
 
+  /** Notes that the method calls a step. */
   noteStepCalled(): void {
     const { activation, state } = this;
     if (!activation) return;
@@ -29,11 +32,15 @@ export class ActorRun {
     this.activation?.unmark();
   }
 
+  /** Notes that the child of this step is a message in a mailbox. */
   noteMessage(name: string): void {
     this.#messages.add(name);
   }
 
-  /** Takes the mark of a rejection out of the stored categories. Outside mailboxes, the mark is ordinary text. */
+  /**
+   * Removes the prefix `rejected:` from stored categories. In a mailbox it marks the application's own `Permanent`,
+   * which lets the next message run. Outside mailboxes it is ordinary text, and stays.
+   */
   readRejections(failure: StepFailed): void {
     for (const one of [failure, ...failure.others]) {
       if (this.state.lease.task.actor || this.#messages.has(one.step)) noteRejection(one);

@@ -1,4 +1,5 @@
-// The steps that a handler calls.
+// Defines `Steps`, the object through which a handler calls steps. Each method creates a `Site` for the call, reserves
+// the step's name, and passes the work to the module for that kind of step. `driver.ts` explains how a run proceeds.
 import type { Address, Calls, TellOptions } from "../actors/actor.js";
 import type { Plain, Schema } from "../core/codec.js";
 import { refuseUnknown } from "../core/errors.js";
@@ -239,6 +240,7 @@ export class Steps {
     return this.#prefix + (Array.isArray(name) ? name.join("/") : String(name));
   }
 
+  /** Adds the prefix of this scope to the step name in `undoes`. */
   #scoped<T>(options: RunOptions<T>): RunOptions<T> {
     return options.undoes === undefined ? options : { ...options, undoes: this.#fullName(options.undoes) };
   }

@@ -1,4 +1,5 @@
-// Sends messages to actors, as children.
+// Implements `steps.ask` and `steps.tell`. Each message to an actor is a child execution of the workflow, so the
+// journal ensures that it is sent exactly once. An ask waits for the method's result, and a tell does not.
 import { type AnyAddress, calls, message, type OutOf, type SentOf, taskOf, type TellOptions } from "../actors/actor.js";
 import { spawnChild } from "./children.js";
 import type { Site } from "./site.js";

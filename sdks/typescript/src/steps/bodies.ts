@@ -1,10 +1,12 @@
-// Tracks the bodies of a run that have started and not ended.
+// Tracks the step bodies that are running, because a run must not park or end while one of them may still have an
+// effect. A body is *shielded* if its result must be stored even after a cancellation, for example because it has an
+// undo.
 import type { Body } from "./body.js";
 
 /** JavaScript cannot stop a body, so one that has timed out may still run. It is then *overdue*. */
 export class Bodies {
   readonly #running = new Set<Body>();
-  /** The unshielded bodies that go on after their time limit. They count for at most the grace period. */
+  /** The unshielded bodies that run on after their timeout. They are tracked for at most the worker's grace period. */
   readonly #overdue = new Set<Body>();
   #hasUndo = false;
 

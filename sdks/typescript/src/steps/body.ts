@@ -1,10 +1,11 @@
-// Describes one running body, and lets the code inside it find that description.
+// Describes one running body of a step, and lets the code inside it find that description. The SDK uses it to refuse a
+// step inside a step, to give `ctx.signal` the step's signal, and to label output with its step.
 import { asyncScope } from "../core/scope.js";
 import type { Output } from "../worker/frames.js";
 import type { RunState } from "./state.js";
 import type { Step } from "./tries.js";
 
-/** A running body. `abandon` is called if it can never end. */
+/** A running body. `abandon` is called if it can never end, because it has called a step. */
 export interface Body {
   readonly state: RunState;
   /**
@@ -15,12 +16,14 @@ export interface Body {
   step?: Step;
   /** Set if it has a time limit. */
   signal?: AbortSignal;
-  /** True if it has returned without knowing of a request to stop. Its frames may still be on their way. */
+  /** True if it has returned without knowing of a request to stop. Its output may still be on its way to the server. */
   hasFinished?: boolean;
   abandon?: () => void;
+  /** Tracks what it has written to the execution's output stream. */
   output?: Output;
 }
 
+/** Returns the signal that asks a body to stop. */
 export function signalOf({ signal, isShielded, state: { lease } }: Body): AbortSignal {
   return signal ?? (isShielded ? lease.shield : lease.signal);
 }

@@ -2,6 +2,9 @@
 //
 // A handler may catch any failure, so the failure is stored and thrown first. The journal marks it as a bug, which
 // lets any worker park for it after a crash. The parking write forgets it, so the next run tries the step again.
+//
+// A *bug* is an error that only new code can fix. To *forget* a step is to write a journal entry that discards its
+// outcome.
 import { Permanent, StepFailed, Transient } from "../core/errors.js";
 import { isError } from "../worker/outcome.js";
 import { forgetEntries, type NewEntry } from "./entries.js";

@@ -1,4 +1,7 @@
-// Keeps journals between the runs of their executions, so that a worker reads each entry once.
+// Keeps journals in memory between the runs of their executions. A workflow runs again from its first line after each
+// wait, and would otherwise read its whole journal from the server each time.
+//
+// A journal's *floor* is its first entry that `steps.restart` has not deleted.
 import { route } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import { deferred, within } from "../core/time.js";
@@ -7,15 +10,20 @@ import type { Lease } from "../worker/lease.js";
 import { withValueTexts } from "../worker/outbox.js";
 import { type Entry, Journal } from "./journal.js";
 
-/** Includes the creation time, because an id can be used again after its execution is deleted. */
+/**
+ * Identifies an execution. It includes the creation time, because an id can be used again after its execution is
+ * deleted.
+ */
 export const keyOf = ({ task }: Lease): string => `${task.execution_id}@${task.created_at}`;
 
+/** Reads and decodes one page of the entries that follow the `seq` `after`. */
 export async function readEntries(lease: Lease, after: number): Promise<Entry[]> {
   const call = route("list_steps", { execution_id: lease.task.id, after });
   const page = await lease.repeat((beforeRetry) =>
     lease.host.connection.send({ ...call, beforeRetry }, withValueTexts<Wire["StepPage"]>),
   );
-  // A restart after the claim is another worker's. The steps behind it need a seed that this lease does not have.
+  // An entry with a `floor` is a restart. One after the claim is another worker's, so the page is cut there. The steps
+  // behind it need a seed for their idempotency keys that this lease does not have.
   const end = page.items.findIndex(({ seq, floor }) => typeof floor === "number" && seq > lease.task.steps!.length);
   return decodeEntries(lease, end < 0 ? page.items : page.items.slice(0, end));
 }
@@ -28,9 +36,12 @@ export async function nextPage(lease: Lease, after: number): Promise<Entry[]> {
   return entries;
 }
 
-/** A run takes its journal out and puts it back. The one that has rested longest is dropped first. */
+/**
+ * A run takes its journal out of the cache, and puts it back at its end. The least recently used one is dropped first.
+ */
 export class Cache {
   readonly #journals = new Map<string, Journal>();
+  /** The executions with a write under way that may end their lease; see `announce`. */
   readonly #parking = new Map<string, Promise<void>>();
   #bytes = 0;
 
@@ -79,7 +90,10 @@ export class Cache {
     }
   }
 
-  /** Lets the next run wait until the returned function is called. Its claim may overtake the answer to a park. */
+  /**
+   * Makes the execution's next run wait, for up to a second, until the returned function is called. That run's claim
+   * may arrive before the response to the park, when the journal is not back in the cache yet.
+   */
   announce(lease: Lease): () => void {
     const key = keyOf(lease);
     const { promise, resolve } = deferred();

@@ -1,4 +1,5 @@
-// Spawns children and waits for their results.
+// Implements `steps.spawn`, `steps.call` and `steps.all`. A `spawn` entry in the journal makes the server create the
+// child exactly once, and the server appends an `ended` entry with the child's outcome.
 import type { Encoded, Schema } from "../core/codec.js";
 import { messageOf, StepFailed } from "../core/errors.js";
 import { childPolicy, type Policy, request, type Task, type TaskLike, toTask } from "../core/task.js";
@@ -27,6 +28,7 @@ export interface Spawned<Out = unknown> extends Branch<Out> {
 /** Awaiting it waits until the child exists, not until it ends. */
 export type Spawning<Out> = Spawned<Out> & Promise<Spawned<Out> & { readonly id: string }>;
 
+/** The advice in the error for a child's result that does not fit its schema. */
 export const CHILD_REMEDY = "make the child return the output type that its task declares";
 
 export function spawn<Out>(
@@ -63,6 +65,7 @@ function childEntry(site: Site, task: Task, payload: unknown, options: SpawnOpti
   return { child, delayMs: toMs(ifNegative(delay, 0), "delay") };
 }
 
+/** Adds the active span to a child's policy, so that the child's trace links to its parent's. */
 function traced(site: Site, entry: ChildEntry): ChildEntry {
   const trace_context = traceContext(site.state.lease.host.telemetry);
   if (!trace_context || !entry.child) return entry;
@@ -79,6 +82,7 @@ export function spawnChild<Out>(site: Site, schema: Schema<Out> | undefined, bui
       state.push({
         kind: "spawn",
         name,
+        // If a replay has discarded an earlier spawn of this name, the server may reuse that child.
         of: state.lease.hasSteps2 ? state.journal.adoptable.get(name) : undefined,
         ...traced(site, build()),
       });
@@ -110,6 +114,7 @@ export function spawnChild<Out>(site: Site, schema: Schema<Out> | undefined, bui
   return Object.assign(new Watched(() => site.watch(site.until(exists))), handle);
 }
 
+/** Returns a child's result, or what the caller must wait for. Throws if the child has failed. */
 export function resultOf(journal: Journal, name: string): Checked<Encoded> {
   const step = journal.steps.get(name);
   if (step && step.kind !== "child") throw unfit(name, step);
@@ -118,6 +123,7 @@ export function resultOf(journal: Journal, name: string): Checked<Encoded> {
   return { value: step.value };
 }
 
+/** Implements `steps.all`. It waits for every child, even after one has failed. */
 export async function all(site: Site, children: readonly Spawned[]): Promise<unknown[]> {
   const { journal } = site.state;
   const causes = children.map((child) => child?.[cause] as (Source & { schema?: Schema }) | undefined);

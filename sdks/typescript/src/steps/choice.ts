@@ -1,4 +1,7 @@
-// Waits for a time, for a message, or for the first of several branches.
+// Implements `steps.sleep`, `steps.receive` and `steps.first`, which wait for a time, for a message, or for the first
+// of several branches. The winner is stored as a *choice*, so that every later run takes the same branch.
+//
+// A `seq` is an entry's position in the journal. A choice's `of` is the `seq` of the message that it has taken.
 import { decode, type Encoded, fitted, type Schema } from "../core/codec.js";
 import { checkDefaults } from "../core/defaults.js";
 import { messageOf, StepFailed } from "../core/errors.js";
@@ -9,6 +12,7 @@ import { comparePlaces, type Journal, type Place, type Step } from "./journal.js
 import { type Checked, isName, Misuse, RENAME, type Site, unfit } from "./site.js";
 import type { Source } from "./waiters.js";
 
+/** The key under which a `Branch` says what it waits for. */
 export const cause = Symbol("cause");
 
 type Cause<T> =
@@ -27,7 +31,7 @@ export type Won<Branches> = {
 function sleepEntry({ state }: Site, name: string, when: Duration | Date): NewEntry {
   if (!(when instanceof Date)) return { kind: "sleep", name, sleep_ms: toMs(ifNegative(when ?? {}, 0), "a sleep") };
   const wake_at = epochMs(when, "the time");
-  // Such a sleep would be over at once.
+  // As milliseconds, this time would be in the 1970s, and the sleep would be over at once.
   if (isInSeconds(wake_at))
     return refusalEntry(
       state.lease,
@@ -65,6 +69,7 @@ interface Rival {
 /** One call of `first`. It stores the label of the winner. A timer sleeps under the choice's name and its label. */
 export class Choice {
   readonly #rivals: Rival[];
+  /** True after the first check that found no winner, which has queued the timers. */
   #hasBegunWaiting = false;
 
   constructor(

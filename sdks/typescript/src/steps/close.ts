@@ -1,4 +1,6 @@
-// Closes a topic, and takes the messages that are left.
+// Implements `steps.close`, which makes the server refuse further messages to a topic, and returns those that are left.
+// A workflow can then finish without losing a message. Each message is taken by a step of its own, named `NAME/SEQ`,
+// where `SEQ` is the message's position in the journal.
 import { decode, type Schema } from "../core/codec.js";
 import { messageOf } from "../core/errors.js";
 import { postpone, TOO_OLD } from "../worker/outcome.js";
@@ -36,7 +38,10 @@ export async function close<T>(site: Site, topic: string, schema: Schema<T> | un
   return values;
 }
 
-/** Reserves a message of the topic that is free. Returns true if this close meets it, now or in an earlier run. */
+/**
+ * Reserves a message of the topic unless another step has taken it. Returns true if it belongs to this close, now or
+ * from an earlier run.
+ */
 function reserve(site: Site, topic: string, seq: number): boolean {
   const { journal, choices } = site.state;
   const name = `${site.name}/${seq}`;

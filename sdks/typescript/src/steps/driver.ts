@@ -50,6 +50,7 @@ const NEWS_MS = 500;
 
 const isNews = ({ kind }: Entry | NewEntry) => kind === "ended" || kind === "message" || kind === "woke";
 
+/** Runs a handler through `start` until it ends or parks, and returns the outcome to report. */
 export async function drive(
   lease: Lease,
   journal: Journal,
@@ -101,7 +102,7 @@ interface News {
 }
 
 class Driver {
-  /** Lets the next run of this execution have the journal. */
+  /** Tells the next run of this execution that it need no longer wait for the journal to return to the cache. */
   handOver?: () => void;
   #news?: News;
   #hasCheckedAdoption = false;
@@ -113,7 +114,8 @@ class Driver {
 
   /** Writes or waits, until the run has a reason to stop and all its entries are stored. */
   async advance(state: RunState): Promise<Stop> {
-    // Set once a write or a read has ended the run. After that, only a lease that lingers may still store results.
+    // Set once a write or a read has ended the run. After that, results are written only if the execution was cancelled
+    // or has expired, because the server then still accepts them for a while.
     let broken: Outcome | undefined;
     for (;;) {
       // After a turn of the event loop, every branch that can run has run.
@@ -234,21 +236,29 @@ class Driver {
     return adopted;
   }
 
-  /** Learns what a read has found. A read is not fenced, so a step after `written` shows that the lease is lost. */
+  /**
+   * Adds entries from a read to the journal. A read does not check the lease, so a step entry after the `seq` `written`
+   * must be another worker's, and shows that the lease is lost.
+   */
   #learn(state: RunState, entries: Entry[], written: number): Outcome | undefined {
     if (entries.every((entry) => entry.seq <= written || isNews(entry))) return void state.learn(entries);
     this.lease.lose("lease_lost");
     return LEAVE;
   }
 
+  /** Lets steps continue after a write that might have ended the lease, but has not. */
   #thaw(state: RunState): void {
     state.thaw();
     this.handOver?.();
   }
 
+  /**
+   * Decides what follows a failed write. Returns `undefined` if the run goes on, with only the bad entry's step failed.
+   */
   #refused(state: RunState, write: Write, error: unknown): Outcome | undefined {
     const reason = messageOf(error);
-    // A key may lack the right to a child or an undo. The next run would repeat the body, and be refused again.
+    // The API key may lack the right to a child or an undo. That fails the step, because the next run would repeat the
+    // body and be refused again.
     const isForContent = isBeyondKey(error) && write.entries.some(({ child, undo }) => child ?? undo);
     if (this.lease.isLost || isOutage(error) || (isDenied(error) && !isForContent)) return this.#leave(error);
     if (isRefused(error, "unavailable")) return postpone(this.lease, reason);

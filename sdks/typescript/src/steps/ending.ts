@@ -1,4 +1,6 @@
 // Turns the end of a handler into the end of its run, and logs what a completion leaves behind.
+//
+// A run that ends with `misuse` parks its execution until new code is deployed, instead of failing it.
 import type { Encoded } from "../core/codec.js";
 import { StepFailed } from "../core/errors.js";
 import { followsSignal, isRetried, outcomeOf, PAYLOAD_DECODE } from "../worker/outcome.js";

@@ -1,4 +1,4 @@
-// Builds the journal entries that several modules write.
+// Defines the journal entries that a run writes, and builds those that several kinds of steps need.
 import type { Wire } from "../api/types.js";
 import { type Encoded, fitted } from "../core/codec.js";
 import type { Lease } from "../worker/lease.js";
@@ -13,7 +13,7 @@ export type NewEntry = Omit<Wire["NewEntry"], "value" | "value_base64"> & {
   delayMs?: number;
 };
 
-/** Returns true for an `error` that no further try follows. */
+/** Returns true for an `error` without a backoff, which means that the step is not retried. */
 export const isFinalError = ({ kind, sleep_ms }: NewEntry): boolean => kind === "error" && sleep_ms === undefined;
 
 /** Returns the final error of a step whose entry cannot be stored. */

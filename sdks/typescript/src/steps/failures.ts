@@ -1,4 +1,8 @@
-// Follows the final errors of steps: from the body to the journal, to the handler, and to being forgotten.
+// Tracks the final errors of a run's steps, so that no new body starts while a failure may still end the handler.
+//
+// An error is *held back* until no body runs, then stored in the journal, and then *raised*: thrown into the handler.
+// If it ends the handler, it is *forgotten*, which means that a journal entry discards it, so that a retry runs the
+// step again.
 import type { NewEntry } from "./entries.js";
 
 /** The failed steps of a run. */
@@ -8,6 +12,7 @@ export class Failures {
   /** The steps whose final error is not stored yet. */
   readonly #unstored = new Set<string>();
   readonly #unraised = new Set<string>();
+  /** True from the moment a failure is thrown until the handler has had time to react. */
   #isRaising = false;
   #seen: string[] = [];
   #toForget?: string[];
@@ -27,6 +32,7 @@ export class Failures {
     return this.#seen;
   }
 
+  /** True if the handler has failed, and its failures have not been taken by `takeToForget` yet. */
   get mustForget(): boolean {
     return this.#toForget !== undefined;
   }

@@ -2,6 +2,9 @@
 //
 // A fallback is the first step that the handler calls after it has received a failure. A body or a wait is only stored
 // when it ends, so a marker is stored before it starts: a result whose value is the fallback's name.
+//
+// To *forget* a failure is to discard it from the journal, so that its step runs again. A `seq` is a position in the
+// journal.
 import { parse } from "../core/codec.js";
 import { FALLBACK } from "../core/markers.js";
 import { isInternal, type Journal } from "./journal.js";
@@ -68,6 +71,7 @@ export class Fallbacks {
   }
 }
 
+/** Returns the `seq` of the entry with which a step has failed. */
 function failedAt(journal: Journal, name: string): number | undefined {
   return journal.endedBy(name) ?? journal.steps.get(name)?.seq;
 }

@@ -2,6 +2,9 @@
 //
 // A stored failure would fail every retry and replay in the same way. So the run's last write *forgets* the failures
 // that ended the handler. A failure stays if the workflow has already acted on it, with a fallback or a reversal.
+//
+// A *fallback* is a step that the handler has called after catching the failure, and a *reversal* is a step with
+// `undoes`. Forgetting writes a journal entry that discards the step's outcome.
 import { withUndelivered } from "./bugs.js";
 import { forgetEntries } from "./entries.js";
 import type { RunState } from "./state.js";
@@ -19,7 +22,8 @@ export async function forgetFailures(state: RunState): Promise<void> {
   // asks for, so the old votes must not count.
   if (![...failed].some((name) => fallbacks.wasFollowed(name))) await saveUnreadWait(state);
 
-  // This SDK writes no `gave_up`, but the journal may have some. Those steps go on unless a fallback has acted.
+  // A `gave_up` entry says that the handler stopped waiting for a step. Only other SDKs write those. Forgetting the
+  // entry lets the step continue, unless a fallback has acted in its place.
   for (const [name, { seq, error }] of givenUp) {
     const hasFallback = error
       ? !failed.has(name)

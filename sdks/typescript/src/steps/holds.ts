@@ -1,4 +1,5 @@
-// Tracks the reasons why a run must not park yet.
+// Tracks the *holds* of a run, which are reasons not to park although its steps are waiting. Parking abandons the
+// handler's promises, so it would cut off work outside steps, and is wasteful during a short backoff.
 import { performance } from "../core/timers.js";
 
 /** The holds of a run. */

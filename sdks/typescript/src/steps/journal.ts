@@ -1,4 +1,8 @@
-// Folds the entries of a journal into the outcome of each name. It reads no clock and calls nothing.
+// Folds the entries of a journal into the current state of each step, which is what a run looks up when it calls a
+// step. It reads no clock and does no I/O, so every run derives the same state from the same entries.
+//
+// A `seq` is an entry's position. A `forget` entry discards outcomes, so that their steps run again. With a `floor` it
+// is a *restart*, which discards them all. A *misuse* is a mistake in the handler's code that parks the execution.
 import type { Wire } from "../api/types.js";
 import { type Encoded, fitted, fromBase64 } from "../core/codec.js";
 
@@ -28,6 +32,7 @@ export interface Place {
   readonly wakeAt?: number;
 }
 
+/** Orders two outcomes. The result is negative if `a` reaches the handler first. */
 export const comparePlaces = (a: Place, b: Place): number =>
   a.seq - b.seq || (a.wakeAt ?? Number.MAX_VALUE) - (b.wakeAt ?? Number.MAX_VALUE);
 
@@ -83,6 +88,7 @@ export class Journal {
   length: number;
   /** The `seq` of the last stored step. */
   lastStep = 0;
+  /** An estimate of its size in memory, for the cache. */
   bytes = 0;
   /** True once a worker has written to it. */
   isBegun = false;
@@ -90,15 +96,22 @@ export class Journal {
   misuses = 0;
   /** The steps whose bug has parked the execution, with their failed tries up to the last park. */
   readonly parkedSteps = new Map<string, number>();
-  /** The same for bugs that are forgotten. Only a park right after that tells them from those of a replay. */
+  /**
+   * Like `parkedSteps`, for bugs that have just been forgotten. They count as parked only if a park follows, because a
+   * replay forgets bugs too.
+   */
   readonly #forgottenBugs = new Map<string, number>();
   /** The value of the last restart. */
   carried: Encoded;
   readonly steps = new Map<string, Step>();
+  /** The received messages by their `seq`. */
   readonly messages = new Map<number, { topic: string; value: Encoded }>();
-  /** The steps that a handler has given up on. It sees their `error`, or else no outcome, whatever `steps` has. */
+  /**
+   * The steps that the handler of an earlier run has stopped waiting for. Later runs must take the same path, so they
+   * get the step's `error`, or else no outcome, whatever `steps` has.
+   */
   readonly givenUp = new Map<string, { seq: number; error?: Step }>();
-  /** The forgotten spawn of each name whose child a new spawn may adopt. */
+  /** For each name, the `seq` of its forgotten spawn. A new spawn of that name may reuse the child. */
   readonly adoptable = new Map<string, number>();
   readonly closedTopics = new Set<string>();
   /** The time of the last restart or forgotten result. */
@@ -108,9 +121,11 @@ export class Journal {
   /** The results whose undo has started, with the generation of their key. One whose undo fails comes back. */
   readonly #undoing = new Map<string, { step: Step; generation: Generation }>();
   #last?: Entry;
+  /** The `seq` of the last restart, or 0. */
   #restart = 0;
   /** The generation of each name that has a forgotten result. */
   readonly #forgotten = new Map<string, Generation>();
+  /** The forgotten steps that may have written to the output stream. Readers must be told to discard that output. */
   readonly #bodiesForgotten = new Set<string>();
   /** The names of open children, by the `seq` of their spawn. */
   readonly #spawns = new Map<number, string>();
@@ -207,6 +222,7 @@ export class Journal {
     return [...this.#untaken.values()].reduce((floor, [oldest]) => Math.min(floor, oldest ?? floor), this.length + 1);
   }
 
+  /** Ends the timers that are due by the time of this entry, and adds their names to `changed`. */
   #passTime({ seq, at, until }: Entry, changed: string[]): void {
     const reach = Math.max(at, until ?? at);
     if (reach < this.#earliest) return;
@@ -335,6 +351,7 @@ export class Journal {
     if (topic) this.#untaken.set(topic, new Set([...this.#untaken.get(topic)!, step.of!].sort((a, b) => a - b)));
   }
 
+  /** Forgets everything from the `seq` `from` on, for a replay from a step. */
   #forgetFrom(from: number): void {
     for (const [name, { seq }] of this.steps) if (seq >= from) this.#forget(name);
     for (const [name, seq] of this.adoptable) if (seq >= from) this.adoptable.delete(name);
@@ -359,12 +376,13 @@ export class Journal {
     if (name === undefined) return undefined;
     this.#spawns.delete(entry.of!);
     const end = entry.outcome === "completed" ? { value: valueOf(entry) } : { failure: failureOf(entry) };
+    // A child that was cancelled because its parent ended has no outcome of its own, so a replay spawns it again.
     if (entry.by_parent) this.#forget(name);
     else Object.assign(this.steps.get(name)!, end, { endedBy: entry.seq });
     return name;
   }
 
-  /** Keeps only the untaken messages. */
+  /** Applies a restart, which keeps only the untaken messages. */
   #beginAnew(entry: Entry): void {
     for (const map of [this.steps, this.#forgotten, this.#spawns, this.#timers, this.parkedSteps, this.#forgottenBugs])
       map.clear();

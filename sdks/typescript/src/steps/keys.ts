@@ -1,7 +1,11 @@
-// Derives the idempotency keys of steps. All SDKs must get the same results.
+// Derives the idempotency keys that steps pass to outside services. A key is the same in every try of its step, so the
+// service can drop a repeat. All SDKs must derive the same keys.
+//
+// The server may send a *seed* for each execution, from which keys are derived that stay the same after a restore.
 import { canonical } from "../codec/canonical.js";
 import { builtin } from "../core/node.js";
 
+/** Returns the first 16 bytes of a text's SHA-1, with the version and variant bits of a UUID 5. */
 export function sha1Uuid(text: string): Uint8Array {
   const hash = builtin("node:crypto").createHash("sha1").update(text).digest();
   hash[6] = (hash[6]! & 0x0f) | 0x50;
@@ -36,6 +40,10 @@ export class KeySeed {
     this.#payload = payload && new Uint8Array(payload);
   }
 
+  /**
+   * Returns a step's key. `forgottenResults` counts its discarded results, so that a step which is redone gets a new
+   * key.
+   */
   key(name: string, forgottenResults: number): string {
     this.#digest ??= this.#payload ? digestOf(this.#payload) : "";
     return uuidOf(this.#seed, this.#digest, forgottenResults, name);

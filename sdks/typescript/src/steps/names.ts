@@ -1,4 +1,5 @@
-// Tracks which step names a run has used.
+// Tracks which step names a run has used. The name is a step's key in the journal, so a second step with the same name
+// would get the first one's result.
 
 /** The step names that one run has used. Each may be used once. */
 export class Names implements Iterable<string> {

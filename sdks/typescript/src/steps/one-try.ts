@@ -1,4 +1,11 @@
-// Runs one try of a body within its time limit, and queues its `result` or its `error`.
+// Runs one try of a step's body within its time limit, and queues its `result` or its `error` for the journal. It
+// decides whether an error is retried, and makes sure that a cancellation or a shutdown uses none of the step's
+// retries.
+//
+// A body is *shielded* if its result must be stored, for example because it has an undo. It may run on for the worker's
+// grace period after its timeout. *Frames* are what a body writes to the output stream. To *withdraw* them is to append
+// a mark that tells readers to discard them. With `onBug: "park"`, a *bug* parks the execution until new code is
+// deployed.
 import { fitted } from "../core/codec.js";
 import { Delay, messageOf, Permanent, Transient } from "../core/errors.js";
 import { backoffOf, STEP_RETRIES, type StepDefaults } from "../core/task.js";
@@ -117,8 +124,8 @@ export class OneTry {
     const { lease } = state;
     const { body, step } = this.next;
 
-    // Readers may still have the frames of an earlier try, so a `step_retry` frame must come first. The try before a
-    // park was final and has withdrawn nothing, and the readers of a message may rely on those frames alone.
+    // Readers may still have the frames of an earlier try, so a `step_retry` mark must precede this try's first frame.
+    // That is so after a park for a bug, whose last try withdrew nothing, and in a later attempt of an actor's message.
     const owesMark = state.journal.parkedSteps.has(name) || (!!lease.task.actor && lease.task.attempt_index > 0);
     body.output = { label: state.journal.label(name), owesMark };
     body.step = step;
@@ -128,6 +135,7 @@ export class OneTry {
     return inSpan(lease.host.telemetry, `step ${name}`, () => ({ attributes: { name } }), guarded);
   }
 
+  /** Adds the duration of this try to its entry. */
   #timed(entry: NewEntry): NewEntry {
     return { took_ms: Math.round(performance.now() - this.#begun), ...entry };
   }
@@ -190,6 +198,7 @@ export class OneTry {
 
     const sleepMs = pauseAfter(this.policy, this.#retriesUsed);
     const isBug = state.settings.onBug === "park" && this.policy.retries !== 0 && isProgrammingError(error);
+    // A bug parks once the retries are used up. A step that has parked before parks again at once.
     if (isBug && (sleepMs === undefined || state.journal.parkedSteps.has(name)))
       return { type: "bug", failure: outcome };
     if (sleepMs === undefined) return { type: "exhausted", failure: outcome };
@@ -216,6 +225,7 @@ export class OneTry {
     const { terms } = state.lease.task;
     // Tests skip time, which needs the park.
     if (!terms || state.settings.testing) return;
+    // Half of the remaining time may go to the backoff and the next try, which is assumed to take as long as this one.
     const spareMs = ((terms.attempt_timeout_at ?? Infinity) - state.lease.now()) / 2;
     if (sleepMs < Math.min(PATIENCE_MS, spareMs - tookMs)) {
       state.holds.addBackoff(name, Math.min(PATIENCE_MS, spareMs));

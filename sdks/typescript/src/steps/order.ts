@@ -6,6 +6,9 @@
 // A failure waits for running bodies. A failure is *inherited* if an earlier attempt stored it, and that attempt's
 // worker may have died in the middle of a shielded body. So shielded bodies start first, and their undos get stored.
 // Their results will follow the failure in the journal, so the failure still wins a race.
+//
+// A `seq` is an entry's position in the journal. A body is *shielded* if its result must be stored, for example because
+// it has an undo. A branch is *busy* while it awaits something that is not a step, as in `steps.busy`.
 import { clearTimeout, nextTick, setTimeout } from "../core/timers.js";
 import { comparePlaces, isInternal, type Place } from "./journal.js";
 import type { RunState } from "./state.js";
@@ -74,6 +77,7 @@ export class Order {
     this.resume();
   }
 
+  /** Checks again whether an outcome can be delivered. Call it whenever a reason to wait may have ended. */
   resume(): void {
     if (this.#pending.length > 0) this.#schedule();
   }
@@ -125,6 +129,7 @@ export class Order {
     this.#schedule();
   };
 
+  /** Lets the waiting shielded bodies start, although an inherited failure is pending. */
   #startShielded(): void {
     if (!this.#shielded) return;
     this.#shielded = "admitted";
@@ -132,6 +137,7 @@ export class Order {
     this.#shielded = undefined;
   }
 
+  /** Returns true while an inherited failure waits for a busy branch, which may be on its way to a shielded body. */
   #isCatchingUp(): boolean {
     if (this.state.holds.count === 0) return false;
     this.#catchUp ??= setTimeout(() => {
@@ -141,6 +147,7 @@ export class Order {
     return this.#catchUp !== "over";
   }
 
+  /** Returns true if an outcome must wait for a running body or a busy branch. */
   #mustWait({ forgets, place }: Delivery): boolean {
     const { state } = this;
     // The code that catches a failure should not run beside a sibling's body.
@@ -148,7 +155,7 @@ export class Order {
     if (isEarly && this.#pending.length === 1 && !state.waiters.hasStarts) return true;
     // A busy branch may be on its way to a step that ended earlier.
     if (!isEarly && !(state.holds.count > 0 && this.passedOver(place.seq))) return false;
-    // That body or branch may itself wait for a later outcome.
+    // That body or branch may itself wait for a later outcome, so the wait is limited to avoid a deadlock.
     this.#timer ??= setTimeout(() => {
       this.#isPatient = false;
       this.resume();

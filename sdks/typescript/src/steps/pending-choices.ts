@@ -1,4 +1,5 @@
-// Tracks the choices of `receive`, `first` and `close` that the journal does not show yet.
+// Tracks the messages that `receive`, `first` and `close` have chosen, until the journal shows them as taken. Without
+// it, two parallel steps could take the same message. A `seq` is the message's position in the journal.
 
 /** The messages that a run has chosen, and the topics on which it waits. */
 export class PendingChoices {

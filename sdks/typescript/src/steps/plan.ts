@@ -1,4 +1,8 @@
-// Decides what the next write of a run holds, and whether it parks.
+// Decides what the next journal write of a run contains, and whether that write also parks the execution. Parking in
+// the same write saves a request.
+//
+// A *need* is what a blocked branch of the handler waits for. Its *sources* are the sleeps, backoffs, children and
+// topics that can end that wait.
 import type { Wire } from "../api/types.js";
 import { fitted } from "../core/codec.js";
 import { isFinalError, type NewEntry, refusalEntry } from "./entries.js";
@@ -55,6 +59,7 @@ function parkOrSuspend(state: RunState, written: number): Wire["StepPark"] | und
       return void state.end({ type: "misuse", reason });
     }
     if (waits.length === 1) {
+      // The suspension ends the lease, so all queued entries must be stored before it.
       if (written === 0) state.waiters.allowSuspension();
       else state.waiters.deferSuspension();
       return undefined;
@@ -100,7 +105,10 @@ export function refuse(state: RunState, entries: NewEntry[], reason: string): bo
   return true;
 }
 
-/** Returns the write that records a misuse. Only its time ends the park, and that doubles up to an hour. */
+/**
+ * Returns the write that parks an execution for a mistake in its handler's code. No new entry ends that park, only its
+ * timer, which doubles with each park in a row up to an hour.
+ */
 export function misuseWrite({ journal }: { journal: { misuses: number } }, reason: string): Write {
   const sleep_ms = Math.min(1000 * 2 ** journal.misuses, 3_600_000);
   return {

@@ -1,4 +1,8 @@
-// Connects one call of a step to the state of its run.
+// Connects one call of a step to the state of its run. Every kind of step needs the same things: to reserve its name,
+// to wait for the journal, and to return in the journal's order, so that a race has the same winner in every run.
+//
+// An outcome's *place* is the position of the journal entry that decides it. A *misuse* is a mistake in the handler's
+// code, which parks the execution. A run is *frozen* during a request that may end its lease.
 import { decode, type Encoded, fitted, parse, type Schema, sizeOf } from "../core/codec.js";
 import { messageOf, StepFailed } from "../core/errors.js";
 import { type Logger, prefixed } from "../core/log.js";
@@ -26,7 +30,10 @@ export function failed(name: string, { reason, category }: Failure): StepFailed 
   return new StepFailed(name, reason, category);
 }
 
-/** Answers a call that finds an entry of another kind. A final error fits every call. */
+/**
+ * Returns the error for a call that finds a journal entry of another kind under its name. A stored failure is simply
+ * thrown.
+ */
 export function unfit(name: string, step: Step): Error {
   if (step.kind === "failed") return failed(name, step.failure);
   const kinds = {
@@ -71,6 +78,7 @@ export class Watched<T> implements Promise<T> {
  * Every kind of step uses it to wait for the journal (`until`) and to return in order (`watch`).
  */
 export class Site implements Delivery {
+  /** If the step has failed, the names of the steps that a replay runs again. */
   forgets?: string[];
   #place?: Place;
   #outcome?: { value: unknown } | { error: unknown };

@@ -1,4 +1,9 @@
-// Holds the state of one run. Each part guards its own fields, and the rules here connect several parts.
+// Holds the state of one run of a handler with steps. Each part guards its own fields, and the methods here are the
+// rules that involve several parts.
+//
+// The *driver* is the loop that writes the run's entries and parks it. A *branch* is one of the promises that the
+// handler awaits at the same time. A *misuse* is a mistake in the handler's code, which parks the execution until it is
+// fixed.
 import type { Encoded } from "../core/codec.js";
 import type { StepSettings } from "../core/task.js";
 import { deferred } from "../core/time.js";
@@ -19,6 +24,7 @@ import { PendingChoices } from "./pending-choices.js";
 import { ANY_CHANGE, START, type Waiter, Waiters } from "./waiters.js";
 import { Writes } from "./writes.js";
 
+/** The settings that only the test kit uses. */
 export interface Testing {
   /** The handler runs anew after each body. */
   rerun: boolean;
@@ -97,11 +103,15 @@ export class RunState {
     return this.#stop?.type === "misuse";
   }
 
+  /** False while a failure or another outcome is on its way to the handler, which might end in reaction to it. */
   get mayStartBody(): boolean {
     return this.#hasSucceeded || !(this.failures.blocksBodies || this.order.isDelivering);
   }
 
-  /** True while a body keeps the run open. An overdue one does so only if an undo could otherwise overtake it. */
+  /**
+   * True while a body keeps the run open. One that has outlasted its timeout does so only if an undo could otherwise
+   * overtake it.
+   */
   get hasBodies(): boolean {
     const mayUnwind = this.lease.mayLinger || (this.bodies.hasUndo && this.#stop?.type === "fail");
     return !this.bodies.isEmpty || (this.bodies.hasOverdue && mayUnwind);

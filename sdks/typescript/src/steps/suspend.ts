@@ -1,4 +1,7 @@
-// Sends the requests that suspend an execution, and notifies the senders of signals.
+// Sends the requests that suspend an execution for `steps.wait`, and calls the wait's `notify` with the new waitpoints.
+//
+// If the worker crashed after suspending but before notifying, nobody would ever send a signal. So the suspension is
+// opened first while the worker keeps its lease, and the lease is released only after the notification.
 import type { Wire } from "../api/types.js";
 import { hasFault, isOutage, isRefused, messageOf, Permanent, Refused, Transient } from "../core/errors.js";
 import { pause } from "../core/time.js";
@@ -64,7 +67,8 @@ export async function notifyAndRelease(wait: NotifyingWait, request: SuspendRequ
   lease.task.suspension = undefined;
   const answer = await lease
     .call("suspend", { ...request, notification: "started" })
-    // If the request is invalid for another reason, the fallback reports that.
+    // A server before format 7 rejects `notification`. If the request is invalid for another reason, the fallback says
+    // so.
     .catch((error: unknown) => (error instanceof Refused && error.status === 400 ? undefined : refused(error)));
   if (!answer) return notifyBeforeFormat7(wait, request);
 
@@ -112,7 +116,10 @@ async function hasWaitEnded(lease: Lease): Promise<boolean> {
   }
 }
 
-/** Suspends in one call. Only a single waitpoint can be created and sent out before that call. */
+/**
+ * The fallback for a store before format 7, which can only suspend in one call. A single waitpoint can be created and
+ * sent out before that call. With several, the senders are notified afterwards.
+ */
 async function notifyBeforeFormat7(wait: NotifyingWait, request: SuspendRequest): Promise<Opened | undefined> {
   const { state, keys } = wait;
   const { lease } = state;
@@ -161,6 +168,10 @@ function logRestart({ state, name }: NotifyingWait, error: unknown): void {
   state.lease.log.warn(`The notification of wait ${wait} failed, so the wait starts again: ${messageOf(error)}`);
 }
 
+/**
+ * Turns a request's error into the error of the wait's step. A rejected API key is not the step's fault, and passes
+ * through.
+ */
 function refused(error: unknown): never {
   if (isLockout(error)) throw error;
   const Class = error instanceof Refused && !isOutage(error) ? Permanent : Transient;

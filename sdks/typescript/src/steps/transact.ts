@@ -1,4 +1,8 @@
-// Runs a step in the application's transaction. Its changes and the proof of its result commit together.
+// Implements `steps.transact`, which runs a step in a transaction of the application's database.
+//
+// That database and the journal cannot commit together. So the step's result is also stored in the transaction, as a
+// *proof*. A later try that finds the proof *adopts* that result, and does not run the body again. The *fence* is a row
+// with the latest lease epoch, which shuts out a worker that has lost its lease.
 import { decode } from "../core/codec.js";
 import { messageOf, Permanent } from "../core/errors.js";
 import { backoffMs, pause } from "../core/time.js";
@@ -20,6 +24,7 @@ const refused = (reason: string) => new Permanent(reason, { category: "step_refu
 /** The codes and messages of PostgreSQL, and those that Prisma puts in their place. */
 const CONFLICT = /^(40001|40P01|P2034|TransactionWriteConflict)$|could not serialize access|Code: `(40001|40P01)`/;
 
+/** Returns true for a serialisation failure or a deadlock, after which the transaction is simply repeated. */
 const isConflict = (error: unknown) => !(error instanceof Permanent) && isCausedBy(error, CONFLICT);
 
 /** One try of `steps.transact`. */
@@ -50,6 +55,7 @@ export class Transact<Tx, T> {
           return (entry = await (found === undefined ? this.#apply(tx, proof) : this.#adopt(found)));
         });
       } catch (error) {
+        // The body has finished, so it is the commit that has failed, and it may still have taken effect.
         if (entry && !isConflict(error)) return this.#lookAgain(error);
         if (!isConflict(error) || conflicts === CONFLICTS_MAX || lease.reason) throw error;
       }
@@ -108,12 +114,14 @@ export class Transact<Tx, T> {
     } catch (error) {
       // SQLite may roll back by itself after these errors.
       if (error instanceof Permanent || isCausedBy(error, /disk is full|disk I\/O error/)) throw error;
-      // An aborted transaction or a broken connection cannot answer. After a commit, the next try finds the mark.
+      // The error is ordinary unless the body has ended the transaction. An aborted transaction or a broken connection
+      // cannot tell, which is safe: if the body has committed, the next try finds the proof without a result.
       if (await proof.isInTransaction().catch(() => true)) throw error;
       throw refused(`${RULE}. A retry could repeat changes, so this error is final: ${messageOf(error)}`);
     }
   }
 
+  /** Returns the entry for the result that an earlier try has committed. */
   async #adopt(value: string): Promise<NewEntry> {
     if (isMark(value)) throw refused(`an earlier try committed without storing a result: ${RULE}, and ${RENAME}`);
     await decode(value, this.options.returns, "the result stored in leasehold_steps").catch((error) =>
@@ -122,7 +130,10 @@ export class Transact<Tx, T> {
     return resultEntry(this.site, value, this.options);
   }
 
-  /** Finds out if a commit without an answer has landed. The fence waits for one that is in flight. */
+  /**
+   * Finds out whether a commit without a response has succeeded. Locking the fence waits for one that is still in
+   * flight.
+   */
   async #lookAgain(error: unknown): Promise<NewEntry> {
     const { lease } = this.site.state;
     const read = async (_: Tx, query: Query) => (await this.#enter(query, "read")).found;

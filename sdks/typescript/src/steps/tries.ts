@@ -2,6 +2,9 @@
 //
 // Each round asks the journal what to do, and then runs one try. A try only queues its entry. The handler gets the
 // outcome from the journal, so the first run sees the same as all later runs.
+//
+// A body is *shielded* if its result must be stored, because it has an undo or a transaction, or reverses a step. It
+// then gets the worker's grace period after a cancellation. *Frames* are what a body writes to the output stream.
 import { checkSize, decode, encode, type Encoded, type Schema, sizeOf } from "../core/codec.js";
 import { checkDefaults } from "../core/defaults.js";
 import { checkStep, type Child, type StepDefaults, withoutUndefined } from "../core/task.js";
@@ -54,6 +57,7 @@ export function run<T>(site: Site, options: RunOptions<T>, work: Work, { isShiel
   if (undo) site.state.bodies.noteUndo();
 
   const stored = site.state.journal.steps.get(site.name);
+  // Each run passes through all stored steps, so they get a fast path. A result with `of` belongs to a `receive`.
   if (stored?.kind === "result" && !stored.of && !site.state.journal.givenUp.has(site.name)) {
     // Each run passes all stored steps, so they take the shortest way.
     site.reach(stored);
@@ -68,7 +72,10 @@ export function run<T>(site: Site, options: RunOptions<T>, work: Work, { isShiel
   return repeat(site, returns, once, { isShielded: isShielded || !!undo || undoes !== undefined });
 }
 
-/** Refuses before the body, because a refusal of its result would start the undo that it replaces. */
+/**
+ * Checks the option `undoes` before the body runs. If the server refused the result afterwards, the workflow would
+ * fail, and start the very undo that this step has replaced.
+ */
 function checkReversal<T>(site: Site, { undo, undoes }: RunOptions<T>): void {
   const name = String(undoes);
   const { journal, names, lease } = site.state;
@@ -161,6 +168,7 @@ function nextTry(
   return { value: { step, body } };
 }
 
+/** Encodes a body's value. If it cannot be stored, the error is final, because a retry would only repeat the effect. */
 export function encodeValue(site: Site, value: unknown): Encoded {
   try {
     const encoded = encode(value, "the value", site.log);

@@ -1,4 +1,11 @@
-// Suspends an execution for votes or signals, and stores the outcome as a step.
+// Implements `steps.wait`, which suspends an execution until votes or signals arrive, and stores the outcome as a step.
+//
+// The server keeps only an execution's last suspension, and that is not part of the journal. So a wait usually takes
+// two runs. The first suspends the execution. The second reads the closed suspension and stores its signals as the
+// step's result, which all later runs find in the journal.
+//
+// A suspension's *pointer* is a text that the server keeps for the worker. Here it is the key of the step, a UUID. It
+// tells a later run which step the suspension belongs to.
 import type { Wire } from "../api/types.js";
 import { fitted, fromBase64, utf8 } from "../core/codec.js";
 import { isRefused, messageOf, refuseUnknown, Transient } from "../core/errors.js";
@@ -41,7 +48,10 @@ export interface QuorumRules extends WaitRules {
 /** The condition of `steps.wait`, with its `rules` and the `reason` that operators see. */
 export interface Wait {
   readonly reason: string;
-  /** So many of these waitpoints, or without them so many senders at the step's own. */
+  /**
+   * Requires signals to `n` of the waitpoints `keys`. Without `keys`, it requires signals from `n` different senders to
+   * the one waitpoint that is named after the step.
+   */
   readonly count?: { n: number; keys?: readonly string[]; untilRejected?: boolean };
   readonly rules: WaitRules;
 }
@@ -114,27 +124,37 @@ interface StoredOutcome {
   signals: { key: string; name: string; source_identity: string; accepted_at: number; payload?: string | number[] }[];
 }
 
+/**
+ * Returns the outcome of a wait from the journal or from the last suspension. If neither has it, this suspends the
+ * execution and never settles.
+ */
 export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
   const { state, name } = site;
   const { lease } = state;
   const { timeout } = wait.rules;
+  // The result is not needed yet. This only throws for an invalid duration, before the wait begins.
   if (!site.hasEnded && !(timeout instanceof Date)) toMs(ifNegative(timeout, 0), "timeout");
+  // Unlike other steps, a wait counts as started only once the handler awaits it.
   state.names.noteCreated(name);
 
   const once = async (first: Try) => {
     // The step's key is the suspension's pointer. That is how a later run knows that the suspension is this step's.
     const pointer = first.step.key();
+    // An earlier run may have saved this wait's outcome without reaching the wait; see `queueOutcome`.
     const saved = state.journal.steps.get(SAVED_WAIT + pointer);
     if (saved?.kind === "result")
       return new OneTry(site, first, {}).make(async () => resultEntry(site, saved.value, {}));
 
     const last = lease.task.suspension ? Promise.resolve(lease.task.suspension) : lastSuspension(lease);
+    // True if the last suspension is this step's and has been resumed, so that there is no need to suspend.
     const isKnown = await last.then(
       (last) => outcomeOfWait(last, pointer) !== undefined,
       () => true, // The try fails with the error.
     );
 
-    // The suspension must wait until no body runs, so this try does not count as a body meanwhile.
+    // Suspending gives up the lease, so it must wait until no body runs. `repeat` has registered this try as a running
+    // body, which would block the suspension for ever. So that body is ended, and a new one begins once
+    // `takeSuspension` reports that the driver allows the suspension.
     let { body } = first;
     if (!isKnown) {
       state.endBody(body);
@@ -174,17 +194,24 @@ function resumedOf(kept: StoredOutcome): Resumed {
   return { how: kept.how, isApproved, isRejected, isTimedOut: kept.how === "timed_out", signals };
 }
 
-/** Stores an outcome that no wait has taken, as when new code waits earlier. The next suspension would replace it. */
+/**
+ * Saves the outcome of the last suspension before a new suspension replaces it, and waits for that write. This is
+ * needed if new code has put another wait before the one that the outcome belongs to.
+ */
 async function saveOutcome(site: Site, last: Wire["SuspensionAnswer"] | undefined): Promise<void> {
   const { journal, names } = site.state;
   const name = queueOutcome(site.state, last, names);
   if (name) await site.until(() => (journal.steps.has(name) ? { value: undefined } : { need: "write", name }));
 }
 
-/** Keeps the votes of a wait that the handler has failed to reach, as after a bad deploy. */
+/**
+ * Queues the outcome of the last suspension when the handler has failed before it reached that wait, as after a bad
+ * deploy. A replay then still gets the votes.
+ */
 export async function saveUnreadWait(state: RunState): Promise<void> {
   const { lease } = state;
   const { suspension } = lease.task;
+  // `null` means that there is no suspension. `undefined` means that the task does not say, so it must be read.
   if (suspension === null) return;
   try {
     queueOutcome(state, suspension ?? (await lastSuspension(lease)), []);
@@ -193,7 +220,10 @@ export async function saveUnreadWait(state: RunState): Promise<void> {
   }
 }
 
-/** Queues the outcome of a suspension, unless its step is stored or among `running`. Returns the entry's name. */
+/**
+ * Queues a journal entry with the outcome of the suspension `last`, and returns the entry's name. Does nothing if the
+ * suspension's step is already stored, or is among `running` and so will store the outcome itself.
+ */
 function queueOutcome(
   state: RunState,
   last: Wire["SuspensionAnswer"] | undefined,
@@ -203,11 +233,14 @@ function queueOutcome(
   const pointer = last?.continuation_metadata_pointer ?? "";
   const kept = pointer.length === KEY_LENGTH && outcomeOfWait(last, pointer);
   const name = SAVED_WAIT + pointer;
+  // An outcome from before the last restart, or before a replay last discarded a step's result, is out of date.
   if (!kept || last!.closed!.at <= journal.forgotAt || journal.steps.has(name) || names.has(name)) return undefined;
 
   const { execution_id, created_at } = lease.task;
+  // A key is a hash, so the suspension's step is found by deriving each step's key again.
   const hasKey = (name: string) => stepKey(execution_id, created_at, journal.generation(name).seq, name) === pointer;
   if ([...journal.steps.keys(), ...running].findLast(hasKey) !== undefined) return undefined;
+  // The reservation keeps this run from queueing the entry twice.
   names.reserve(name);
   state.push({ kind: "result", name, value: JSON.stringify(kept) });
   return name;
@@ -225,6 +258,7 @@ function outcomeOfWait(last: Wire["SuspensionAnswer"] | undefined, pointer: stri
   if (last?.continuation_metadata_pointer !== pointer || !last.closed) return undefined;
   const how = endOf(last);
   if (!how) return undefined;
+  // The server adds this signal itself when the wait times out.
   const signals = last.signals.filter((signal) => signal.signal_name !== "__timeout__");
   return {
     how,
@@ -239,18 +273,21 @@ function outcomeOfWait(last: Wire["SuspensionAnswer"] | undefined, pointer: stri
         source_identity: signal.source_identity,
         correlation_id: signal.correlation_id ?? undefined,
         accepted_at: signal.accepted_at,
+        // A payload is stored as a string if it is valid UTF-8, and otherwise as an array of bytes.
         payload: data && (Buffer.from(text!).equals(data) ? text : [...data]),
       };
     }),
   };
 }
 
+/** Returns how a suspension has ended, or `undefined` if it gives the step no outcome. */
 function endOf({ closed, satisfied_at }: Wire["SuspensionAnswer"]): Resumed["how"] | undefined {
   if (closed?.reason === "timed_out_auto_resume") return "timed_out";
   if (closed?.reason !== "resumed") return undefined;
   if (typeof satisfied_at === "number") return "satisfied";
+  // Nobody has resumed it and its condition is not met, so the server has ended it because of `untilRejected`.
   if (!closed.resume_trigger) return "rejected";
-  // That trigger is the worker's own: nobody could be told of the wait.
+  // A worker uses `auto_resume` to start a wait again after `notify` has failed. That is no outcome.
   return closed.resume_trigger === "auto_resume" ? undefined : "overridden";
 }
 
@@ -267,14 +304,20 @@ function conditionOf({ reason, count, rules }: Wait, step: string): Wire["Condit
   return { composite: { kind: "count", n: count.n, count_kind, matcher, waitpoints: [...(count.keys ?? [step])] } };
 }
 
-/** The server refuses a time that is long past. Only one in the wrong unit is left to that refusal. */
+/**
+ * Returns the time of the timeout. The server refuses a time that is long past, so a past time becomes `now`. A time
+ * that looks like seconds instead of milliseconds is sent unchanged, so that the server reports the mistake.
+ */
 function timeoutAt(timeout: Duration | Date, now: number): number {
   if (!(timeout instanceof Date)) return now + toMs(ifNegative(timeout, 0), "timeout");
   const time = epochMs(timeout, "timeout");
   return isInSeconds(time) ? time : Math.max(time, now);
 }
 
-/** Suspends the execution and ends the run. If signals end the wait first, it returns the suspension instead. */
+/**
+ * Suspends the execution, and throws to end the run. If signals end the wait first, it returns the closed suspension
+ * instead. `interrupted` is the id of a suspension that an earlier run opened but did not complete.
+ */
 async function suspend(
   { state, name }: Site,
   wait: Wait,
@@ -290,6 +333,7 @@ async function suspend(
     suspension_id: interrupted ?? crypto.randomUUID(),
     idempotency_key: crypto.randomUUID(),
     continuation_metadata_pointer: pointer,
+    // This asks the server to keep the wait across a retry, which older servers cannot do.
     is_step: lease.hasSteps4 || undefined,
     subject: fitted(subjectText, 4096) || undefined,
     waitpoints: keys.map((waitpoint_key) => ({ fresh: { waitpoint_key, waitpoint_id: crypto.randomUUID() } })),
@@ -305,6 +349,7 @@ async function suspend(
       ? await notifyAndRelease({ state, name, keys, notify }, request)
       : await release(state, request);
   if (!suspended) return lastSuspension(lease);
+  // The suspension has succeeded, and the server has taken the lease back. Throwing unwinds this try.
   lease.lose("parked");
   throw lease.signal.reason;
 }

@@ -1,4 +1,5 @@
-// Tracks the branches of a handler that are blocked in a step, and what each of them needs.
+// Tracks the *branches* of a handler, the promises that it awaits at the same time, while they are blocked in a step.
+// What each of them needs tells the run which ones to wake after a write, and whether it can park.
 
 /** What can end a wait: a sleep, the backoff of an error, a child, or a message of the topic `name`. */
 export type Source = { kind: "sleep" | "error" | "spawn" | "message"; name: string };
@@ -94,6 +95,7 @@ export class Waiters {
   }
 }
 
+/** Returns the name whose change wakes a waiter with this need. */
 function watchedBy(need: Need): string {
   if ("name" in need) return need.name;
   const lone = need.need === "any" && need.sources.length === 1 ? need.sources[0] : undefined;

@@ -1,4 +1,5 @@
-// Queues the entries that a run has not stored yet, and cuts them into writes.
+// Queues the journal entries that a run has not stored yet, and splits them into writes that fit the server's limits.
+// It also makes bodies wait for the entries that must be durable before any further side effect.
 import { sizeOf } from "../core/codec.js";
 import { type Deferred, deferred, optional } from "../core/time.js";
 import type { Lease } from "../worker/lease.js";

@@ -1,4 +1,5 @@
-// Measures for how long the event loop has been blocked.
+// Measures for how long handlers have blocked the event loop, from the gaps between the ticks of a timer. A block uses
+// up the timeouts of other tasks, so the worker uses this to decide which tasks to give back and how many to claim.
 import { clearInterval, performance, setInterval } from "../core/timers.js";
 
 const HEARTBEAT_MS = 100;

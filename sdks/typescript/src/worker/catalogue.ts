@@ -1,4 +1,8 @@
-// Declares a worker's tasks, and declines the kinds that it lacks.
+// Tells the server which kinds of tasks this worker has, with their options and schemas, so that tools such as
+// `leasehold tasks` can show them. It also hands back a claimed task for which the worker has no handler.
+//
+// Here a *task* is also the declaration of a kind. A claimed task's *terms* are the limits that the server sends with
+// it.
 import type { AnyActor } from "../actors/actor.js";
 import type { Wire } from "../api/types.js";
 import { hasFault, isOutage, isRefused, messageOf } from "../core/errors.js";
@@ -13,19 +17,24 @@ export const ANNOUNCE_RETRY_MS = 10_000;
 
 const NO_HANDLER = "runtime_no_handler";
 
+/** The time between two declarations. */
 const DECLARE_MS = 3_600_000;
 
-/** The tasks of one call. With schemas of the largest size that is kept, it stays below the limit on bodies. */
+/**
+ * The most tasks in one request. Even with the largest schemas that the server keeps, it stays below the size limit.
+ */
 const TASKS_MAX = 100;
 
 /** On an older server: the time for which a task of an unknown kind is given back, and the tasks that are tracked. */
 const UNKNOWN_MS = 600_000;
 const UNKNOWN_MAX = 10_000;
 
+/** Returns true if the server or its store is too old for a call. */
 const isOlder = (error: unknown) => isRefused(error, "route_not_found", "unavailable");
 
 export class Catalogue {
   readonly #warn: ReturnType<typeof warnOfChanges>;
+  /** For an older server, the time at which each task without a handler was first claimed. */
   readonly #firstSeen = new Map<string, number>();
   #declareAt = 0;
 
@@ -73,6 +82,7 @@ export class Catalogue {
     }
   }
 
+  /** Declares a task for its own lane, or for all of this worker's lanes if the worker does not poll that one. */
   #describe(task: Task, lanes: string[]): Wire["TaskDeclaration"][] {
     const { execution_kind, lane_id = "default", priority, policy = {} } = request(task, undefined, {});
     const shared = {

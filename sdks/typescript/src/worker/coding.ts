@@ -1,4 +1,7 @@
-// Passes a task and the calls under its lease through the worker's codec.
+// Passes a claimed task and the calls under its lease through the worker's *codec*, which encrypts values and moves
+// large ones to object storage. The time spent waiting for that storage does not count toward the task's timeout.
+//
+// In a batch of an actor's messages, the *front* is the claimed message, and the *followers* are those behind it.
 import { olderCodecMessage } from "../api/older.js";
 import type { Wire } from "../api/types.js";
 import { decodeAnswer, encodeRequest, needsEncoding, STORED } from "../codec/calls.js";
@@ -14,12 +17,17 @@ import type { Assignment, Lease } from "./lease.js";
 
 const VALUE: Places = { value: ["json", "value"] };
 
-/** Unlike the error of a handler's own client, it fails no step. */
+/** A signal's payload cannot be decoded. Unlike a `CodecError` from a handler's own client, it fails no step. */
 export class UndecodedSignal extends CodecError {}
 
+/**
+ * Describes a task to the code that transfers its values. A *stall* is a wait for the storage that has led to a retry.
+ */
 function waiterOf(lease: Lease, operation?: string): Waiter {
   return {
-    // The lease is not renewed while the task makes up for lost time, so a retry must come before it expires.
+    // A request is repeated once half of the task's time has passed, but not sooner than after a sixth of the lease.
+    // Past its timeout the lease is not renewed, as a renewal would time the task out, so the retry must come before it
+    // expires.
     patienceMs: () => Math.max(lease.limitMs / 2 - lease.ageMs, lease.task.lease_ttl_ms / 6),
     waiting: (wait) => lease.losingTime(wait),
     hasLeft(stalls) {
@@ -55,7 +63,8 @@ export async function coded<T>(lease: Lease, operation: string, body: string, se
   }
   if (operation === "write_steps") {
     const { items } = answer as Wire["StepsWritten"];
-    // It is stored. The run meets the error when it reads the missing entries.
+    // The write has succeeded, so it must not fail here. The run gets the error when it reads the dropped entries
+    // again.
     await decodeEntries(lease, items).catch(() => items.splice(0));
   }
   return answer;
@@ -155,7 +164,9 @@ async function openParts(lease: Lease, payload: Uint8Array): Promise<Uint8Array>
   return utf8(JSON.stringify(whole));
 }
 
-/** A follower that is large or unreadable runs as the next front. */
+/**
+ * Decodes followers up to the first that is in object storage or cannot be decoded. That one is left for a later claim.
+ */
 async function openFollowers(codec: Codec, text: string): Promise<string> {
   const opened = [];
   for (const follower of JSON.parse(text) as Holder[]) {
@@ -167,7 +178,9 @@ async function openFollowers(codec: Codec, text: string): Promise<string> {
   return JSON.stringify(opened);
 }
 
-/** Reports the cause of a wait, or its end, for `explain` and the findings. */
+/**
+ * Tells the server why the task waits for its codec, so that `explain` shows it. Without `error`, it clears that cause.
+ */
 export async function show(lease: Lease, error?: unknown): Promise<void> {
   const report = error ? messageOf(error) : "";
   const send = (message: string, cause?: string) =>

@@ -1,4 +1,5 @@
-// What a handler knows of its task, and what it may do beside steps.
+// Defines `ctx`, through which a handler learns about its execution, notices a cancellation, writes to its output
+// stream and uses budgets. A *frame* is one item of that stream.
 import type { Wire } from "../api/types.js";
 import { Delay, Permanent } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
@@ -100,7 +101,10 @@ export class Context {
     return reserve(this.#lease, budget, amounts, options?.ttl);
   };
 
-  /** Awaits output. An ended execution takes none, but that must not cut a shielded body short. */
+  /**
+   * Awaits a call that sends output. A cancelled execution refuses output, but that error must not cut short a body
+   * that may still finish, such as one with an undo.
+   */
   async #show(call: Promise<unknown>): Promise<void> {
     try {
       await hold(this.#lease, call);
@@ -110,13 +114,14 @@ export class Context {
   }
 }
 
-/** Keeps a park from cutting the caller off. */
+/** Keeps the run from parking until a call has returned, because a park would abandon its caller. */
 const hold = <T>(lease: Lease, call: Promise<T>): Promise<T> => lease.parking?.hold(call) ?? call;
 
 function usageOf(budget: string, key: string = crypto.randomUUID()) {
   return { budget_id: limitId(budget, "budget"), idempotency_key: key };
 }
 
+/** Implements `ctx.reserve`. The result also has `settlePaid`, for the model calls of agents. */
 export async function reserve(lease: Lease, budget: string, amounts: Amounts, ttl?: Duration) {
   const usage = usageOf(budget);
   const { handle } = lease.task;
@@ -141,6 +146,7 @@ export async function reserve(lease: Lease, budget: string, amounts: Amounts, tt
   };
 }
 
+/** Logs the server's warnings with the budget's name in place of its id, and throws if a hard limit is breached. */
 function judge(lease: Lease, budget: string, answer: Wire["UsageAnswer"]): void {
   for (const text of answer.warnings ?? []) lease.host.warnOnce(text.replace(limitId(budget, "budget"), () => budget));
   if (answer.outcome !== "hard_breach") return;

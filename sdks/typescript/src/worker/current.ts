@@ -1,4 +1,5 @@
-// Gives a library the arguments of the handler that has called it.
+// Lets code find the `ctx` and the `steps` of the handler that has called it, without passing them as arguments.
+// Libraries such as the agent adapter need that.
 import { asyncScope } from "../core/scope.js";
 import type { Step } from "../steps/tries.js";
 import { currentBody } from "../steps/body.js";
@@ -13,7 +14,10 @@ export interface Current {
   steps?: Steps;
 }
 
-/** A pure method shows nothing, because its followers run in the same scope. */
+/**
+ * Makes a handler's arguments available to the code that it calls. A pure actor method gets none, because the later
+ * messages of its batch run in the same asynchronous scope, and would see those of the first.
+ */
 export function publish(current: Current): void {
   const run = Rejections.ofCaller();
   const { actor } = current.lease.task;

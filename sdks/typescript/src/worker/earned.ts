@@ -1,6 +1,9 @@
 // Sizes the prefetch of a worker that has no `prefetch` setting.
 //
 // The prefetch is *earned*: it starts at 0, and grows by at most one with each task that finishes quickly.
+//
+// The *prefetch* is the number of tasks that a worker claims beyond its free slots, so that short handlers need not
+// wait for a poll. A task's *terms* are the limits that the server sends with it.
 import { performance } from "../core/timers.js";
 import type { Assignment, Lease } from "./lease.js";
 
@@ -16,7 +19,9 @@ const BYTES_MAX = 4 << 20;
 /** The approximate number of recent tasks that the moving averages cover. */
 const WINDOW = 256;
 
-/** A killed worker costs each waiting task a reclaim, so it must have many left. */
+/**
+ * The least `max_reclaim_count` of a prefetched task. If the worker is killed, each waiting task uses up one reclaim.
+ */
 const RECLAIMS_MIN = 10;
 
 type Terms = NonNullable<Assignment["terms"]>;
@@ -45,6 +50,7 @@ export class Earned {
     private readonly server: { readonly takesPrefetch: boolean },
   ) {}
 
+  /** True if the server supports an earned prefetch. */
   get isOffered(): boolean {
     return this.server.takesPrefetch;
   }

@@ -1,4 +1,7 @@
-// The compact form of completions and tasks: a head in JSON, and then raw results or payloads.
+// Encodes the requests and decodes the responses of `/v1/exchange`, which reports results and claims tasks in one call.
+//
+// A body has a *head* in JSON, followed by the raw results or payloads. That avoids the cost of base64 and of parsing
+// them.
 import type { Reply } from "../api/transport.js";
 import type { Wire } from "../api/types.js";
 import { type Encoded, sizeOf } from "../core/codec.js";
@@ -7,6 +10,7 @@ import type { Assignment } from "./lease.js";
 /** Ends the head. JSON cannot hold this byte. */
 const SEPARATOR = 0x1e;
 
+/** The values from which the first task of a response differs. */
 const INITIAL = { attempt_index: 0, priority: 0, retry_count: 0, lease_reclaim_count: 0, tags: {} };
 
 export interface Completion {
@@ -14,6 +18,10 @@ export interface Completion {
   result: Encoded;
 }
 
+/**
+ * One claimed task. `size` is the length of its payload, and `changes` has the fields that differ from the previous
+ * task.
+ */
 type Row = [id: string, handle: string, size: number, createdAt: number, expiresAt: number, changes: object];
 
 /** The answer to an item of a batch. */
@@ -66,6 +74,7 @@ function tasksOf(rows: Row[], payloads: Buffer): Assignment[] {
     // A literal gives all tasks one shape, which a spread would not.
     return {
       id,
+      // The row has the id only as `fpN-UUID`. This is its other spelling.
       execution_id: `{fp:${id.slice(2, dash)}}:${id.slice(dash + 1)}`,
       handle,
       created_at,

@@ -3,6 +3,8 @@
 // A frame that a step's body emits is labelled with that step. A stream is append-only, so if the step runs again, the
 // worker *withdraws* its earlier output by appending a *mark*: a `step_retry` frame with the same label. *Words* are
 // the small pieces of text from a language model, which are merged into larger frames.
+//
+// A *frame* is one item of the stream. A step is *forgotten* if a replay has discarded its outcome.
 import type { Wire } from "../api/types.js";
 import { MAILBOX_MARK } from "../client/follow.js";
 import { checkSize, encode, sizeOf, toBase64 } from "../core/codec.js";
@@ -37,6 +39,7 @@ interface Buffered {
   frame: Wire["Frame"];
   /** The bytes of its payload. */
   size: number;
+  /** True for words that may wait a moment for further words. */
   mayWait?: boolean;
   isJson?: boolean;
   /** Set if the buffer was full. It resolves when the frame is sent. */
@@ -58,13 +61,18 @@ export class Frames {
   /** The forgotten steps, which may never run again. The run that opens the stream withdraws them. */
   voidLabels = new Set<string>();
   #buffer: Buffered[] = [];
+  /** True if this run has written the stream's first frames, and has not yet withdrawn the forgotten steps. */
   #hasOpenedStream = false;
+  /** The number of `flush` calls that are waiting. */
   #flushes = 0;
+  /** The earliest time of the next append that has only words. */
   #wordsAt = 0;
   /** Ends the pause in which words are gathered. */
   #hurry?: Deferred<void>;
+  /** The loop that sends the buffer, while it runs. */
   #sending?: Promise<void>;
   #sequence = 0;
+  /** The error of a failed append, until it has been thrown. */
   #failure?: Error;
 
   constructor(private readonly lease: Lease) {}
@@ -101,6 +109,7 @@ export class Frames {
     return Promise.resolve();
   }
 
+  /** Returns a rejected promise if no frame can be added any more. */
   #refusal(): Promise<never> | undefined {
     if (this.lease.isLost || this.#isCutOff) {
       this.lease.mayHaveNoticed = true;
@@ -131,15 +140,17 @@ export class Frames {
     this.#sending ??= this.#send();
   }
 
+  /** True if the lease has expired without a response from the server, and the handler has been cancelled. */
   get #isCutOff(): boolean {
     return this.lease.hasLapsed && this.lease.reason !== undefined;
   }
 
-  /** Ends the handler's waits for room, so that it sees a lapse. */
+  /** Ends the handler's waits for room in the buffer, so that it notices that its lease has expired. */
   release(): void {
     for (const { room } of this.#buffer) room?.resolve();
   }
 
+  /** Returns the size of a frame after encryption. */
   #stored(size: number): number {
     return this.lease.codec.size(size, { inline: true });
   }
@@ -158,7 +169,10 @@ export class Frames {
     if (!this.lease.reason) this.#push(this.#markOf(output.label, output.markPayload));
   }
 
-  /** These marks have no value to repeat, so they wait for a frame that is not JSON. */
+  /**
+   * Queues the marks for forgotten steps. Their payload is empty, which would break a reader that parses each frame as
+   * JSON. So outside mailboxes they wait until a frame that is not JSON has been appended.
+   */
   #withdrawForgotten(appended: Buffered[]): void {
     if (!this.lease.task.actor && appended.every(({ isJson }) => isJson)) return;
     this.#buffer.unshift(...[...this.voidLabels].map((label) => this.#markOf(label)));
@@ -171,6 +185,7 @@ export class Frames {
    * is empty, because readers concatenate text. After JSON it repeats the last value, because readers parse each frame.
    */
   #markOf(label: string, lastJson = ""): Buffered {
+    // Readers hide a mark with this start. The space prevents that, and leaves the JSON valid.
     if (lastJson.startsWith(MAILBOX_MARK)) lastJson = ` ${lastJson}`;
     const payload = this.lease.task.actor ? JSON.stringify({ step: label }) : lastJson;
     const frame = { frame_type: "step_retry", correlation_id: label, payload };
@@ -226,6 +241,7 @@ export class Frames {
     this.#sending = undefined;
   }
 
+  /** Delays an append that has only words, so that more can join it. A flush or any other frame ends the delay. */
   async #gatherWords(): Promise<void> {
     const leftMs = this.#wordsAt - performance.now();
     if (leftMs > 0 && this.#flushes === 0 && this.#buffer.every(({ mayWait }) => mayWait)) {

@@ -1,5 +1,7 @@
-// Runs the handler of one task, and turns its end into an outcome.
-// Each promise passes the hooks of `AsyncLocalStorage`, so the path of a plain task awaits only what exists.
+// Runs the handler of one claimed task, and turns its end into an outcome to report. It chooses between a plain
+// handler, a workflow and an actor's method, and loads the journal if one is needed.
+//
+// `AsyncLocalStorage` makes every promise more expensive, so the path of a plain task avoids `await` where it can.
 import type { Codec } from "../codec/envelope.js";
 import { checkSize, decode, encode, type Encoded, parse, sizeOf } from "../core/codec.js";
 import { checkDefaults } from "../core/defaults.js";
@@ -60,6 +62,7 @@ export interface Deployment extends StepSettings {
 /** The step defaults of a message whose failure would pause its mailbox. The retries last about a day. */
 const PATIENT_STEPS = { retries: 150, backoff: { initial: { seconds: 1 }, max: { minutes: 10 } } };
 
+/** The `steps` of a handler that was registered without them. Using it throws an error that explains the mistake. */
 export const NO_STEPS = new Proxy({} as Steps, {
   get(_, member) {
     if (typeof member !== "string" || !Object.hasOwn(Steps.prototype, member)) return undefined;
@@ -131,7 +134,8 @@ async function loadAndRun(
     if (registration.actor) {
       const run = new MessageRun(lease, registration, deployment);
       const outcome = await drive(lease, journal, cache, (...args) => run.start(...args), settings);
-      // For a further run after a stale finish.
+      // If the actor's state has changed meanwhile, the message runs again under this lease, and must load the new
+      // entries too.
       steps!.length = journal.length;
       return run.conclude(outcome);
     }
@@ -184,6 +188,7 @@ async function runPlain(lease: Lease, registration: Registration, chain: Middlew
   return reported ?? (outcome.type === "fail" ? unlessExcused(lease, outcome) : outcome);
 }
 
+/** Gives a failed task back instead, if the failure was probably caused by the signal that stops the worker. */
 async function unlessExcused(lease: Lease, outcome: Outcome): Promise<Outcome> {
   return outcome.type === "fail" && (await isExcused(lease, outcome)) ? LEAVE : outcome;
 }
@@ -224,7 +229,7 @@ export async function invoke(
     lease.returnedAt = lease.now();
   }
 
-  // It may have returned early, with half its work.
+  // A cancelled handler may have returned early, with half of its work done, so its result must not count.
   if (lease.mayHaveStoppedEarly) throw lease.signal.reason;
   if (!lease.frames.isFlushed) await lease.frames.flush();
   return encodeResult(lease, task, value);

@@ -1,5 +1,8 @@
 // Holds back the renewals of a lease around its timeout. Only a renewal makes the server time an attempt out, so this
 // gives a task back the time that it has lost to retries or in a queue, and lets a delayed report arrive.
+//
+// A *hold* is that period without renewals. A *loss* is a span of time that was not the handler's own. The *keeper* is
+// the thread that sends the renewals, and it reads the length of each hold from shared memory.
 import type { Lease } from "./lease.js";
 import { POLL_WAIT_MS } from "./polls.js";
 import { WAIT_MAX_MS } from "./start.js";
@@ -20,6 +23,7 @@ export class RenewalHold {
   readonly beginsAt: number;
   /** The longest wait before the start that it can make up for without losing the lease. */
   readonly #waitMaxMs: number = Infinity;
+  /** False if the poll's response was delayed for longer than the hold can make up for. */
   readonly #coversResponse: boolean = true;
   /** The losses, ordered by their start. They may overlap. */
   readonly #losses: Loss[] = [];
@@ -30,6 +34,7 @@ export class RenewalHold {
     private readonly timeoutAt: number,
   ) {
     const { unreadMs, transitMs } = lease.start.delivery;
+    // The claim may be this much older than it seems, so the hold must begin earlier by as much.
     let earlyMs = unreadMs;
     if (lease.task.terms?.timeout_allows_prefetch) {
       const slackMs = lease.task.lease_ttl_ms / 2 - MARGIN_MS;
@@ -79,6 +84,7 @@ export class RenewalHold {
     this.#tellKeeper();
   }
 
+  /** The end of the hold: the timeout plus the lost time. Without a loss, the hold is empty. */
   get #endsAt(): number {
     const lostMs = this.#isReporting ? Infinity : this.#lostMs;
     if (lostMs === 0) return this.beginsAt;
@@ -86,6 +92,7 @@ export class RenewalHold {
     return Math.min(this.timeoutAt + lostMs, this.lease.task.terms?.deadline_at ?? Infinity);
   }
 
+  /** The total of the losses, in which overlapping ones count once. */
   get #lostMs(): number {
     let lostMs = 0;
     let countedUntil = 0;

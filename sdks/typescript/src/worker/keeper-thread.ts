@@ -6,6 +6,10 @@
 //
 // `round` does the regular renewals, and `watch` does everything that depends on a time limit or a blocked worker.
 // Every message from the worker, except a report, is a *tick* that shows that its event loop runs.
+//
+// The keeper is a separate thread, so that a handler which blocks the event loop does not lose its lease. A worker is
+// *frozen* after 3 s without a tick. A lease has *lapsed* if it has expired without a confirmed renewal. A lease is
+// *held* while a renewal would time out a task that still has time left; see `hold.ts`.
 import { VIA_SOURCE } from "../api/proxy.js";
 import { BLOCK_MS } from "./blocks.js";
 import { OVERDUE_PAUSE_MS } from "./lease.js";

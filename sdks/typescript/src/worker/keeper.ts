@@ -24,11 +24,14 @@ interface Unrenewed {
 }
 
 export class Keeper {
+  /** The leases by their *key*, a number that identifies each in the messages to and from the thread. */
   readonly #leases = new Map<number, Lease>();
   readonly #keys = new Map<Lease, number>();
+  /** The keys of the leases that the worker is renewing itself, because the thread has failed to. */
   readonly #renewing = new Set<number>();
   readonly #loggedCauses = new Set<string>();
   #count = 0;
+  /** The keys of finished leases that the thread has not been told of yet. */
   #dropped: number[] = [];
   #thread?: Thread;
   #ticker?: NodeJS.Timeout;
@@ -71,7 +74,7 @@ export class Keeper {
     if (!delivery.reports.write(index, report)) this.#thread?.postMessage({ finished: this.#keys.get(lease), report });
   }
 
-  /** The thread learns of it with the next message. */
+  /** Stops renewing a lease. The thread learns of that with the next message. */
   drop(lease: Lease): void {
     const key = this.#keys.get(lease)!;
     this.#keys.delete(lease);
@@ -84,6 +87,7 @@ export class Keeper {
     await this.#thread?.removeAllListeners("exit").terminate();
   }
 
+  /** Shows the thread that the event loop runs, and replaces the thread if it has died. */
   #tick(): void {
     if (!this.#thread) this.#spawn();
     this.add([]);
@@ -110,6 +114,7 @@ export class Keeper {
     this.host.logger.warn(`The thread that renews leases cannot reach the server (${cause}). ${effect}.`);
   }
 
+  /** Handles a lease that has expired without a confirmed renewal. */
   #lapse(lease: Lease, cause: string): void {
     lease.lapse(cause);
     // Its result will not count, so the task must be free to run again even if this handler never returns.

@@ -1,11 +1,15 @@
-// One claimed task: its cancellation, and the calls under its lease.
+// Holds the state of one claimed task, decides when its handler must stop, and retries the calls under its lease
+// through outages.
 //
 // A lease can end early in two ways. It is *lost* once the server has rejected it. It has *lapsed* if it expired on
-// this machine's clock without a response. After a cancellation or a timeout, a lost lease may also *linger*; see
-// `writer.ts`.
+// this machine's clock without a response. After a cancellation or a timeout, a lost lease may also *linger*: the
+// server holds back undos and retries until the worker releases it, so that running steps can finish; see `writer.ts`.
 //
 // A lapse cancels the handler. Its result or current step is still stored if it has never read `ctx.signal`,
 // `ctx.reason` or `step.signal`, and none of its SDK calls has failed since.
+//
+// The *keeper* is the thread that renews leases. A *report* is the call with a run's outcome. A task's *terms* are the
+// limits that the server sends with it. The server times an attempt out only when it gets a renewal after the timeout.
 import type { Connection } from "../api/connection.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
 import type { Codec } from "../codec/envelope.js";
@@ -59,18 +63,20 @@ export interface Host {
   warnOnce(message: string): void;
 }
 
-/** A run with steps, as a context sees it. */
+/** The part of a workflow's run that `ctx` needs. `hold` keeps the run from parking until the work has settled. */
 export interface Parking {
   readonly hasBodies: boolean;
   hold<T>(work: Promise<T>): Promise<T>;
 }
 
 const LOST = "stale_lease lease_expired lease_revoked execution_not_active execution_not_found".split(" ");
+/** The error codes that mean that the lease is gone. */
 export const LOST_CODES = [...LOST, "stale_owner_cannot_append", "stream_closed"];
 
 /** The calls that stop retrying at a lapse, because a running handler waits for them. All others are *patient*. */
 const OF_HANDLER = ["progress", "report_usage", "reserve_budget", "settle_budget", "create_waitpoint"];
 
+/** The operations that report an outcome. */
 const REPORTS = ["complete", "finish_messages", "fail", "delay", "give_back"];
 
 /** The time between two renewals of a task that is past its time limit. */
@@ -83,9 +89,10 @@ function isStoreFull(error: unknown): boolean {
   return isRefused(error, "resource_exhausted") && error.details?.subject === "store";
 }
 
+/** The errors for which `isLockout` is true. */
 const lockouts = new WeakSet<object>();
 
-/** Returns true if a call under a lease was refused whatever its content, as with a revoked key. */
+/** Returns true if a call under a lease was refused whatever its content, as with a revoked API key. */
 export const isLockout = (error: unknown): boolean => error instanceof Refused && lockouts.has(error);
 
 export class Lease {
@@ -100,7 +107,9 @@ export class Lease {
   isLost = false;
   /** True once it has run out without an answer. The server may still accept its finished work. */
   hasLapsed = false;
-  /** True once the application has read a signal, or one of its calls has failed after the lease ran out. */
+  /**
+   * True once the application may know of a lapse: it has read an abort signal, or a call has failed after the lapse.
+   */
   mayHaveNoticed = false;
   /** True once its worker has let go of it, and repeats nothing more. */
   isDropped = false;
@@ -108,10 +117,11 @@ export class Lease {
   returnedAt?: number;
   /** The number of patient calls in flight. */
   openCalls = 0;
+  /** True once the codec has decoded the payload. */
   isDecoded = false;
-  /** Set when the task is decoded, if its execution has a seed. */
+  /** The base of the steps' idempotency keys. It is set when the task is decoded, if the server has sent a seed. */
   keySeed?: KeySeed;
-  /** True if the state of its actor must be written again under the current key. */
+  /** True if the state of its actor must be written again, to encrypt it with the current key. */
   hasStaleState = false;
   /** True once the execution is known to be cancelled or expired. */
   hasEnded = false;
@@ -119,6 +129,7 @@ export class Lease {
   mayLinger = false;
   /** The moment since which a run with steps has had no body and no wait. */
   quietSince = Infinity;
+  /** Set during the run of a handler with steps. */
   parking?: Parking;
   /** True while a call is under way that may end the lease on purpose. */
   isParking = false;
@@ -128,7 +139,9 @@ export class Lease {
   onCancel?: () => void;
   readonly frames = new Frames(this);
   readonly start: Start;
-  /** Set if the task has a timeout. */
+  /**
+   * Pauses the renewals around the timeout, to make up for time that the task has lost. Set if the task has a timeout.
+   */
   readonly hold?: RenewalHold;
   /** The time from the claim to the timeout or the deadline. It is infinite for a task that has neither. */
   readonly limitMs: number;
@@ -139,7 +152,7 @@ export class Lease {
   #shield?: AbortController;
   #isShieldDown = false;
   #writer?: Writer;
-  /** Set during a run. */
+  /** The hooks of `ctx.onRunEnd`. It is defined only during a run. */
   #hooks?: (() => unknown)[];
 
   constructor(
@@ -183,6 +196,7 @@ export class Lease {
     return this.#shield.signal;
   }
 
+  /** Aborts `shield`. Reading that getter is what aborts it. */
   dropShield(): void {
     this.#isShieldDown = true;
     if (this.#shield) void this.shield;
@@ -192,7 +206,7 @@ export class Lease {
     return (this.#writer ??= new Writer(this));
   }
 
-  /** True if the server takes the entries and writes of `leasehold.steps.2`. */
+  /** True if the server supports version 2 of the steps protocol, which has lingering leases and `steps.close`. */
   get hasSteps2(): boolean {
     return (this.task.steps?.version ?? 1) >= 2;
   }
@@ -211,13 +225,16 @@ export class Lease {
     return this.hasLapsed && !this.isLost && !this.mayHaveNoticed;
   }
 
-  /** True if a handler that has returned may have stopped early. Only its signal tells it of a shutdown. */
+  /**
+   * True if a handler that has returned may have stopped early, so that its result must not count. After a shutdown
+   * that is only possible if it has read an abort signal.
+   */
   get mayHaveStoppedEarly(): boolean {
     if (this.reason === "shutdown" && !this.isLost && !this.hasLapsed) return !!(this.#controller ?? this.#shield);
     return this.reason !== undefined && !this.isLapseUnnoticed;
   }
 
-  /** False while a renewal could time out a task that has not started, or has not used up its time. */
+  /** False while a renewal could time out a task that has not started, or that still has lost time to make up. */
   get mayRenew(): boolean {
     if (this.start.hasHappened) return !this.hold?.isActive;
     return this.limitMs > Math.max(this.task.lease_ttl_ms, 2 * this.ageMs);
@@ -286,7 +303,9 @@ export class Lease {
     this.cancel(reason);
   }
 
-  /** Notes a refusal that says that the lease is gone. */
+  /**
+   * Cancels the handler if a refusal says that the lease is gone, and begins to linger if the server waits for that.
+   */
   learn({ code, details }: { code: string; details?: Record<string, unknown> }): void {
     if (!LOST_CODES.includes(code)) return;
     const end = details?.terminal_outcome;
@@ -323,19 +342,21 @@ export class Lease {
   }
 
   /**
-   * Throws for an overdue handler. The server would accept its late report.
-   * The server's clock decides. The lease is renewed until the server ends the attempt, or shows that time is left.
+   * Throws if a handler has finished after its time limit. The server would accept its late report, because only a
+   * renewal times an attempt out. So this renews until the server ends the attempt, or its clock shows that time is
+   * left.
    */
   async checkInTime(): Promise<void> {
     while (!this.isDropped && (await this.#renew()) >= this.#timeLimit) await pause(OVERDUE_PAUSE_MS);
     if (this.isDropped) throw this.signal.reason;
   }
 
+  /** True if the handler has returned after its time limit. */
   get isOverdue(): boolean {
     return (this.returnedAt ?? 0) > this.#timeLimit;
   }
 
-  /** Waiting for the server extends the timeout. */
+  /** The server's time of the timeout or the deadline. Time spent waiting for the server extends the timeout. */
   get #timeLimit(): number {
     const { terms } = this.task;
     const { calls, since, totalMs } = this.#serverWait;
@@ -343,6 +364,7 @@ export class Lease {
     return Math.min((terms?.attempt_timeout_at ?? Infinity) + totalMs + openMs, terms?.deadline_at ?? Infinity);
   }
 
+  /** Notes that a wait begins (1) or ends (-1). Overlapping waits count once. */
   #countServerWait(change: 1 | -1): void {
     if (this.limitMs === Infinity) return;
     const wait = this.#serverWait;
@@ -359,7 +381,7 @@ export class Lease {
     this.hold?.makeUpWait(waitedMs);
   }
 
-  /** Waits before the start, without using up the timeout. */
+  /** Awaits a delay before the handler starts, which neither uses up the timeout nor makes the task go back. */
   async excuse(wait: Promise<void>): Promise<void> {
     await this.losingTime(wait);
     this.start.excusedMs = this.ageMs;
@@ -402,7 +424,7 @@ export class Lease {
         try {
           return await call(beforeRetry);
         } catch (error) {
-          // This refusal does not say how the lease has ended, and that of a renewal does.
+          // This refusal does not say why the lease has ended, but the refusal of a renewal does.
           if (isRefused(error, "stream_closed") && !this.isLost) await Promise.allSettled([this.#renew()]);
           if (error instanceof Refused) this.learn(error);
           if (isDenied(error) && !isBeyondKey(error) && error.code !== "foreign") lockouts.add(error);

@@ -2,6 +2,9 @@
 //
 // The task is the *front*, the first message in the mailbox. If its method is pure, the task also carries *followers*,
 // later messages that run under the same lease. A follower that cannot run is left out, and becomes the next front.
+//
+// A method is *pure* if it uses no steps and changes nothing but `me`, so it can safely be run again. A *rejection* is
+// a `Permanent` that the method throws. It fails only its own message.
 import { Activation, type Ended } from "../actors/activation.js";
 import { type AnyActor, laneOf, type Method, type Methods, taskOf } from "../actors/actor.js";
 import type { Members } from "../actors/defaults.js";
@@ -49,6 +52,7 @@ export function methodRegistration(actor: AnyActor, name: string, handlers: obje
   if (method.pure && handler.length > 2)
     throw new TypeError(`${task.kind}: a pure method cannot use steps; remove the steps parameter or the pure option`);
   const lane = task.policy.lane ?? laneOf(actor);
+  // Such a method either takes no argument, or has a default for it, which `length` does not count.
   const ignoresNull = handler.length === 1;
   return {
     ...{ actor, method, ignoresNull, task: { ...task, policy: { ...task.policy, lane } } },
@@ -58,7 +62,7 @@ export function methodRegistration(actor: AnyActor, name: string, handlers: obje
   };
 }
 
-/** Returns the unstable defaults that an earlier run has stored. */
+/** Returns the generated defaults of the state, such as a random id, that an earlier run of this message has stored. */
 function drawnDefaults(journal: Journal): Members | undefined {
   const step = journal.steps.get(DEFAULTS);
   return step?.kind === "result" && typeof step.value === "string" ? (JSON.parse(step.value) as Members) : undefined;
@@ -73,8 +77,10 @@ function needsNewKey(lease: Lease, ends: Ended[]): boolean {
   return lease.codec.size(sizeOf(ends.at(-1)!.stored?.text)) <= STATE_BYTES_MAX;
 }
 
+/** One run of a claimed message, with its followers. */
 export class MessageRun {
   #front?: Activation;
+  /** The number of messages in the batch. */
   #count = 0;
 
   constructor(

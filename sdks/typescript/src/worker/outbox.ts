@@ -1,4 +1,8 @@
-// Sends a worker's reports, writes of steps and polls. Those that are ready together share a request.
+// Sends a worker's results, failures, journal writes and polls. Those that are ready together share a request, which is
+// far cheaper than one each.
+//
+// It prefers `/v1/exchange`, a compact binary route for results and polls. If the server lacks it, it falls back to
+// `/v1/batch` and to each operation's own route.
 import { Batcher, type Item, type Ready } from "../api/batch.js";
 import { type CallOptions, type Connection, refusal, route, textOf } from "../api/connection.js";
 import { Feature } from "../api/feature.js";
@@ -18,7 +22,7 @@ export interface Outgoing extends Item, Pick<CallOptions, "beforeRetry"> {
   id: string;
   /** Stands for the body of a `complete`. */
   completion?: Completion;
-  /** The credits of a poll that have no free slot. */
+  /** The number of tasks that a poll asks for beyond the free slots. */
   prefetch?: number;
 }
 
@@ -39,10 +43,15 @@ export function itemOf(call: Ready<Outgoing>): string {
 }
 
 export class Outbox extends Batcher<Outgoing, unknown> {
+  /** Tracks whether the server has `/v1/exchange`. */
   readonly #exchanges = new Feature();
+  /**
+   * True once `/v1/exchange` has worked. From then on, a lost response no longer suggests that the route is missing.
+   */
   #hasExchanged = false;
   /** The end of the latest request that writes steps, while it is unanswered. */
   #writing?: Promise<void>;
+  /** Set while the tasks of a poll are starting; see `holdUntil`. */
   #starting?: Promise<void>;
 
   constructor(private readonly connection: Connection) {
@@ -71,6 +80,7 @@ export class Outbox extends Batcher<Outgoing, unknown> {
     return within(GATHER_MAX_MS, this.#writing).then(nextTurn).then(nextTurn);
   }
 
+  /** Remembers a request that writes steps as `#writing`, until it is answered. */
   #track<T>(calls: Ready<Outgoing>[], request: Promise<T>): Promise<T> {
     if (calls.some(({ item }) => item.operation === "write_steps")) {
       const end = () => {
@@ -131,6 +141,7 @@ export class Outbox extends Batcher<Outgoing, unknown> {
     try {
       const answers = await this.connection.send(call, (reply) => unpack(reply, parseWithValueTexts));
       this.#hasExchanged = true;
+      // The response lists the completions first. This restores the order of the calls.
       let first = 0;
       let other = completions.length;
       return calls.map(({ item }) => answers[item.completion ? first++ : other++]!);

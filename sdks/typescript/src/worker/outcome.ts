@@ -1,4 +1,8 @@
-// The ways in which a run ends, and their reports.
+// Turns what a handler has returned or thrown into an *outcome*, and reports that to the server. It also makes sure
+// that a handler which was asked to stop uses no retry.
+//
+// A lease has *lapsed* if it has expired without a confirmed renewal. In a batch of an actor's messages, the *front* is
+// the claimed message, and the *followers* are those that have run behind it.
 import type { Wire } from "../api/types.js";
 import { type Encoded, fitted, sizeOf } from "../core/codec.js";
 import {
@@ -38,6 +42,7 @@ export type Outcome =
   /** The lease has ended with a park, a suspension or a decline. */
   | { type: "parked" };
 
+/** The outcome that gives the task back. */
 export const LEAVE = { type: "leave" } as const;
 
 /** The category of a payload that does not decode. The server retries it whatever `retryOn` lists. */
@@ -46,8 +51,10 @@ export const PAYLOAD_DECODE = "extractor_payload_decode";
 /** The time after SIGTERM or SIGINT in which a failure is put down to that signal. */
 const SIGNAL_WINDOW_MS = 5000;
 
+/** The advice in an error for a feature that the server or its store is too old for. */
 export const TOO_OLD = "upgrade all nodes, and run `leasehold migrate`";
 
+/** Builds a failure whose texts fit the server's limits. */
 export function failure(reason: string, category: string, isPermanent: boolean): Failure {
   return { type: "fail", reason: fitted(reason, 4096), category: fitted(category, 256), isPermanent };
 }
@@ -114,9 +121,11 @@ export async function isExcused(lease: Lease, failed: Failure): Promise<boolean>
   return true;
 }
 
+/** Also recognises an error from another realm, as in Jest. */
 export const isError = (value: unknown): value is Error =>
   value instanceof Error || builtin("node:util").types.isNativeError(value);
 
+/** Returns the default category of an error, which is the name of its class. */
 function classOf(error: unknown): string {
   if (!isError(error)) return "handler_error";
   return (error.name !== "Error" && String(error.name)) || error.constructor.name || "Error";
@@ -138,7 +147,10 @@ export function postpone(lease: Lease, reason: string, seconds = 5): Outcome {
   return { type: "delay", until: lease.now() + 1000 * seconds };
 }
 
-/** Returns true if nothing is stored, and the front must run again, alone. */
+/**
+ * Reports a batch of messages. Returns true if nothing was stored, and the front must run again without followers. That
+ * happens if the actor's state has changed meanwhile, or if the server has refused a batch with followers.
+ */
 async function finishMessages(lease: Lease, body: string, hasFollowers: boolean): Promise<boolean> {
   const part = lease.task.actor!;
   delete part.followers;
@@ -151,7 +163,8 @@ async function finishMessages(lease: Lease, body: string, hasFollowers: boolean)
     return answer.outcome === "stale";
   } catch (error) {
     if (lease.isLost) return false;
-    // A key may lack the right to a tell or a state. Each further run would be refused again.
+    // If the API key only lacks the right to a message or a state, the attempt fails, as each further run would be
+    // refused too.
     if (isOutage(error) || (isDenied(error) && !isBeyondKey(error))) lapse(lease, error);
     else if (hasFollowers) return true;
     else
@@ -174,7 +187,7 @@ function lapse(lease: Lease, error: unknown): void {
 export async function report(lease: Lease, outcome: Outcome): Promise<boolean | void> {
   if (outcome.type === "finish") return finishMessages(lease, outcome.body, outcome.hasFollowers);
   if (outcome.type === "parked" || (lease.isLost && outcome.type !== "complete")) return;
-  // The lapse has cut the handler off. A task that may run only once must not come back.
+  // The lapse has interrupted the handler. Giving back a task that may run only once would run it a second time.
   const isCutOff = lease.hasLapsed && outcome.type === "leave" && outcome.isStarted !== false;
   if (isCutOff && !lease.task.terms?.max_reclaim_count) return;
   try {

@@ -6,6 +6,9 @@
 // has stayed free for a moment. If the loop was blocked, the next task of that kind is a probe too.
 // That moment is up to 200 ms, or 3 s if the probe is waiting for the server. So if a task blocks long enough for
 // others to time out, tasks of its kind start one at a time, until one runs without blocking.
+//
+// *Credits* are the number of tasks that a poll asks for. A task that has waited too long is *refused*: it goes back
+// unstarted.
 import { type Deferred, deferred, nextTurn, within } from "../core/time.js";
 import { clearTimeout, nextTick, performance, setTimeout } from "../core/timers.js";
 import type { BlockMonitor } from "./blocks.js";
@@ -52,6 +55,7 @@ export class Pacer {
   /** The length of each kind's next probe. It is 0 for a kind that needs none. */
   readonly #probeMs = new Map<string, number>();
   #hasBlockedSincePoll = false;
+  /** The end of the chain of `nextStart`. */
   #lastStart = Promise.resolve();
 
   constructor(
@@ -146,6 +150,7 @@ export class Pacer {
     for (const { lease } of this.#probes.values()) this.endProbe(lease);
   }
 
+  /** Ends a probe once the event loop has been free for `ms`. It replaces the probe's earlier timer. */
   #endAfter(probe: Probe, ms: number): void {
     const timer = setTimeout(() => {
       // If this timer has fired after a block, `noteBlock` replaces it.

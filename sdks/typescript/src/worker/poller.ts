@@ -2,6 +2,9 @@
 //
 // Each set has two loops. The first long-polls. The second runs only while a large worker has a backlog, so that one
 // response is in transit while the other is processed.
+//
+// A poll asks for one *credit* per task. The *prefetch* is the credits beyond the free slots. A *suspect* is a task
+// that may have crashed earlier workers. Polls pause while one starts, so that a crash does not take new tasks with it.
 import { UNKNOWN_OUTCOMES } from "../api/connection.js";
 import { advisedMs, hasFault, isOutage, isRefused, messageOf, OutcomeUnknown } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
@@ -14,11 +17,16 @@ import { POLL_WAIT_MS, type PollIds } from "./polls.js";
 import { type Ask, CREDITS_MAX, NO_ASK, type Slots } from "./slots.js";
 import type { Suspects } from "./suspects.js";
 
+/** The time between two checks while polling is held back. */
 const HELD_PAUSE_MS = 20;
 
-/** The longest time for which a poll waits to travel with a finish. Other free slots are idle meanwhile. */
+/**
+ * The longest time for which a poll waits to share a request with an actor's report. Other free slots are idle
+ * meanwhile.
+ */
 const JOIN_MS = 10;
 
+/** The lanes and capabilities that a poll tells the server. */
 export interface Offer {
   worker_instance_id: string;
   lanes: string[];
@@ -53,11 +61,13 @@ interface Polled {
   unreadMs: number;
 }
 
+/** The tasks of one poll. `hasBacklog` means that the server probably has more. */
 interface Begun {
   tasks: Assignment[];
   hasBacklog: boolean;
 }
 
+/** Returns true if a failed poll may still have claimed tasks. */
 const mayHaveClaimed = (error: unknown) => error instanceof OutcomeUnknown || isRefused(error, ...UNKNOWN_OUTCOMES);
 
 export class Poller {
@@ -110,7 +120,7 @@ export class Poller {
       // With a backlog, a poll waits until half of the queue is free.
       if (isBusy || tasks.length > 1) roomMin = Math.min(Math.max(slots.prefetch >> 1, 1), CREDITS_MAX);
       if (isBusy) continue;
-      // A key's next message is ready only after the finish, so a poll in the same request brings it.
+      // An actor's next message becomes ready only when this one is reported, so a poll in the same request gets it.
       if (tasks.some(({ actor }) => actor?.has_next)) isBusy = await within(JOIN_MS, slots.freed());
       // Short handlers end within this turn, and the next poll then counts their slots.
       else await nextTurn();

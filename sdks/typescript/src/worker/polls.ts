@@ -7,6 +7,7 @@ import { pause } from "../core/time.js";
 /** The time for which a poll waits for work. A shutdown waits for open polls, so it is short. */
 export const POLL_WAIT_MS = 2000;
 
+/** The time between two checks of the server's version. */
 const VERSION_PAUSE_MS = 60_000;
 
 /**
@@ -14,7 +15,7 @@ const VERSION_PAUSE_MS = 60_000;
  * server searches for earlier claims only for such an id.
  */
 export class PollIds {
-  /** True while the server is known to fill an earned prefetch only with tasks that may wait. */
+  /** True if the server is known to fill the credits beyond a poll's free slots only with tasks that may wait. */
   takesPrefetch = false;
   #isOlder = false;
   #isWatching = false;
@@ -24,7 +25,7 @@ export class PollIds {
     private readonly stopping: AbortSignal,
   ) {}
 
-  /** Returns none for a server before 0.4.0, which would look each id up. */
+  /** Returns the id of a new poll, or `undefined` for a server before 0.4.0, which would look every id up. */
   first(): string | undefined {
     if (!this.#isWatching) void this.#watchVersion();
     this.#isWatching = true;
@@ -36,6 +37,7 @@ export class PollIds {
     return `706f6c6c${random.replace(/.{4}/g, "-$&")}00000001`;
   }
 
+  /** Returns the id with which a poll is sent again. */
   repeat(id: string | undefined): string | undefined {
     return this.#isOlder ? undefined : id?.replace(/1$/, "0");
   }

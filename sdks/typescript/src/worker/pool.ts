@@ -107,6 +107,7 @@ export class Pool implements Host {
   readonly #earned?: Earned;
   /** Actors have slots of their own, so that handlers which wait for them cannot take all. */
   readonly #actorSlots: Slots;
+  /** True once a task from a mailbox has arrived. Only then does the test kit look for paused mailboxes. */
   hasMetMailboxes = false;
   signalledAt = -Infinity;
   /** The latest give-backs of unstarted tasks. Each further one waits for the oldest of these. */
@@ -177,6 +178,7 @@ export class Pool implements Host {
     return [...this.#slots.running, ...this.#actorSlots.running];
   }
 
+  /** The lanes and capabilities of the slots for tasks and for actors together. */
   get offer(): Offer {
     const tasks = this.#offerFor(this.#slots);
     const actors = this.#offerFor(this.#actorSlots);
@@ -184,6 +186,7 @@ export class Pool implements Host {
     return { ...tasks, lanes: both("lanes"), capabilities: both("capabilities") };
   }
 
+  /** Returns the lanes and capabilities of the handlers that use these slots. */
   #offerFor(slots: Slots): Offer {
     const isForActors = slots === this.#actorSlots;
     const handlers = [...this.plan.handlers.values()].filter(({ actor }) => !!actor === isForActors);
@@ -247,6 +250,7 @@ export class Pool implements Host {
     void this.stop();
   }
 
+  /** Shuts down: waits for handlers, cancels the remaining ones, reports what it can, and abandons the rest. */
   async #drain(graceMs: number): Promise<void> {
     const polled = within(POLL_END_MS, Promise.resolve(this.#polling)).then(() => this.#hangUp.abort());
     await within(graceMs, Promise.all(this.#leases.values()));
@@ -288,6 +292,7 @@ export class Pool implements Host {
     return new Poller(host, slots);
   }
 
+  /** Warns of workflows that have spent a minute outside any step or wait, and so may be stuck. */
   #logQuietRuns(): void {
     for (const lease of this.#running) {
       if (performance.now() - lease.quietSince < STUCK_MS) continue;
@@ -310,6 +315,10 @@ export class Pool implements Host {
     }
   }
 
+  /**
+   * Stops the worker if cancelled handlers hold all slots, because JavaScript cannot end them, and no task could run
+   * again.
+   */
   #stopIfStuck({ running }: Slots): void {
     // A cancelled run that waits for the server to store its steps is not stuck.
     for (const lease of running) if (lease.reason && lease.openCalls > 0) lease.cancelledAt = performance.now();
@@ -369,14 +378,18 @@ export class Pool implements Host {
     return turns;
   }
 
+  /** Starts the work on a task, and remembers it so that a shutdown can wait for it. */
   #track(slots: Slots, lease: Lease, turn: Promise<boolean>, mayBeStale: boolean): Promise<void> {
     const done = this.#work(slots, lease, turn, mayBeStale);
     this.#leases.set(lease, done);
     return done;
   }
 
+  /**
+   * Returns true if a task may wait for a slot under the user's `prefetch`, without losing time that counts against it.
+   */
   #mayWait(lease: Lease): boolean {
-    // A queued suspect would use up its time apart before it starts.
+    // A suspect is isolated for a limited time, which would run out while it waits in the queue.
     if (isSuspect(lease.task)) return false;
 
     const { terms, execution_kind } = lease.task;

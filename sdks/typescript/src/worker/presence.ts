@@ -17,7 +17,7 @@ const DECLARE_MS = 60_000;
 
 export class Presence {
   readonly #leaving = new AbortController();
-  /** The owners whose set the server has accepted once. */
+  /** The owners whose schedules the server has accepted at least once. An owner names a set of schedules. */
   readonly #accepted = new Set<string>();
   readonly #warn: ReturnType<typeof warnOfChanges>;
   #declareAt = 0;
@@ -73,6 +73,7 @@ export class Presence {
       } catch (error) {
         if (options.signal.aborted) return;
         if (isRefused(error, "unauthorized")) throw error;
+        // If the server rejects a set that it has never accepted, the definitions are wrong, and the worker fails.
         if (!isOutage(error) && !isDenied(error) && !this.#accepted.has(owner)) throw error;
         if (error instanceof Refused)
           logger.warn(`Cannot declare the schedules of ${owner} yet, and will retry: ${messageOf(error)}`);

@@ -25,6 +25,7 @@ export class Rejections {
 
   constructor(private readonly lease: Lease) {}
 
+  /** Returns the instance of the run whose code is calling, if any. */
   static ofCaller(): Rejections | undefined {
     return (globalThis as Record<symbol, AsyncLocalStorage<Rejections>>)[SHARED]?.getStore();
   }
@@ -81,7 +82,8 @@ function listen(): AsyncLocalStorage<Rejections> {
     const run = current.getStore();
     const hasListener = process.listenerCount("unhandledRejection") > 1;
     if (run?.take(promise, error, hasListener)) return void owners.set(promise, run);
-    // Node and test runners ignore a rejection that has a further listener, so this one leaves for a turn.
+    // This rejection is not a run's. Node and test runners ignore a rejection if another listener exists, so this
+    // listener is removed for one turn, and the rejection is raised again if nobody else has seen it.
     process.off("unhandledRejection", onRejection);
     setImmediate(attach);
     if (!hasListener) void Promise.reject(error as Error);

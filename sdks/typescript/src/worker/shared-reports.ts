@@ -1,4 +1,8 @@
-// Passes small reports to the keeper's thread in shared memory. A message would wake the thread for every task.
+// Passes the *reports* of finished tasks, their results or failures, to the *keeper*, the thread that renews leases.
+// The keeper sends a report if another handler blocks the event loop, so that a task which finished in time does not
+// time out.
+//
+// Small reports go through shared memory, because a message would wake the thread for every task.
 
 /** The room for one report. */
 export const REPORT_BYTES = 1024;

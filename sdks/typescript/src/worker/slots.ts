@@ -2,6 +2,9 @@
 //
 // A poll asks for one *credit* per task. The *prefetch* is the number of tasks that may wait here without a slot. It is
 // either the user's setting, or earned (see `earned.ts`).
+//
+// A *slot* is the right to run one handler. A prefetch is *earned* if the worker sizes it from how quickly its tasks
+// finish.
 import { type Deferred, deferred, nextTurn } from "../core/time.js";
 import { performance, setTimeout } from "../core/timers.js";
 import { type Earned, mayBePrefetched } from "./earned.js";
@@ -47,9 +50,11 @@ export class Slots {
   /** The tasks with a timeout that have had to wait for a slot, until they leave. */
   readonly #queuedWithTimeout = new Set<Lease>();
   #waiting = 0;
+  /** The start of the current burst of handlers; see `BURST_MS`. */
   #burstAt?: number;
   #isClosed = false;
   #hasHadTask = false;
+  /** The time until which the user's prefetch is off; see `PAUSE_MS`. */
   #pausedUntil = 0;
   #freed?: Deferred<void>;
   #backlog?: Deferred<void>;
@@ -57,6 +62,7 @@ export class Slots {
   readonly #asked = { ...NO_ASK };
   /** True if the last poll has filled its earned prefetch. Otherwise the next task may need a free slot. */
   #isAhead = false;
+  /** The timer of `#look`. */
   #watch?: NodeJS.Timeout;
 
   /** With `earned`, the prefetch of `limits` is 0. */
@@ -133,7 +139,7 @@ export class Slots {
   /** The prefetch that is in force. */
   get prefetch(): number {
     if (this.earned) return this.earned.prefetch(this.running);
-    // Only a task shows that its lane is fair.
+    // A fair lane allows only a small prefetch, and only its first task shows that a lane is fair.
     if (!this.#hasHadTask) return Math.min(this.limits.prefetch, this.limits.slots);
     return this.#pausedUntil > 0 && performance.now() < this.#pausedUntil ? 0 : this.limits.prefetch;
   }
@@ -251,6 +257,7 @@ export class Slots {
     if (performance.now() - this.#burstAt < BURST_MS) this.#advance();
   }
 
+  /** Gives free slots to the waiting tasks with the highest priority. After `close`, it ends all waits instead. */
   #advance(): void {
     while (this.#waiting > 0 && (this.#isClosed || this.running.size < this.limits.slots)) {
       const lease = this.#queues.at(-1)!.heads.next().value as Lease;
@@ -261,6 +268,7 @@ export class Slots {
     }
   }
 
+  /** Takes a task out of the queue, and tells it whether it has a slot. Does nothing if it is not waiting. */
   #endWait(lease: Lease, hasSlot: boolean): void {
     const at = this.#placeOf(lease.task.priority);
     const turns = this.#queues[at]?.turns;

@@ -1,12 +1,16 @@
 // Decides whether a claimed task may still start. Its timeout counts from the claim, so a task that has waited in this
 // worker goes back to the server, and gets its full time with the next claim. A short wait is added to a timeout that
 // allows prefetching.
+//
+// The *keeper* is the thread that renews leases. It gives unstarted tasks back while the event loop is blocked. A
+// *suspect* is a task that may have crashed earlier workers. A *hold* pauses renewals to make up for lost time.
 import type { Lease } from "./lease.js";
 import { SharedReports } from "./shared-reports.js";
 
 /** A task leaves `waiting` once. The worker and the keeper's thread both try that with an atomic exchange. */
 export const START_STATES = { waiting: 0, started: 1, returned: 2 };
 
+/** The longest time for which a task with a time limit may wait in this worker before it starts. */
 export const WAIT_MAX_MS = 1000;
 
 const DELAYED_IDS_MAX = 4096;
@@ -45,6 +49,7 @@ export class Delivery {
   }
 }
 
+/** Tracks whether one task has started, is still waiting, or must go back. */
 export class Start {
   /** True once a call under the lease had to be retried, such as the read of its journal. */
   hasMetOutage = false;
@@ -92,11 +97,15 @@ export class Start {
     return this.hasHappened;
   }
 
+  /** Marks the task as one that must go back, unless it has already started. */
   refuse(): void {
     this.#leaveWaiting(START_STATES.returned);
   }
 
-  /** A task does not go back twice in a row for this reason, or a slow store would never let it start. */
+  /**
+   * Refuses a task that has waited for longer than its hold can make up for. That does not happen to the same task
+   * twice in a row, or a slow store would never let it start.
+   */
   #refuseLongDelay(): void {
     const { hold, host, task } = this.lease;
     if (!hold || !this.check()) return;
@@ -104,7 +113,7 @@ export class Start {
     const wasReturned = host.delayedIds.delete(task.execution_id);
     if (wasReturned || hold.covers(this.waitedMs)) return;
 
-    // Other workers have already run most of these tasks.
+    // Clearing the set is harmless, because other workers have already run most of these tasks.
     if (host.delayedIds.size >= DELAYED_IDS_MAX) host.delayedIds.clear();
     host.delayedIds.add(task.execution_id);
     this.refuse();

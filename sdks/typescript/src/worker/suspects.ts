@@ -2,6 +2,8 @@
 //
 // A crash costs every task in the worker a reclaim. So a suspect starts only once no poll is open and all other
 // suspects are back at the server. `docs/design/workers.md#poison-tasks` explains the times.
+//
+// A *reclaim* happens when a task's lease expires and it is claimed again. After `max_reclaim_count` of them, it fails.
 import { type Deferred, deferred, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import type { Lease } from "./lease.js";
@@ -23,7 +25,7 @@ const IDLE_PAUSE_MS = 100;
 const reclaimLimit = (task: Task) => task.terms?.max_reclaim_count ?? 10;
 const isNearLimit = (task: Task) => reclaimLimit(task) - task.lease_reclaim_count <= 1;
 
-/** Returns a negative number for a task that is no suspect. */
+/** Returns the reclaims since a task became a suspect, or a negative number if it is none. */
 const crashesAsSuspect = (task: Task) =>
   task.lease_reclaim_count - (reclaimLimit(task) > SUSPECT_FROM ? SUSPECT_FROM : 1);
 
@@ -38,7 +40,9 @@ function apartMs(task: Task): number {
 const randomPauseMs = () => 500 + 500 * Math.random();
 
 export class Suspects {
+  /** The suspect that was admitted last, until it leaves. */
   #current?: Lease;
+  /** The start of the current suspect. It is infinite while that one still waits to start. */
   #startedAt = Infinity;
   #pausedUntil = Infinity;
   /** The open polls, and the suspects on their way back. */

@@ -1,4 +1,5 @@
-// Lets a task wait whose values this worker cannot decode.
+// Makes a task wait if this worker's codec cannot decode its values, for example because an encryption key is missing.
+// That is a fault of the deployment, so the task must neither fail nor use a retry.
 import { messageOf } from "../core/errors.js";
 import { misuseWrite } from "../steps/plan.js";
 import { show } from "./coding.js";
@@ -18,7 +19,10 @@ export function awaitCodec(lease: Lease, error: Error): Outcome {
   return postpone(lease, error.message, Math.min(5 * 2 ** returns, WAIT_MAX_S));
 }
 
-/** Parks as for a misuse of steps. A plain handler's task is given back, since a journal would keep it from running. */
+/**
+ * Parks a workflow, for twice as long each time. The task of a plain handler is given back instead, because parking
+ * writes a journal entry, and a handler without steps refuses an execution that has one.
+ */
 export async function park(lease: Lease, error: Error, takesSteps: boolean): Promise<Outcome> {
   const { steps } = lease.task;
   await show(lease, error);

@@ -1,14 +1,17 @@
-// Writes the text of one call of a model, in few frames.
+// Writes the text of one call of a language model to the execution's output stream. A model sends many tiny pieces, so
+// they are merged into fewer *frames*, the items of that stream.
 import { currentBody } from "../steps/body.js";
 import { WORDS_MAX } from "./frames.js";
 import type { Lease } from "./lease.js";
 
+/** Splits a text into pieces that fit a frame, without cutting a character. */
 const PIECE = new RegExp(`.{1,${WORDS_MAX}}`, "gsu");
 
 /**
- * The first word leaves at once, and later ones share frames.
+ * The first piece is sent at once, and later ones share frames.
  *
- * Make it at the start of the body. It withdraws the text of a lost attempt, even if this call has none.
+ * Create it at the start of the step's body. It tells readers to discard the step's text from a lost attempt, even if
+ * this call produces no text.
  */
 export class Words {
   readonly #output = currentBody()?.output;

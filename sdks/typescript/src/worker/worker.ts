@@ -1,4 +1,5 @@
-// The worker: its handlers, its schedules, and its start and stop.
+// Defines `Worker`, the public API for registering handlers, actors and schedules, and for starting and stopping. It
+// checks the options and collects them in a `Plan`, which a `Pool` then runs.
 import type { Actor } from "../actors/actor.js";
 import type { MethodHandlers } from "../actors/me.js";
 import type { ConnectionOptions } from "../api/connection.js";
@@ -70,7 +71,7 @@ export function registration<In, Out>(
   steps?: boolean,
 ): Registration {
   if (typeof handler !== "function") throw new TypeError("A handler must be a function");
-  // A wrapper that passes `...args` on has the length 0.
+  // Only a handler with exactly one parameter is known to take no steps. A wrapper with `...args` has the length 0.
   return { task: toTask(task), handler: handler as Registration["handler"], takesSteps: steps ?? handler.length !== 1 };
 }
 

@@ -1,8 +1,12 @@
-// Sends the writes of one lease to its journal, one at a time.
+// Sends the journal writes of one lease, one at a time. Each has the next sequence number, by which the server
+// recognises a repeated write.
 //
-// When an execution is cancelled or expires, its lease lingers, and its undos wait. The worker then keeps the lease
-// while bodies run, stores their results, and releases it. So no undo overtakes an effect.
-// The lease of a message or of a task with a quota also lingers after a timeout that is retried. It stores no more.
+// When an execution is cancelled or expires, a step's body may still be running, and its undo must not start before it
+// has finished. So the lease *lingers*: the server holds the undos back, and still accepts the outcomes of bodies. The
+// worker keeps that lease alive while bodies run, stores their outcomes, and then releases it.
+//
+// The lease of an actor's message, or of a task with a quota, also lingers after a timeout that will be retried. That
+// only holds the retry back until the handler has stopped. No more outcomes are stored then.
 import { serializer } from "../api/batch.js";
 import type { Wire } from "../api/types.js";
 import { withValue } from "../core/codec.js";
@@ -13,26 +17,34 @@ import type { Write } from "../steps/plan.js";
 import type { NewEntry } from "../steps/entries.js";
 import type { Lease } from "./lease.js";
 
+/** The longest time for which one request asks the server to keep a lingering lease. */
 export const LINGER_MAX_MS = 3_600_000;
 
 export class Writer {
+  /** Runs calls one after another. All calls use the same key, `""`, so they form a single queue. */
   readonly #inOrder = serializer();
+  /** The number of writes that the server has accepted under this lease. */
   #sequence = 0;
+  /** Cuts the pauses of `linger` short when the lease is released. */
   #lingering?: AbortController;
   #released?: Promise<unknown>;
 
   constructor(private readonly lease: Lease) {}
 
-  /** Throws if the execution has ended. The outcomes of bodies are stored even then. */
+  /**
+   * Appends entries. `seen` is the length of the journal as the run knows it, and `park` asks the server to park the
+   * execution too. Throws if the execution has ended, but stores the outcomes of bodies even then.
+   */
   write({ entries, park }: Write, seen: number): Promise<Wire["StepsWritten"]> {
     return this.#inOrder("", async () => {
       try {
         if (entries.some(({ delayMs }) => delayMs !== undefined)) await this.#fixDelays(entries);
         return await this.#send(entries, { seen, park });
       } catch (error) {
-        // These are the outcomes of bodies that have run, which a lingering lease may still store.
+        // A lingering lease may still store the outcomes of bodies that have run, which are the entries with `took_ms`.
+        // The same goes for `gave_up`, which records that a handler has stopped waiting for a step.
         const late = entries.filter(({ kind, took_ms }) => kind === "gave_up" || took_ms !== undefined);
-        // It has the same sequence, so the server knows it for a repeat if only the answer was lost.
+        // This write reuses the failed write's sequence number. If only the response was lost, nothing is stored twice.
         if (this.lease.hasEnded) await this.#sendLate(late);
         throw error;
       }
@@ -44,16 +56,19 @@ export class Writer {
     return this.#inOrder("", async () => this.#sequence > 0 || this.#send([], { seen }));
   }
 
-  /** Keeps the lease of an ended attempt until `release`, for at most the grace. */
+  /** Keeps the lease of an ended attempt alive until `release` is called, for at most the worker's grace period. */
   async linger(): Promise<void> {
     this.#lingering = new AbortController();
     const { signal } = this.#lingering;
     const { host, task } = this.lease;
     const until = performance.now() + host.graceMs;
-    // A write outlasts any outage, but the bodies must stop when the grace ends.
+    // `dropShield` aborts the signal of the bodies that were allowed to run on, such as those with an undo. It has its
+    // own timer, because the loop below may be stuck in a write for as long as an outage lasts.
     void pause(host.graceMs, signal).then(() => this.lease.dropShield());
+    // A refused write may be what started this. Waiting lets that write send its outcomes first.
     await nextTurn();
     for (let isKept = true; !this.#released && performance.now() < until;) {
+      // An empty write renews the lingering lease. After one has failed, or once the run is over, no more are sent.
       isKept &&= this.lease.isRunning && (await this.#inOrder("", () => this.#sendLate([])));
       await pause(Math.min(task.lease_ttl_ms / 3, until - performance.now()), signal);
     }
@@ -61,19 +76,24 @@ export class Writer {
     await this.release();
   }
 
-  /** Lets the undos, the retry or the next message start. If this fails, the lease lapses, or has never lingered. */
+  /**
+   * Gives the lingering lease back, so that the undos, the retry or the next message can start. An error is ignored,
+   * because the lease then either expires by itself or has never lingered.
+   */
   release(): Promise<unknown> {
     this.#lingering?.abort();
     const giveBack = () => this.lease.call("give_back", { handle: this.lease.task.handle, started: true });
     return (this.#released ??= Promise.allSettled([this.#inOrder("", giveBack)]));
   }
 
+  /** Logs the steps whose effect will not be undone, because their result could not be stored. */
   logLost(entries: NewEntry[], cause: string): void {
     for (const { name, undo } of entries) {
       if (undo) this.lease.log.error(`Step ${JSON.stringify(name)} was not stored, so its undo will not run: ${cause}`);
     }
   }
 
+  /** Turns the relative delays of new children into times on the server's clock. */
   async #fixDelays(entries: NewEntry[]): Promise<void> {
     const now = await this.lease.repeat(this.lease.host.connection.now);
     for (const entry of entries) {
@@ -82,6 +102,10 @@ export class Writer {
     }
   }
 
+  /**
+   * Writes under a lingering lease, and extends it by `linger_ms`. Returns false if the write has failed. `seen` is 0,
+   * because the run is over and does not use the entries in the response.
+   */
   async #sendLate(entries: NewEntry[]): Promise<boolean> {
     const linger_ms = Math.min(this.lease.task.lease_ttl_ms, LINGER_MAX_MS);
     try {
